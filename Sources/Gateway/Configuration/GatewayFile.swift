@@ -33,18 +33,21 @@ extension GatewayConfiguration {
         .acme, .rateLimits, .authProviders, .policies, .routeDefaults,
         .required(
             "routes", .routes,
-            "Rules that match requests and say how to serve them. The most specific route wins, in any order."),
+            "Rules that match requests and say how to serve them. The most specific route wins."),
         .upstreams,
         .optional(
             "clients", .clientPolicy, default: .standard, "Limits and timeouts for clients, and trusted proxies."),
         .optional(
             "tracing", .tracing, default: .standard,
             "Request IDs and W3C Trace Context."),
-        make: { addresses, spreads, listeners, _, limits, providers, _, _, routes, upstreams, clients, tracing in
-            GatewayConfiguration(
+        make: { addresses, spreads, listeners, _, limits, providers, _, defaults, routes, upstreams, clients, tracing in
+            var gateway = GatewayConfiguration(
                 virtualAddresses: addresses, spreadsAddresses: spreads, listeners: listeners, routes: routes,
-                upstreams: upstreams + GatewayConfiguration.upstreams(namedByAddressIn: routes), clients: clients,
+                upstreams: upstreams.withDistinctStickyCookies
+                    + GatewayConfiguration.upstreams(namedByAddressIn: routes), clients: clients,
                 tracing: tracing, rateLimits: limits, authProviders: providers)
+            gateway.unmatchedBehavior = defaults.behavior.forUnmatchedRequests
+            return gateway
         }
     ).preprocessed(BackendURLs.resolve).preprocessed(RouteInheritance.resolve).preprocessed(
         DefaultACMEListeners.resolve
@@ -91,7 +94,11 @@ extension GatewayConfiguration {
         hint: "keep only one of them"
     ).rule(
         at: "upstreams", \.neverCombinesHedgingWithSticky,
-        message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them")
+        message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them"
+    ).warning(
+        unless: \.hasDistinctStickyCookies,
+        message: "several sticky upstreams have the same cookie, so a browser that uses two of them loses its backends",
+        hint: "give each its own sticky.cookie, or use the default")
 }
 
 extension Schema where Value == IPAddress {

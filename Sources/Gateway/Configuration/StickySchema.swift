@@ -30,7 +30,9 @@ extension Schema where Value == StickySessionSettings? {
     }
 
     private static var cookie: SchemaField<String> {
-        .optional("cookie", .name, default: StickySessionSettings.standardCookie, "Name of the cookie.")
+        .optional(
+            "cookie", .name, default: StickySessionSettings.standardCookie,
+            "Name of the cookie. If several upstreams use the default, each appends its own name.")
     }
 
     private static var secure: SchemaField<Bool> {

@@ -4,10 +4,14 @@ import Model
 /// Reads a gateway file that consists of the given routes and two listeners.
 enum RouteFile {
     static func read(_ routes: String, _ rest: String = "") throws -> GatewayConfiguration {
+        try load(routes, rest).value
+    }
+
+    static func load(_ routes: String, _ rest: String = "") throws -> LoadedConfiguration<GatewayConfiguration> {
         let text = """
             { listeners: [{ name: "http", port: 80 }, { name: "internal", port: 9000 }], routes: [\(routes)], \(rest) }
             """
-        return try GatewayConfiguration.read(Array(text.utf8), file: "g")
+        return try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
     }
 
     static let upstreams = """

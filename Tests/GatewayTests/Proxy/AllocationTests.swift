@@ -43,13 +43,29 @@ import Testing
             methods: ["GET"], headers: [RouteMatchConditions.Condition(name: "X-Beta", test: .absent)],
             query: [RouteMatchConditions.Condition(name: "old", test: .absent)], path: "/[a-z]*")
         configuration.routes[0].behavior = RouteBehavior(
-            rewrite: RouteRewrite(prefix: "/inner", host: "inner.test"),
+            rewrite: RouteRewrite(prefix: Template("/inner"), host: "inner.test"),
             requestHeaders: HeaderEdits(set: [.line("X-From", "{host}{path}{query}")], remove: ["X-Debug"]),
             responseHeaders: HeaderEdits(set: [.line("X-Id", "{requestId}")]), securityHeaders: true,
             allow: [try #require(IPNetwork(IPAddress(v4: 0x7f00_0000), prefixLength: 8))], cors: CORSPolicy(),
             errors: [ErrorPage(statuses: 500...599, body: Template("no"), replacesBackendErrors: true)])
         try expectNoAllocation(TestGateway(configuration, options: options))
         #expect(backend.requests.last?.startLine == "GET /inner/ HTTP/1.1")
+    }
+
+    @Test(.enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
+    func parametersAndCapturesDoNotAllocate() throws {
+        let backend = try TestBackend(responding: { _ in
+            "HTTP/1.1 200 OK\r\nLocation: http://test/c/7\r\nSet-Cookie: a=1; Path=/c/7\r\nContent-Length: 3\r\n\r\none"
+        })
+        var options = DataPlaneOptions(limits: TestGateway.limits)
+        options.threadName = "counted"
+        let route = """
+            { path: '/u/{id:[0-9]+}', match: { cookies: { a: false }, clients: ['127.0.0.0/8'] }, splitCookie: 's',
+              split: [{ upstream: 'a' }, { upstream: '\(backend.address)' }], rewrite: { path: '/c/{id}{rest}' },
+              responseHeaders: { statuses: { '200': { set: { X: '{port} {header}[Host] {arg}[a]' } } } } }
+            """
+        let configuration = try RouteFile.read(route, "upstreams: [{ name: 'a', backends: ['\(backend.address)'] }]")
+        try expectNoAllocation(TestGateway(configuration, options: options), target: "/u/7/x?a=1")
     }
 
     /// The capital letter in the protected path forces the router to check a second interpretation of every request
@@ -65,11 +81,11 @@ import Testing
         try expectNoAllocation(TestGateway(configuration, options: options))
     }
 
-    private func expectNoAllocation(_ gateway: TestGateway) throws {
+    private func expectNoAllocation(_ gateway: TestGateway, target: String = "/") throws {
         let client = try gateway.connect()
-        for _ in 0..<100 { #expect(try client.get().text == "one") }
+        for _ in 0..<100 { #expect(try client.get(target).text == "one") }
         allocation_counter_watch(try #require(AllocationTests.thread(named: "counted-0")))
-        for _ in 0..<1_000 { #expect(try client.get().text == "one") }
+        for _ in 0..<1_000 { #expect(try client.get(target).text == "one") }
         #expect(allocation_counter_value() == 0)
         allocation_counter_watch(0)
         gateway.pool.stop()

@@ -18,6 +18,25 @@ import Testing
         return String(field.prefix { $0 != ";" })
     }
 
+    @Test func upstreamsHaveCookiesOfTheirOwnAndAcceptTheSharedName() throws {
+        let backends = try ["one", "two"].map { try TestBackend(named: $0) }
+        let upstreams = ["web", "api"].map { name in
+            "{ name: '\(name)', sticky: { secret: 'a secret of sixteen' }, backends: \(backends.map { "\($0.address)" }) }"
+        }
+        let gateway = try TestGateway(
+            RouteFile.read(
+                "{ path: '/', upstream: 'web' }, { path: '/api', upstream: 'api' }",
+                "upstreams: [\(upstreams.joined(separator: ", "))]"))
+        let client = try gateway.connect()
+        let first = try client.get("/api")
+        let api = try cookie(first)
+        #expect(try api.hasPrefix("gwnode-backend-api=") && cookie(client.get()).hasPrefix("gwnode-backend-web="))
+        for cookie in [api, api, api.replacing("-api", with: ""), api.replacing("-api", with: "")] {
+            let response = try client.get("/api", fields: "Cookie: \(cookie)\r\n")
+            #expect(response.text == first.text && response["Set-Cookie"] == nil)
+        }
+    }
+
     @Test func cookieWorksOnEveryNodeAndIsReplacedWhenItsBackendIsDown() throws {
         let backends = try ["one", "two", "three"].map { try TestBackend(named: $0) }
         let gateway = try TestGateway(configuration(backends))

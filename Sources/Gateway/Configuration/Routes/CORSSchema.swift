@@ -14,12 +14,17 @@ extension Schema where Value == CORSPolicy? {
     ).rule(
         at: "credentials", { $0.map { !$0.credentials || $0.origins != .any } ?? true },
         message: "with credentials, any website could act as the user", hint: "set origins"
+    ).rule(
+        at: "credentials", { $0.map { !$0.credentials || !$0.origins.includesOpaqueOrigin } ?? true },
+        message: "with credentials, any website could act as the user, because all can send the origin \"null\"",
+        hint: "remove \"null\" from origins"
     ).orShorthand(.boolean) { $0 ? CORSPolicy() : nil }.map(write: { _ in "false" }) { $0 }
 
     private static var origins: SchemaField<[String]> {
         .optional(
-            "origins", .oneOrMore(.corsOrigin, upTo: 64), default: [anyOrigin],
-            "Allowed origins (scheme, host and port). A leading `*.` matches all subdomains; \"*\" matches any origin."
+            "origins", .oneOrMore(.corsOriginWithLevel, upTo: 64), default: [anyOrigin],
+            "Allowed origins (scheme, host and port). One `*` can stand for subdomains, a part of the first label or "
+                + "the port. \"*\" alone matches any origin, and \"null\" local files and sandboxed frames."
         ).example("[\"https://shop.example.org\", \"https://*.example.com\"]")
     }
 
@@ -60,33 +65,57 @@ extension Schema where Value == CORSPolicy? {
 }
 
 private let anyOrigin = "*"
+private let opaqueOrigin = "null"
+
+extension CORSPolicy.Origins {
+    fileprivate var includesOpaqueOrigin: Bool {
+        switch self {
+        case .any: true
+        case .only(let origins): origins.contains(.exact(opaqueOrigin))
+        }
+    }
+}
 
 extension CORSPolicy.Origin {
-    /// Creates an origin from text that `Schema.corsOrigin` has validated and normalized.
     fileprivate init(_ text: String) {
-        guard let range = text.firstRange(of: "://*.") else {
-            self = .exact(text)
-            return
-        }
-        let dot = text.index(before: range.upperBound)
-        self = .wildcard(scheme: text[..<range.lowerBound] + "://", suffix: String(text[dot...]))
+        let parts = text.split(separator: "*", omittingEmptySubsequences: false).map(String.init)
+        self = parts.count == 2 ? .wildcard(prefix: parts[0], suffix: parts[1]) : .exact(text)
     }
 }
 
 extension Schema where Value == String {
+    /// Released versions know an asterisk only as the first label, and do not know the opaque origin.
+    fileprivate static var corsOriginWithLevel: Schema {
+        let origin = corsOrigin
+        return Schema(origin.shape, write: origin.write) { node, reader in
+            guard let text = origin.read(node, &reader) else { return nil }
+            if text == opaqueOrigin || text != anyOrigin && text.contains("*") && !text.contains("://*.") {
+                reader.requireLevel(.third)
+            }
+            return text
+        }
+    }
+
     /// The schema of an origin, which it normalizes to the form that browsers send.
-    fileprivate static var corsOrigin: Schema {
+    private static var corsOrigin: Schema {
         let expected =
             "an origin such as \"https://example.org\", \"https://*.example.org\" or \"http://localhost:3000\", or \"*\""
         return text(expected) { text throws(SchemaValueError) in
-            if text == anyOrigin { return text }
+            if text == anyOrigin || text == opaqueOrigin { return text }
             let invalid = SchemaValueError(message: "\(quoted(text)) is not an origin", hint: "use \(expected)")
             guard let range = text.firstRange(of: "://") else { throw invalid }
             let scheme = text[..<range.lowerBound].lowercased()
             var host = text[range.upperBound...].lowercased()
             let defaultPort = scheme == "https" ? ":443" : scheme == "http" ? ":80" : nil
             if let defaultPort, host.hasSuffix(defaultPort) { host.removeLast(defaultPort.count) }
-            let baseHost = host.hasPrefix("*.") ? String(host.dropFirst(2)) : host
+            // An asterisk in the name must be followed by a domain, or it would match other owners' names.
+            let labels = host.split(separator: ".", omittingEmptySubsequences: false)
+            var baseHost = host
+            if host.hasPrefix("*.") {
+                baseHost.removeFirst(2)
+            } else if host.hasSuffix(":*") || labels.count > 2 && labels[0].contains("*") {
+                baseHost = host.replacing("*", with: "1", maxReplacements: 1)
+            }
             guard scheme.utf8.first.map({ 0x61...0x7a ~= $0 }) ?? false,
                 scheme.utf8.allSatisfy({ $0.isASCIILetterOrDigit || "+-.".utf8.contains($0) }),
                 isHostAndPort(baseHost)

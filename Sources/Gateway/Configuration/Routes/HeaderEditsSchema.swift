@@ -9,7 +9,23 @@ extension Schema where Value == HeaderEdits {
         HeaderEdits(set: changes.set, add: changes.add, remove: changes.remove, keep: keep)
     }.checkingNames
 
-    static let responseHeaders = object(of: changes(isAllowed: { isEditableInResponses($0) })).checkingNames
+    static let responseHeaders = object(of: responseChanges, SchemaFieldGroup(statuses, make: { $0 })) {
+        changes, byStatus in
+        var edits = changes
+        edits.byStatus = byStatus
+        return edits
+    }.checkingNames
+
+    private static let responseChanges = changes(isAllowed: { isEditableInResponses($0) })
+
+    private static var statuses: SchemaField<[StatusHeaderEdits]> {
+        let entries = Schema<[(ClosedRange<Int>, HeaderEdits)]>.byStatus(
+            object(of: responseChanges).checkingNames, from: 101, "a status")
+        return .optional(
+            "statuses", entries.map(write: { _ in "{}" }) { $0.map(StatusHeaderEdits.init) }, default: [],
+            "Further edits, keyed by status code or range. If several match, the narrowest range wins."
+        ).since(.third).example("{ \"500-599\": { set: { \"Retry-After\": \"60\" } } }")
+    }
 
     private static func isEditableInResponses(_ name: String) -> Bool {
         switch KnownField.named(name) {
@@ -76,19 +92,10 @@ extension HeaderEdits {
     }
 
     /// The lowercase names of the headers that these header edits mention.
-    fileprivate var names: [String] {
-        (set + add).map { $0.name.lowercased() } + (remove + keep).map { $0.lowercased() }
-    }
+    fileprivate var names: [String] { editedNames + keep.map { $0.lowercased() } }
 
     fileprivate var byteCount: Int {
-        (set + add).reduce(0) { sum, line in
-            line.value.parts.reduce(sum + line.name.utf8.count + 4) { sum, part in
-                switch part {
-                case .text(let text): sum + text.utf8.count
-                case .variable: sum
-                }
-            }
-        }
+        lines.reduce(0) { sum, line in line.value.texts.reduce(sum + line.name.utf8.count + 4) { $0 + $1.utf8.count } }
     }
 }
 

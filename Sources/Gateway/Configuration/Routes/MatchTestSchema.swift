@@ -60,13 +60,7 @@ extension Schema where Value == String {
             }
         }
         return Schema(text.shape, write: text.write) { node, reader in
-            if let escape = reader.droppedEscape(in: node) {
-                reader.report(
-                    at: node.offset, "\(quoted("\\" + escape)) means \(quoted(escape)) in a JSON5 string",
-                    "write the backslash twice, or use a class such as [0-9] or [.]")
-                return nil
-            }
-            return text.read(node, &reader)
+            reader.reportsDroppedEscape(in: node) ? nil : text.read(node, &reader)
         }.warning(
             unless: { !endsInOpenClass($0) }, message: "the `[` at the end is never closed",
             hint: "complete the class, as in [0-9], or write \\\\[ for the character itself")
@@ -79,9 +73,18 @@ extension Schema where Value == String {
 }
 
 extension SchemaReadingContext {
+    /// Reports a regex whose meaning JSON5 has changed by dropping a backslash, and returns whether it did.
+    mutating func reportsDroppedEscape(in node: JSON5Value) -> Bool {
+        guard let escape = droppedEscape(in: node) else { return false }
+        report(
+            at: node.offset, "\(quoted("\\" + escape)) means \(quoted(escape)) in a JSON5 string",
+            "write the backslash twice, or use a class such as [0-9] or [.]")
+        return true
+    }
+
     /// Returns the first character in a string literal that looks like a regex escape but has only one backslash, as in
     /// `\d`. JSON5 does not preserve such a backslash, which would silently change the regex.
-    fileprivate func droppedEscape(in node: JSON5Value) -> String? {
+    private func droppedEscape(in node: JSON5Value) -> String? {
         var literal = literal(of: node)
         while let start = literal.firstIndex(of: .backslash), let next = literal[(start + 1)...].first {
             if "dDwWsSbB.+*?()[]{}|^-/".utf8.contains(next) { return String(decoding: [next], as: UTF8.self) }

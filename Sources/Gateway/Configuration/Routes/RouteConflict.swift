@@ -1,13 +1,13 @@
 import HTTP
 import Model
 
-/// A conflict between two routes that match the same requests equally well. File order never breaks the tie, so this is
-/// an error.
+/// A route that is not more specific than an earlier one with the same host and path.
 struct RouteConflict: Equatable {
     enum Kind: Equatable {
-        /// The two routes have the same host, path, conditions and listeners.
+        /// The two routes match exactly the same requests, so the later one would get none.
         case duplicate(key: String)
-        case ambiguous
+        /// A request may match both routes, and then gets the earlier one. This needs feature level 3.
+        case tie
         /// So many routes share one host and path that testing each request against all of their conditions would be
         /// too slow.
         case tooMany(key: String)
@@ -18,19 +18,16 @@ struct RouteConflict: Equatable {
     var second: Int
     var kind: Kind
 
-    func message(firstOnLine line: Int) -> String {
+    /// Returns the error for this conflict, or nil if the order of the file resolves it.
+    func problem(firstOnLine line: Int) -> (message: String, hint: String)? {
         switch kind {
-        case .duplicate(let key): "\(quoted(key)) is listed twice"
-        case .ambiguous: "matches the same requests as the route on line \(line), and neither is more specific"
-        case .tooMany(let key): "there are more than \(RouteConflict.maxRoutesPerKey) routes for \(quoted(key))"
-        }
-    }
-
-    func hint(firstOnLine line: Int) -> String {
-        switch kind {
-        case .duplicate: "the first is on line \(line)"
-        case .ambiguous: "add a condition to the match of one of them"
-        case .tooMany: "use fewer routes, and let the backend distinguish the requests"
+        case .duplicate(let key): ("\(quoted(key)) is listed twice", "the first is on line \(line)")
+        case .tie: nil
+        case .tooMany(let key):
+            (
+                "there are more than \(RouteConflict.maxRoutesPerKey) routes for \(quoted(key))",
+                "use fewer routes, and let the backend distinguish the requests"
+            )
         }
     }
 
@@ -38,34 +35,46 @@ struct RouteConflict: Equatable {
 
     /// Returns the conflicts among the routes, at most one for each route.
     static func find(in routes: [Route]) -> [RouteConflict] {
-        var routesByKey: [HostPathKey: [Int]] = [:]
-        routesByKey.reserveCapacity(routes.count)
+        var entriesByKey: [HostPathKey: [Entry]] = [:]
+        entriesByKey.reserveCapacity(routes.count)
         var conflicts: [RouteConflict] = []
         for (index, route) in routes.enumerated() {
             var found: RouteConflict?
-            for key in route.hostPathKeys {
-                if found == nil { found = conflict(of: index, at: key, with: routesByKey[key] ?? [], in: routes) }
-                routesByKey[key, default: []].append(index)
+            for path in route.paths {
+                let segments = PathPattern(route.isCaseSensitive ? path : path.lowercased()).segments
+                let entry = Entry(index: index, rank: route.rank, regexes: PathPattern(path).segments.map(\.regex))
+                let shape = segments.map { if case .literal(let text) = $0 { text } else { "{}" } }
+                for host in route.hosts {
+                    let key = HostPathKey(host: host, path: "/" + shape.joined(separator: "/"), type: route.pathType)
+                    if found == nil || found?.kind == .tie {
+                        found = conflict(of: entry, at: key, with: entriesByKey[key] ?? [], in: routes) ?? found
+                    }
+                    entriesByKey[key, default: []].append(entry)
+                }
             }
             if let found { conflicts.append(found) }
         }
         return conflicts
     }
 
-    private static func conflict(of index: Int, at key: HostPathKey, with others: [Int], in routes: [Route])
+    private struct Entry {
+        var index: Int
+        var rank: Int
+        var regexes: [String?]
+    }
+
+    private static func conflict(of entry: Entry, at key: HostPathKey, with others: [Entry], in routes: [Route])
         -> RouteConflict?
     {
-        guard let first = others.first else { return nil }
         if others.count >= maxRoutesPerKey {
-            return RouteConflict(first: first, second: index, kind: .tooMany(key: key.description))
+            return RouteConflict(first: others[0].index, second: entry.index, kind: .tooMany(key: key.description))
         }
-        let (route, rank) = (routes[index], routes[index].rank)
-        guard let other = others.first(where: { routes[$0].rank == rank && !routes[$0].excludes(route) }) else {
-            return nil
+        let route = routes[entry.index]
+        let ties = others.filter { $0.rank == entry.rank && !routes[$0.index].excludes(route) }
+        if let same = ties.first(where: { $0.regexes == entry.regexes && routes[$0.index].hasConditions(of: route) }) {
+            return RouteConflict(first: same.index, second: entry.index, kind: .duplicate(key: key.description))
         }
-        let isDuplicate = routes[other].match == route.match && routes[other].listeners == route.listeners
-        return RouteConflict(
-            first: other, second: index, kind: isDuplicate ? .duplicate(key: key.description) : .ambiguous)
+        return ties.first.map { RouteConflict(first: $0.index, second: entry.index, kind: .tie) }
     }
 }
 
@@ -79,7 +88,16 @@ private struct HostPathKey: Hashable, CustomStringConvertible {
 }
 
 extension Route {
-    fileprivate var hostPathKeys: [HostPathKey] {
-        hosts.flatMap { host in paths.map { HostPathKey(host: host, path: $0, type: pathType) } }
+    fileprivate func hasConditions(of other: Route) -> Bool {
+        func normalized(_ match: RouteMatchConditions) -> RouteMatchConditions {
+            var match = match
+            match.methods.sort()
+            match.headers = match.headers.map { .init(name: $0.name.lowercased(), test: $0.test) }.sorted {
+                $0.name < $1.name
+            }
+            return match
+        }
+        return priority == other.priority && isCaseSensitive == other.isCaseSensitive
+            && Set(listeners) == Set(other.listeners) && normalized(match) == normalized(other.match)
     }
 }

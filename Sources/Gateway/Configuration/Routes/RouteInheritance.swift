@@ -15,6 +15,7 @@ struct RouteInheritance {
         guard case .object(var members) = file.content, let routes = members.firstIndex(where: { $0.key == "routes" }),
             case .array(let elements) = members[routes].value.content
         else { return file }
+        reader.routes.allParameters = Set(elements.flatMap(\.pathParameters))
         let inheritance = RouteInheritance(file, reader)
         let resolved = elements.enumerated().map { index, route in
             reader.inside(key: "routes") { reader in

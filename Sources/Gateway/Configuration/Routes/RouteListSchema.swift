@@ -1,4 +1,5 @@
 import Model
+import Posix
 
 extension Schema where Value == [Route] {
     static let routes = {
@@ -12,16 +13,16 @@ extension Schema where Value == [Route] {
                     "use at most \(GatewayConfiguration.Limit.hostPathPairs)")
                 return nil
             }
-            let conflicts = RouteConflict.find(in: routes)
-            for conflict in conflicts {
-                let line = reader.line(at: elements[conflict.first].offset)
-                reader.inside(index: conflict.second) {
-                    $0.report(
-                        at: elements[conflict.second].offset, conflict.message(firstOnLine: line),
-                        conflict.hint(firstOnLine: line))
+            var isValid = true
+            for conflict in RouteConflict.find(in: routes) {
+                reader.inside(index: conflict.second) { reader in
+                    guard let problem = conflict.problem(firstOnLine: reader.line(at: elements[conflict.first].offset))
+                    else { return reader.requireLevel(.third) }
+                    reader.report(at: elements[conflict.second].offset, problem.message, problem.hint)
+                    isValid = false
                 }
             }
-            return conflicts.isEmpty ? routes : nil
+            return isValid ? routes : nil
         }
     }()
 }

@@ -1,5 +1,6 @@
 import HTTP
 import Model
+import Posix
 
 extension Schema where Value == RouteMatchConditions {
     static let routeMatch = object(
@@ -18,8 +19,17 @@ extension Schema where Value == RouteMatchConditions {
         .optional(
             "path", Schema<String>.matchedPath, "Condition on the whole path."
         ).example("{ regex: \"/users/[0-9]+\" }"),
-        make: { methods, headers, query, path in
-            RouteMatchConditions(methods: methods, headers: headers, query: query, path: path)
+        .optional(
+            "cookies", conditions(key: checkCookieName), default: [],
+            "Cookies to match, with the same tests as headers."
+        ).since(.third).example("{ beta: \"1\" }"),
+        .optional(
+            "clients", .networks, default: [],
+            "Client networks to match. Other clients get the next best route. Default: all clients."
+        ).since(.third).example("[\"10.0.0.0/8\"]"),
+        make: { methods, headers, query, path, cookies, clients in
+            RouteMatchConditions(
+                methods: methods, headers: headers, query: query, path: path, cookies: cookies, clients: clients)
         })
 
     private static func conditions(
@@ -39,6 +49,12 @@ extension Schema where Value == RouteMatchConditions {
                 message: "\(quoted(name)) cannot be matched as a header", hint: "use the route's host key")
         }
         try checkHeaderName(name, isAllowed: { _ in true })
+    }
+
+    private static func checkCookieName(_ name: String) throws(SchemaValueError) {
+        guard 1...128 ~= name.utf8.count, name.utf8.allSatisfy(ASCIICharacterSet.token.contains) else {
+            throw SchemaValueError(message: "\(quoted(name)) is not a cookie name", hint: "use a name such as \"beta\"")
+        }
     }
 
     private static func checkParameterName(_ name: String) throws(SchemaValueError) {

@@ -43,29 +43,14 @@ extension Schema where Value == FixedRouteResponse {
 }
 
 extension Schema where Value == [ErrorPage] {
-    static let errorPages = Schema<[SchemaDictionaryEntry<ErrorPage>]>.entries(
-        of: page, maximumCount: 32,
-        key: { text throws(SchemaValueError) in
-            if errorStatuses(text) == nil {
-                throw SchemaValueError(
-                    message: "\(quoted(text)) is not an error status or a range",
-                    hint: "use one such as \"404\" or \"500-599\"")
+    static let errorPages = Schema<[(ClosedRange<Int>, ErrorPage)]>.byStatus(page, from: 400, "an error status")
+        .map(write: { _ in "{}" }) { entries in
+            entries.map { statuses, page in
+                var page = page
+                page.statuses = statuses
+                return page
             }
         }
-    ).map(write: { _ in "{}" }) { entries -> [ErrorPage] in
-        entries.map { entry in
-            var page = entry.value
-            page.statuses = errorStatuses(entry.key) ?? page.statuses
-            return page
-        }.sorted { $0.statuses.count < $1.statuses.count }
-    }.rule(
-        { pages in
-            !pages.indices.contains { index in
-                pages[..<index].contains {
-                    $0.statuses.count == pages[index].statuses.count && $0.statuses.overlaps(pages[index].statuses)
-                }
-            }
-        }, message: "two ranges of the same size overlap", hint: "make one of them narrower")
 
     private static let page = Schema<ErrorPage>.object(
         .required("body", .body, "Body of the error page. The status code does not change.").example(
@@ -77,10 +62,6 @@ extension Schema where Value == [ErrorPage] {
         ).example("true"),
         make: { ErrorPage(statuses: 400...599, body: $0, type: $1, replacesBackendErrors: $2) })
 
-    private static func errorStatuses(_ text: String) -> ClosedRange<Int>? {
-        guard let range = ClosedRange(statuses: text), range.lowerBound >= 400 else { return nil }
-        return range
-    }
 }
 
 extension Schema where Value == String {

@@ -22,3 +22,29 @@ extension GatewayConfiguration {
         }
     }
 }
+
+extension GatewayConfiguration {
+    /// Whether no two sticky upstreams that serve the same host have the same cookie name.
+    var hasDistinctStickyCookies: Bool {
+        let cookies = Dictionary(
+            upstreams.compactMap { upstream in upstream.sticky.map { (upstream.name, $0.cookie) } }
+        ) { first, _ in first }
+        guard Set(cookies.values).count < cookies.count else { return true }
+        var owners: [String: String] = [:]
+        return routes.allSatisfy { route in
+            route.upstreams.allSatisfy { upstream in
+                guard let cookie = cookies[upstream] else { return true }
+                return route.hosts.allSatisfy {
+                    owners.updateValue(upstream, forKey: "\($0) \(cookie)") ?? upstream == upstream
+                }
+            }
+        }
+    }
+}
+
+extension RouteBehavior {
+    /// The settings that shape a response without restricting access or needing a backend.
+    var forUnmatchedRequests: RouteBehavior {
+        RouteBehavior(responseHeaders: responseHeaders, securityHeaders: securityHeaders, cors: cors, errors: errors)
+    }
+}

@@ -4,14 +4,23 @@ import Posix
 extension Schema where Value == Route {
     /// The schema of an element of `routes`, read after policies and defaults have been merged into it.
     static let route = object(
-        of: selector, RouteActionSchema.group, policies, InheritableRouteSettings.group
-    ) { (selector: RouteSelector, action: RouteAction, _: [String], settings: InheritableRouteSettings) in
-        Route(
+        of: selector, RouteActionSchema.group, splitCookie, policies, InheritableRouteSettings.group
+    ) {
+        (selector: RouteSelector, action: RouteAction, cookie: String?, _: [String], settings: InheritableRouteSettings)
+        in
+        var route = Route(
             name: selector.name, hosts: selector.hosts, paths: selector.paths, pathType: selector.pathType,
             match: selector.match,
             listeners: selector.listeners, everyHost: selector.everyHost, action: action, policy: settings.policy,
             behavior: settings.behavior)
-    }.rule(
+        (route.isCaseSensitive, route.priority, route.splitCookie) = (
+            selector.isCaseSensitive, selector.priority, cookie
+        )
+        return route
+    }.withPathParameters { node, _ in node.pathParameters }.warningAboutIneffectiveKeys.rule(
+        at: "splitCookie", { $0.splitCookie == nil || $0.upstreams.count > 1 },
+        message: "the route has no split", hint: "add split, or use sticky in the upstream to keep clients on a backend"
+    ).rule(
         at: "everyHost", { !$0.everyHost || $0.hosts == [.any] },
         message: "the route has its own host", hint: "remove host or everyHost"
     ).rule(
@@ -27,6 +36,8 @@ extension Schema where Value == Route {
         var match: RouteMatchConditions
         var listeners: [String]
         var everyHost: Bool
+        var isCaseSensitive: Bool
+        var priority: Int
     }
 
     /// The route's `policies` key. It is only validated here, because `RouteInheritance` has already merged the
@@ -42,13 +53,20 @@ extension Schema where Value == Route {
         ).since(.second).example("[\"api\"]"), make: { $0 })
 
     private static let selector = SchemaFieldGroup(
-        name, host, path, pathType, match, listeners, everyHost,
-        make: { name, hosts, paths, type, match, listeners, everyHost in
+        name, host, path, pathType, caseSensitive, match, listeners, everyHost, priority,
+        make: { name, hosts, paths, type, isCaseSensitive, match, listeners, everyHost, priority in
             let paths = type == .exact ? paths : paths.map(withoutTrailingSlash)
             return RouteSelector(
                 name: name, hosts: hosts, paths: paths, pathType: type, match: match, listeners: listeners,
-                everyHost: everyHost)
+                everyHost: everyHost, isCaseSensitive: isCaseSensitive, priority: priority)
         })
+
+    private static let splitCookie = SchemaFieldGroup(
+        SchemaField<String?>.optional(
+            "splitCookie", Schema<String>.name,
+            "Name of a cookie that the gateway sets to keep each browser on one upstream of the split. "
+                + "Default: clients are assigned by address."
+        ).since(.third).example("\"release\""), make: { $0 })
 
     private static var name: SchemaField<String?> {
         .optional("name", Schema<String>.name.distinct(), "Name of the route, used in metrics, messages and commands.")
@@ -65,8 +83,9 @@ extension Schema where Value == Route {
 
     private static var path: SchemaField<[String]> {
         .optional(
-            "path", .oneOrMore(.routePath, upTo: 100), default: ["/"],
-            "Path prefixes to match, in whole segments: \"/api\" matches \"/api/users\" but not \"/apis\"."
+            "path", .oneOrMore(.pathPattern, upTo: 100), default: ["/"],
+            "Path prefixes to match, in whole segments: \"/api\" matches \"/api/users\" but not \"/apis\". "
+                + "A segment such as `{id}` or `{id:[0-9]+}` is a parameter."
         ).optional(since: .third).required(unless: "host").example("[\"/api\", \"/v1\"]")
     }
 
@@ -78,8 +97,11 @@ extension Schema where Value == Route {
     }
 
     private static var match: SchemaField<RouteMatchConditions> {
-        .optional("match", .routeMatch, default: .all, "Additional conditions on the method, headers, query and path.")
-            .since(.second).example("{ methods: [\"POST\"], headers: { \"X-Beta\": \"1\" } }")
+        .optional(
+            "match", .routeMatch, default: .all,
+            "Additional conditions on the method, headers, query, path, cookies and client."
+        )
+        .since(.second).example("{ methods: [\"POST\"], headers: { \"X-Beta\": \"1\" } }")
     }
 
     private static var listeners: SchemaField<[String]> {
@@ -97,6 +119,20 @@ extension Schema where Value == Route {
             "everyHost", .boolean, default: false,
             "Let a route without host compete with each host's own routes, so that the longer path wins."
         ).since(.second).example("true")
+    }
+
+    private static var caseSensitive: SchemaField<Bool> {
+        .optional(
+            "caseSensitive", .boolean, default: true,
+            "Whether the case of ASCII letters matters in path and its regular expressions."
+        ).since(.third).example("false")
+    }
+
+    private static var priority: SchemaField<Int> {
+        .optional(
+            "priority", .integer(-10_000...10_000), default: 0,
+            "Among the routes that match a request, the highest priority wins, however specific the others are."
+        ).since(.third).example("10")
     }
 
     private static func withoutTrailingSlash(_ path: String) -> String {

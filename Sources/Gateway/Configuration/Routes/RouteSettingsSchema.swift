@@ -29,9 +29,9 @@ struct InheritableRouteSettings: Sendable {
 
     static let policySchema = Schema.object(
         of: SchemaFieldGroup(name, make: { $0 }), group
-    ) { (name: String, _: InheritableRouteSettings) in name }
+    ) { (name: String, _: InheritableRouteSettings) in name }.withPathParameters { $1.allParameters }
 
-    static let defaultsSchema = Schema.object(of: group)
+    static let defaultsSchema = Schema.object(of: group).withPathParameters { $1.allParameters }
 
     /// The maximum number of policies (named sets of shared route settings) that one route can list.
     static let maximumPolicies = 16
@@ -192,22 +192,8 @@ extension InheritableRouteSettings {
     }
 }
 
-extension Schema where Value == RouteRewrite {
-    fileprivate static let rewrite = object(
-        .optional(
-            "replacePrefix", Schema<String>.routePath,
-            "Replaces the matched path prefix. On the route \"/api\", \"/\" turns \"/api/users\" into \"/users\"."
-        ).example("\"/v2\""),
-        .optional(
-            "host", Schema<String>.hostField, "Host header to send to backends. Default: the one that the client sent."
-        )
-        .example("\"shop.internal\""),
-        make: { prefix, host in RouteRewrite(prefix: prefix, host: host) }
-    ).orShorthand(Schema<String>.routePath.shape) { [JSON5Member(implied: "replacePrefix", $0)] }
-}
-
 extension Schema where Value == [IPNetwork] {
-    fileprivate static var networks: Schema { array(of: .network.distinct(), count: 0...256) }
+    static var networks: Schema { array(of: .network.distinct(), count: 0...256).readOnce() }
 }
 
 extension Schema where Value == UInt64? {

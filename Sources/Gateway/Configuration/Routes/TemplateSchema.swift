@@ -1,10 +1,11 @@
 import HTTP
 import Model
+import Posix
 
 extension Schema where Value == Template {
     /// The schema of the body of a local response or error page.
     static var body: Schema {
-        template("a string of at most \(FixedRouteResponse.maxBodyBytes) bytes") {
+        template("a string of at most \(FixedRouteResponse.maxBodyBytes) bytes", isFreeText: true) {
             $0.utf8.count <= FixedRouteResponse.maxBodyBytes
         }
     }
@@ -37,21 +38,52 @@ extension Schema where Value == Template {
             hint: "use {url} or another placeholder")
     }
 
-    private static func template(_ expected: String, isValid: @escaping @Sendable (String) -> Bool) -> Schema {
-        text(expected) { text throws(SchemaValueError) in
+    /// - Parameter isFreeText: Whether the text may well contain what looks like another gateway's variables, as scripts do.
+    static func template(_ expected: String, isFreeText: Bool = false, isValid: @escaping @Sendable (String) -> Bool)
+        -> Schema
+    {
+        let source = Schema<String>.text(expected) { text throws(SchemaValueError) in
             guard isValid(text) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not allowed here", hint: "use \(expected)")
             }
-            do throws(Template.UnknownVariableError) {
-                return try Template(parsing: text)
+            return text
+        }
+        return Schema(source.shape) { node, reader in
+            guard let text = source.read(node, &reader) else { return nil }
+            let parameters = reader.routes.parameters
+            do throws(Template.SyntaxError) {
+                let template = try Template(parsing: text, parameters: parameters)
+                if !template.captures.isEmpty || template.parts.contains(.variable(.port)) {
+                    reader.requireLevel(.third)
+                }
+                if let (variable, hint) = ForeignVariableHints.first(in: template, parameters, isFreeText: isFreeText) {
+                    reader.warn(
+                        at: node.offset, "\(quoted(variable)) is not a placeholder and is sent as it stands", hint)
+                }
+                return template
             } catch {
-                let known = Template.Variable.allCases.map { "{\($0.rawValue)}" }
-                throw SchemaValueError(
-                    message: "\(quoted("{\(error.name)}")) is unknown",
-                    hint: SchemaReadingContext.suggestion(
-                        for: "{\(error.name)}", among: known, else: "use a known placeholder")
-                        + "; for literal text, write \(quoted("{{\(error.name)}"))")
+                reader.report(at: node.offset, error.message, error.hint(parameters))
+                return nil
             }
+        }.readOnce()
+    }
+}
+
+extension Template.SyntaxError {
+    fileprivate var message: String {
+        switch self {
+        case .unknownPlaceholder(let name): "\(quoted("{\(name)}")) is unknown"
+        case .missingName(let source): "\(quoted("{\(source.rawValue)}")) needs a name"
+        }
+    }
+
+    fileprivate func hint(_ parameters: Set<String>) -> String {
+        switch self {
+        case .unknownPlaceholder(let name):
+            let known = (parameters.sorted() + Template.Variable.allCases.map(\.rawValue)).map { "{\($0)}" }
+            return SchemaReadingContext.suggestion(for: "{\(name)}", among: known, else: "use a known placeholder")
+                + "; a parameter must be in every path of the route; for literal text, write \(quoted("{{\(name)}"))"
+        case .missingName(let source): return "write {\(source.rawValue)}[name]"
         }
     }
 }
@@ -65,9 +97,10 @@ extension Template {
             case .text(let text): text
             case .variable(.scheme): "https"
             case .variable(.host): "host"
+            case .variable(.port): "1"
             case .variable(.path), .variable(.rest): "/"
             case .variable(.query): "?"
-            case .variable(.client), .variable(.requestId), .variable(.consumer), .variable(.url): "@"
+            case .variable(.client), .variable(.requestId), .variable(.consumer), .variable(.url), .capture: "@"
             }
         }.joined()
         // A redirect path must not start with `//`, which browsers read as a scheme-relative URL with another host.
@@ -82,7 +115,7 @@ extension Template.Part {
     fileprivate func starts(with start: String) -> Bool {
         switch self {
         case .text(let text): text.hasPrefix(start)
-        case .variable: false
+        case .variable, .capture: false
         }
     }
 }

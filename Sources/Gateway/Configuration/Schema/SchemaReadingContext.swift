@@ -49,6 +49,8 @@ struct SchemaReadingContext {
     /// it.
     private(set) var levelRequirement: FeatureLevelRequirement?
 
+    var routes = RouteReadingState()
+
     init(source: ConfigurationSourceText) { self.source = source }
 
     mutating func inside<Result>(key: String, _ body: (inout SchemaReadingContext) -> Result) -> Result {

@@ -114,7 +114,7 @@ public enum RequestHeadWriter {
             output.write(head.path, of: source)
         }
         if head.hasQuery {
-            output.write(.questionMark)
+            output.write(edits.pathHasQuery ? UInt8(ascii: "&") : .questionMark)
             output.write(head.query, of: source)
         }
         output.write(" HTTP/1.1\r\n")

@@ -7,6 +7,7 @@ public struct ResponseHeadWriteOptions: @unchecked Sendable {
     public var date: HTTPDate
     /// Header lines that the gateway adds to final responses, but not to interim (1xx) ones.
     public var edits: AddedHeaderLines
+    public var addsVia = true
 
     public init(
         framing: BodyFraming, announcesClose: Bool, clientVersion: HTTPVersion, date: HTTPDate,
@@ -47,7 +48,7 @@ public enum ResponseHeadWriter {
             output.write("\r\n")
         }
         if !head.traits.isInterim { settings.edits.write(to: &output) }
-        output.write(HopFieldWriter.via(head.traits.version))
+        if settings.addsVia { output.write(HopFieldWriter.via(head.traits.version)) }
         writeConnection(head, source, fields, settings, &output)
         writeFraming(head, settings, &output)
         output.write("\r\n")

@@ -35,6 +35,8 @@ public struct RequestHeadEdits: @unchecked Sendable {
     /// nil, the path is forwarded unchanged.
     public var pathSuffix: HeadByteRange?
     public var pathPrefix = UnsafeRawBufferPointer.empty
+    /// Whether `pathPrefix` ends with a query, to which the client's query is appended.
+    public var pathHasQuery = false
     /// The Host value to send to the backend, or empty to keep the host that the client requested.
     public var host = UnsafeRawBufferPointer.empty
 

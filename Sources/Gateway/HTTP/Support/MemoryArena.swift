@@ -8,6 +8,7 @@ public final class MemoryArena {
     private var blocks: [UnsafeMutableRawPointer] = []
     private var free = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private var internedStrings: [String: UnsafeRawBufferPointer] = [:]
+    private var recentlyShared: [ObjectIdentifier: [(settings: Any, copy: UnsafeRawPointer)]] = [:]
     private let blockSize: Int
 
     /// Creates an empty arena.
@@ -38,6 +39,20 @@ public final class MemoryArena {
         let copy = UnsafeRawBufferPointer(copy(Array(text.utf8)))
         internedStrings[text] = copy
         return copy
+    }
+
+    /// Returns the copy that was recently made from equal settings, or else copies the result of `make`. Routes that
+    /// inherit a setting thus share its compiled form. Comparing is cheaper than hashing here, because inherited values
+    /// share their storage.
+    public func shared<Settings: Equatable, Value>(for settings: Settings, _ make: () -> Value) -> UnsafePointer<Value>
+    {
+        let recent = recentlyShared[ObjectIdentifier(Value.self)] ?? []
+        if let known = recent.first(where: { $0.settings as? Settings == settings }) {
+            return known.copy.assumingMemoryBound(to: Value.self)
+        }
+        let value = copy(make())
+        recentlyShared[ObjectIdentifier(Value.self)] = [(settings, UnsafeRawPointer(value))] + recent.prefix(7)
+        return value
     }
 
     private func allocate(_ size: Int) -> UnsafeMutableRawPointer {

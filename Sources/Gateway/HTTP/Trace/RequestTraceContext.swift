@@ -155,7 +155,7 @@ public struct TraceIDGenerator {
 
     /// Returns a random span ID, which is never zero.
     @inline(__always)
-    mutating func nextSpanID() -> UInt64 {
+    public mutating func nextSpanID() -> UInt64 {
         let span = low.next()
         return span == 0 ? 1 : span
     }

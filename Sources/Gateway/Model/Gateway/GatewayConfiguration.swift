@@ -14,8 +14,10 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package var spreadsAddresses: Bool
     /// The ports that serve clients. There is at least one listener, and listener names and ports are unique.
     package var listeners: [Listener]
-    /// The routes in file order. The order does not affect routing; see `Route`.
+    /// The routes in file order, which only decides between equally specific ones; see `Route`.
     package var routes: [Route]
+    /// The settings of `routeDefaults` that also shape the 404 for a request without a route.
+    package var unmatchedBehavior = RouteBehavior.none
     /// The named groups of backends. Names are unique. An upstream that no route uses is allowed, and its backends are
     /// still health-checked.
     package var upstreams: [Upstream]

@@ -1,174 +1,138 @@
 import HTTP
 import Model
 
-/// Finds the route for a request: the most specific host with a matching path, then its longest path, then the first
-/// route there whose conditions hold. Routes with more conditions are tried first.
+/// Finds the route for a request, by the precedence that `Route` describes.
 ///
-/// If a path has a single route without conditions, the hash lookup alone decides.
+/// A depth-first search of the trie visits paths from the most to the least specific. It skips every subtree without a
+/// higher priority than the best match so far, so in a configuration without priorities the first match ends it.
 struct RouteMatcher {
-    /// The candidate routes for one host and path. A list is needed only for several routes, conditions or an exact
-    /// match.
-    private struct CandidateList {
-        var candidates: UnsafeBufferPointer<Candidate>
-        /// The entry in `paths` for the same host's next shorter route path, which is tried if none of these candidate
-        /// routes matches.
-        var parent: Int32
-        var parentLength: Int32
-    }
+    private typealias Match = UnsafePointer<RouteCandidate>
 
-    private struct Candidate {
-        var planIndex: Int32
-        var isExact: Bool
-        /// Whether the next candidate route for this host and path is equally specific.
-        var tiesWithNext = false
-        var conditions: UnsafePointer<CompiledRouteConditions>?
-    }
-
-    private struct Match {
-        var planIndex: Int32
-        var length: Int
-        var isExact: Bool
-    }
-
-    private static let noMatch: Int32 = -1
-
-    /// Maps host and path to a route plan index or, for values from -2 downward, to the candidate list at index `-2 -
-    /// value`.
-    private let paths: PathPrefixTable
-    private let candidateLists: UnsafeBufferPointer<CandidateList>
+    private let trie: RouteTrie
+    private let candidates: UnsafeBufferPointer<RouteCandidate>
+    /// The index in `candidates` at which those of each node start.
+    private let candidateStarts: UnsafeBufferPointer<Int32>
+    private let anyHostRoot: UnsafePointer<RouteTrie.Node>?
+    private let everyHostRoot: UnsafePointer<RouteTrie.Node>?
     private let hasHosts: Bool
-    private let hasRoutesForEveryHost: Bool
+    private let maxPriority: Int16
     /// The length of the longest domain after `*.` among the routes' wildcard hosts, which bounds the suffixes of a
     /// request's host that need a lookup.
     private let maxWildcardLength: Int
 
     /// Builds the matcher. Plan indices number all pairs of route and path, in the order of the routes and then of
     /// their paths.
-    init(_ routes: [Route], in arena: MemoryArena) {
-        var found: [PathPrefixTable.Key: [(rank: Int, choice: Candidate)]] = [:]
-        found.reserveCapacity(routes.count)
-        var planIndex: Int32 = 0
-        var compiledConditions: [CompiledRouteConditions.Settings: UnsafePointer<CompiledRouteConditions>] = [:]
-        for route in routes {
-            let conditions = CompiledRouteConditions.Settings(route).map { source in
-                let conditions = compiledConditions[source] ?? arena.copy(CompiledRouteConditions(source, in: arena))
-                compiledConditions[source] = conditions
-                return conditions
-            }
-            let candidate = {
-                Candidate(planIndex: planIndex, isExact: route.pathType == .exact, conditions: conditions)
-            }
-            for path in route.paths {
-                for (scope, host) in route.hosts.flatMap({ $0.scopes(ofEvery: route.everyHost) }) {
-                    found[PathPrefixTable.Key(scope, host: host, path: path), default: []].append(
-                        (route.rank, candidate()))
-                }
-                planIndex += 1
-            }
-        }
-        var values: [PathPrefixTable.Key: Int32] = [:]
-        values.reserveCapacity(found.count)
-        var keysWithLists: [PathPrefixTable.Key] = []
-        for (key, candidates) in found {
-            if candidates.count == 1, !candidates[0].choice.isExact, candidates[0].choice.conditions == nil {
-                values[key] = candidates[0].choice.planIndex
-            } else {
-                values[key] = -2 - Int32(keysWithLists.count)
-                keysWithLists.append(key)
-            }
-        }
-        candidateLists = arena.copy(
-            keysWithLists.map { key in
-                var sorted = found[key]!.sorted { left, right in
-                    left.choice.isExact == right.choice.isExact ? left.rank > right.rank : left.choice.isExact
-                }
-                for index in sorted.indices.dropLast() {
-                    let (left, next) = (sorted[index], sorted[index + 1])
-                    sorted[index].choice.tiesWithNext =
-                        left.rank == next.rank && left.choice.isExact == next.choice.isExact
-                }
-                let parent = sequence(first: key, next: \.parent).dropFirst().first { values[$0] != nil }
-                return CandidateList(
-                    candidates: arena.copy(sorted.map(\.choice)), parent: parent.flatMap { values[$0] } ?? Self.noMatch,
-                    parentLength: Int32(parent?.pathLength ?? 0))
-            })
-        paths = PathPrefixTable(values.map { (key: $0.key, value: $0.value) }, in: arena)
+    init(_ routes: [Route], as interpretation: BackendPathInterpretation = [], in arena: MemoryArena) {
+        let builder = RouteMatcherBuilder(routes, as: interpretation, in: arena)
+        let (all, starts) = builder.candidates()
+        trie = RouteTrie(builder.trie, in: arena)
+        candidates = arena.copy(all)
+        candidateStarts = arena.copy(starts)
+        anyHostRoot = trie.root(.any, host: .empty)
+        everyHostRoot = trie.root(.every, host: .empty)
         hasHosts = routes.contains { $0.hosts != [.any] }
-        hasRoutesForEveryHost = routes.contains(where: \.everyHost)
+        maxPriority = all.map(\.priority).max() ?? 0
         maxWildcardLength = routes.lazy.flatMap(\.hosts).map(\.wildcardLength).max() ?? 0
     }
 
     /// Returns the plan index of the best matching route, or nil if no route matches.
     ///
-    /// - Parameter isPreferred: Breaks ties between equally specific routes. In a valid configuration, routes tie only
-    ///   under a `BackendPathInterpretation` that makes their paths equal.
+    /// - Parameter isPreferred: Breaks ties between routes whose paths are equal only under a
+    ///   `BackendPathInterpretation`.
     func planIndex(
         of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable,
         preferring isPreferred: (Int32) -> Bool = { _ in true }
     ) -> Int32? {
-        let name = UnsafeRawBufferPointer(rebasing: request.source[request.head.host.range])
-        let host = name.bytes
-        guard hasHosts else {
-            return bestMatch(.any, host, from: host.byteCount, request, fields, isPreferred)?.planIndex
+        var best: Match?
+        forEachRoot(of: UnsafeRawBufferPointer(rebasing: request.source[request.head.host.range])) { root in
+            search(root, from: 0, request, fields, isPreferred, &best)
+            return best?.pointee.priority != maxPriority
         }
-        let everyHostMatch =
-            hasRoutesForEveryHost ? bestMatch(.every, host, from: host.byteCount, request, fields, isPreferred) : nil
-        if let hostMatch = bestMatch(.exact, host, from: 0, request, fields, isPreferred) {
-            return RouteMatcher.moreSpecific(hostMatch, everyHostMatch)
-        }
-        var position = max(1, host.byteCount - maxWildcardLength - 1)
-        while position < host.byteCount {
-            if ByteScanner.byte(host, position) == .period,
-                let hostMatch = bestMatch(.wildcard, host, from: position + 1, request, fields, isPreferred)
+        if let hostMatch = best, let everyHostRoot {
+            var everyHostMatch: Match?
+            search(everyHostRoot, from: 0, request, fields, isPreferred, &everyHostMatch)
+            if let other = everyHostMatch?.pointee,
+                (other.priority, other.pathRank) > (hostMatch.pointee.priority, hostMatch.pointee.pathRank)
             {
-                return RouteMatcher.moreSpecific(hostMatch, everyHostMatch)
+                return other.planIndex
             }
-            position += 1
         }
-        return bestMatch(.any, host, from: host.byteCount, request, fields, isPreferred)?.planIndex
+        if let anyHostRoot { search(anyHostRoot, from: 0, request, fields, isPreferred, &best) }
+        return best?.pointee.planIndex
     }
 
-    /// A route for all hosts wins over the host's own route if its path is more specific.
-    private static func moreSpecific(_ hostMatch: Match, _ everyHostMatch: Match?) -> Int32 {
-        guard let everyHostMatch else { return hostMatch.planIndex }
-        let isMoreSpecific =
-            everyHostMatch.length > hostMatch.length
-            || everyHostMatch.length == hostMatch.length && everyHostMatch.isExact && !hostMatch.isExact
-        return isMoreSpecific ? everyHostMatch.planIndex : hostMatch.planIndex
+    /// Returns whether a route of `host` has a path that starts with a literal segment and covers `path`, whatever its
+    /// conditions are.
+    func hasSpecificRoute(host: UnsafeRawBufferPointer, path: UnsafeRawBufferPointer) -> Bool {
+        func covers(_ node: UnsafePointer<RouteTrie.Node>, from start: Int) -> Bool {
+            if start > 0, candidates(at: node).contains(where: { !$0.isExact || start == path.count }) { return true }
+            guard start < path.count else { return false }
+            var end = start
+            let segment = path.segment(after: &end)
+            if let child = trie.literalChild(of: node, segment), covers(child, from: end) { return true }
+            return start > 0 && trie.parameterChild(of: node).map { covers($0, from: end) } == true
+        }
+        var isCovered = anyHostRoot.map { covers($0, from: 0) } ?? false
+        forEachRoot(of: host) { root in
+            isCovered = isCovered || covers(root, from: 0)
+            return !isCovered
+        }
+        return isCovered
+    }
+
+    /// Visits the root of each host pattern that matches `host`, the most specific first, while `body` returns true.
+    @inline(__always)
+    private func forEachRoot(of host: UnsafeRawBufferPointer, _ body: (UnsafePointer<RouteTrie.Node>) -> Bool) {
+        guard hasHosts else { return }
+        if let root = trie.root(.exact, host: host), !body(root) { return }
+        var position = max(1, host.count - maxWildcardLength - 1)
+        while position < host.count {
+            position += 1
+            guard host[position - 1] == .period else { continue }
+            let suffix = UnsafeRawBufferPointer(rebasing: host[position...])
+            if let root = trie.root(.wildcard, host: suffix), !body(root) { return }
+        }
+    }
+
+    /// Replaces `best` if a route at or below `node` matches and takes precedence over it.
+    ///
+    /// - Parameter start: The offset in the request's path at which the segments that led to `node` end.
+    private func search(
+        _ node: UnsafePointer<RouteTrie.Node>, from start: Int, _ request: RouteMatchInput,
+        _ fields: borrowing HeaderFieldTable, _ isPreferred: (Int32) -> Bool, _ best: inout Match?
+    ) {
+        if let best, best.pointee.priority >= node.pointee.maxPriority { return }
+        if start < request.path.count, node.pointee.hasChildren {
+            var end = start
+            let segment = request.path.segment(after: &end)
+            if let child = trie.literalChild(of: node, segment) {
+                search(child, from: end, request, fields, isPreferred, &best)
+            }
+            if !segment.isEmpty, let child = trie.parameterChild(of: node) {
+                search(child, from: end, request, fields, isPreferred, &best)
+            }
+            if let best, best.pointee.priority >= node.pointee.maxPriority { return }
+        }
+        let candidates = candidates(at: node)
+        var match: Match?
+        for index in candidates.indices {
+            let candidate = candidates.baseAddress! + index
+            if let best, best.pointee.priority >= candidate.pointee.priority { break }
+            if match?.pointee.configuredPath != candidate.pointee.configuredPath,
+                candidate.pointee.matches(request, fields, isWholePath: start == request.path.count)
+            {
+                match = candidate
+                if isPreferred(candidate.pointee.planIndex) { break }
+            }
+            if match != nil, !candidate.pointee.tiesWithNext { break }
+        }
+        best = match ?? best
     }
 
     @inline(__always)
-    private func bestMatch(
-        _ scope: PathPrefixTable.HostScope, _ host: RawSpan, from start: Int, _ request: RouteMatchInput,
-        _ fields: borrowing HeaderFieldTable, _ isPreferred: (Int32) -> Bool
-    ) -> Match? {
-        let path = request.path
-        guard let found = paths.longestPrefix(scope, host: host, from: start, path: path.bytes) else { return nil }
-        if found.value >= 0 { return Match(planIndex: found.value, length: found.length, isExact: false) }
-        return choose(found, request, fields, isPreferred)
-    }
-
-    private func choose(
-        _ found: PathPrefixTable.Match, _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable,
-        _ isPreferred: (Int32) -> Bool
-    ) -> Match? {
-        var (value, length) = (found.value, found.length)
-        while value <= -2 {
-            let list = candidateLists[Int(-2 - value)]
-            let isFullPath = request.path.count == max(1, length)
-            var match: Match?
-            for candidate in list.candidates {
-                if !candidate.isExact || isFullPath,
-                    candidate.conditions?.pointee.matches(for: request, fields) != false
-                {
-                    match = Match(planIndex: candidate.planIndex, length: length, isExact: candidate.isExact)
-                    if isPreferred(candidate.planIndex) { return match }
-                }
-                if match != nil, !candidate.tiesWithNext { return match }
-            }
-            (value, length) = (list.parent, Int(list.parentLength))
-        }
-        return value == RouteMatcher.noMatch ? nil : Match(planIndex: value, length: length, isExact: false)
+    private func candidates(at node: UnsafePointer<RouteTrie.Node>) -> UnsafeBufferPointer<RouteCandidate> {
+        let id = Int(node.pointee.id)
+        return UnsafeBufferPointer(rebasing: candidates[Int(candidateStarts[id])..<Int(candidateStarts[id &+ 1])])
     }
 }
 
@@ -177,14 +141,6 @@ extension HostPattern {
         switch self {
         case .wildcard(let name): name.utf8.count
         case .exact, .any: 0
-        }
-    }
-
-    fileprivate func scopes(ofEvery everyHost: Bool) -> [(PathPrefixTable.HostScope, String)] {
-        switch self {
-        case .exact(let name): [(.exact, name)]
-        case .wildcard(let name): [(.wildcard, name)]
-        case .any: everyHost ? [(.any, ""), (.every, "")] : [(.any, "")]
         }
     }
 }

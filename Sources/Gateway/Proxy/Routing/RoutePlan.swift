@@ -31,11 +31,12 @@ struct RoutePlan {
         static let cache = Features(rawValue: 1 << 15)
         /// The route is served even on a listener that redirects all other requests; see `Route.precedesRedirects`.
         static let bypassesListenerRedirect = Features(rawValue: 1 << 16)
+        static let splitCookie = Features(rawValue: 1 << 24)
 
         /// The route features that affect the request that is sent to the backend.
         static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache]
         static let affectingResponses: Features = [
-            .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache,
+            .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache, .splitCookie,
         ]
         /// The route features that process the body of the backend's response.
         static let affectingBodies: Features = [.compression, .cache]
@@ -55,10 +56,11 @@ struct RoutePlan {
     private(set) var addresses: UnsafePointer<ClientIPAccessList>?
     private(set) var cors: UnsafePointer<CompiledCORSPolicy>?
     private(set) var responseSource: UnsafePointer<ResponseSource>?
+    let captures: UnsafePointer<RequestCaptures>?
     let split: UnsafePointer<WeightedSplit>?
     let rewrite: UnsafePointer<PathRewrite>?
     let requestHeaders: UnsafePointer<CompiledHeaderEdits>?
-    private(set) var responseHeaders: UnsafePointer<CompiledHeaderEdits>?
+    private(set) var responseHeaders: UnsafePointer<ResponseHeaderEdits>?
     private(set) var securityHeaders: UnsafePointer<SecurityHeaders>?
     private(set) var errorPages: UnsafePointer<ErrorPages>?
     private(set) var mirror: UnsafePointer<CompiledRouteMirror>?
@@ -81,7 +83,7 @@ struct RoutePlan {
         limits: [String: RateLimitWithStats], providers: [AuthProvider], issuers: [String: JWTIssuer],
         in arena: MemoryArena
     ) {
-        let behavior = route.behavior
+        let (behavior, pattern) = (route.behavior, PathPattern(path))
         var features: Features = behavior.accessLog ? [] : .skipsAccessLog
         if route.precedesRedirects { features.insert(.bypassesListenerRedirect) }
         /// Compiles a policy into the arena and sets its feature flag. Returns nil if the route does not use the
@@ -95,36 +97,57 @@ struct RoutePlan {
             features.insert(needsVariables(policy) ? [feature, .variables] : feature)
             return arena.copy(policy)
         }
-        addresses = compile(.addresses, if: !behavior.allow.isEmpty || !behavior.deny.isEmpty) {
+        /// Like `compile`, but routes with equal `settings` share the result.
+        func share<Policy>(
+            _ feature: Features, for settings: some Equatable, if isEnabled: Bool,
+            needsVariables: (Policy) -> Bool = { _ in false }, _ make: () -> Policy
+        ) -> UnsafePointer<Policy>? {
+            guard isEnabled else { return nil }
+            let policy = arena.shared(for: settings, make)
+            features.insert(needsVariables(policy.pointee) ? [feature, .variables] : feature)
+            return policy
+        }
+        addresses = share(
+            .addresses, for: [behavior.allow, behavior.deny], if: !behavior.allow.isEmpty || !behavior.deny.isEmpty
+        ) {
             ClientIPAccessList(allow: behavior.allow, deny: behavior.deny, in: arena)
         }
         cors = behavior.cors.flatMap { cors in
-            compile(.cors, if: true, needsVariables: { _ in true }) { CompiledCORSPolicy(cors, in: arena) }
+            share(.cors, for: cors, if: true, needsVariables: { _ in true }) { CompiledCORSPolicy(cors, in: arena) }
         }
         responseSource = ResponseSource(route.action, in: arena).map { arena.copy($0) }
         if responseSource != nil { features.formUnion([.responseSource, .variables]) }
         split = route.action.shares.flatMap { shares in
-            compile(.split, if: shares.count > 1) { WeightedSplit(shares, targets: targets.upstreams, in: arena) }
+            compile(.split, if: shares.count > 1) {
+                WeightedSplit(shares, targets: targets.upstreams, cookie: route.splitCookie, in: arena)
+            }
         }
-        rewrite = compile(.rewrite, if: behavior.rewrite != .none) {
-            PathRewrite(behavior.rewrite, of: path, in: arena)
+        if split?.pointee.usesCookie == true { features.formUnion([.splitCookie, .variables]) }
+        rewrite = compile(.rewrite, if: behavior.rewrite != .none, needsVariables: \.needsVariables) {
+            PathRewrite(route, path: pattern, in: arena)
         }
         var requestEdits = behavior.requestHeaders
         // Strip the identity headers of auth providers even on a route without `auth`, so that clients cannot forge
         // them. On a route with `auth`, `RouteAuthRules` strips them instead.
         if behavior.auth.isEmpty { requestEdits.remove += behavior.foreignIdentityHeaders(of: providers) }
-        requestHeaders = compile(.requestHeaders, if: requestEdits != .none, needsVariables: \.needsVariables) {
+        requestHeaders = share(
+            .requestHeaders, for: requestEdits, if: requestEdits != .none, needsVariables: \.needsVariables
+        ) {
             CompiledHeaderEdits(requestEdits, in: arena)
         }
-        responseHeaders = compile(
-            .responseHeaders, if: behavior.responseHeaders != .none, needsVariables: \.needsVariables
+        let responseEdits = ResponseHeaderEdits.Settings(route)
+        responseHeaders = share(
+            .responseHeaders, for: responseEdits, if: behavior.responseHeaders != .none,
+            needsVariables: \.needsVariables
         ) {
-            CompiledHeaderEdits(behavior.responseHeaders, in: arena)
+            ResponseHeaderEdits(responseEdits, in: arena)
         }
-        securityHeaders = compile(.securityHeaders, if: behavior.securityHeaders) {
-            SecurityHeaders(excluding: behavior.responseHeaders, in: arena)
+        securityHeaders = share(.securityHeaders, for: true, if: behavior.securityHeaders) {
+            SecurityHeaders(in: arena)
         }
-        errorPages = compile(.errorPages, if: !behavior.errors.isEmpty, needsVariables: { !$0.areConstant }) {
+        errorPages = share(
+            .errorPages, for: behavior.errors, if: !behavior.errors.isEmpty, needsVariables: \.needsVariables
+        ) {
             ErrorPages(behavior.errors, in: arena)
         }
         mirror = behavior.mirror.flatMap { mirror in
@@ -145,11 +168,32 @@ struct RoutePlan {
         self.limits = compile(.rateLimits, if: !routeLimits.isEmpty) {
             CompiledRateLimits(routeLimits, route: route.label, in: arena)
         }
+        let signIn = providers.compactMap { provider -> Template? in
+            guard case .forward(let settings) = provider.kind, behavior.auth.contains(.provider(provider.name)) else {
+                return nil
+            }
+            return settings.signIn
+        }
+        captures =
+            (features.contains(.variables) ? RequestCaptures(route, path: pattern, signIn: signIn, in: arena) : nil)
+            .map { arena.copy($0) }
         self.features = features
         target = targets.upstreams.first ?? -1
         maxBodyBytes = behavior.bodyBytes ?? clients.maxBodyBytes
         counters = runtime.counters
-        segmentCount = RawPathPrefixLocator.count(of: path)
+        segmentCount = pattern.prefixSegments.count
+    }
+
+    /// Compiles the plan for requests without a route, or returns nil if `behavior` leaves their 404 unchanged.
+    static func unmatched(
+        _ behavior: RouteBehavior, clients: CompiledClientPolicy, counters: RouteCountersOwner, in arena: MemoryArena
+    ) -> UnsafePointer<RoutePlan>? {
+        guard behavior != .none else { return nil }
+        return arena.copy(
+            RoutePlan(
+                Route(paths: ["/"], action: .split([]), behavior: behavior), path: "/",
+                targets: RouteUpstreamIndexMap.RouteTargets(upstreams: [], mirror: -1), clients: clients,
+                runtime: counters, limits: [:], providers: [], issuers: [:], in: arena))
     }
 
     static let peerRefusalStatus: UInt16 = 421

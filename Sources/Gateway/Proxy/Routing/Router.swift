@@ -1,5 +1,6 @@
 import HTTP
 import Model
+import Posix
 
 /// Selects the route for a request, and detects requests that must be refused because a backend could interpret them as
 /// being for a better-protected route. Workers and `gwnode explain` both use it.
@@ -12,7 +13,7 @@ struct Router {
         var conflict: PathAmbiguityCheck.Conflict?
     }
 
-    private let matcher: RouteMatcher
+    let matcher: RouteMatcher
     private let ambiguityCheck: PathAmbiguityCheck?
     /// For each route plan, whether the gateway responds to CORS preflights itself.
     private let hasCORS: UnsafeBufferPointer<Bool>
@@ -29,10 +30,13 @@ struct Router {
     ///   - source: The message that was parsed into `head` and `fields`.
     ///   - listener: The hash of the listener's name.
     func route(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64,
+        client: IPAddress
     ) -> Decision? {
+        let path = head.normalizedPath(of: source, fields)
         let request = RouteMatchInput(
-            head: head, source: source, listener: listener, path: head.normalizedPath(of: source, fields))
+            head: head, source: source, listener: listener, client: client, path: path,
+            mayHaveUppercase: ByteScanner.plainPathEnd(path.bytes) < path.count)
         if head.traits.method == .options, let planIndex = preflightPlanIndex(of: request, fields) {
             return Decision(planIndex: planIndex)
         }

@@ -17,6 +17,8 @@ package final class RoutingTable: @unchecked Sendable {
     let targets: UnsafeBufferPointer<CompiledUpstream>
     /// The compiled policies for each path of each route, in configuration order.
     let plans: UnsafeBufferPointer<RoutePlan>
+    /// The policies for the 404 of a request without a route, or nil if there are none.
+    let unmatchedPlan: UnsafePointer<RoutePlan>?
     package let upstreamNames: [String]
     let clients: CompiledClientPolicy
     let tracing: CompiledTracingPolicy
@@ -25,7 +27,7 @@ package final class RoutingTable: @unchecked Sendable {
     /// One past the highest backend ID (`CompiledBackend.runtimeID`) in use. A worker sizes its array of connection
     /// pools by this.
     package let runtimeIDBound: Int
-    private let router: Router
+    let router: Router
     /// Keeps the backends' counters and health state alive, because each `CompiledBackend` points to them without a
     /// reference count.
     private let runtimes: [BackendCountersOwner]
@@ -107,7 +109,8 @@ package final class RoutingTable: @unchecked Sendable {
         self.runtimes = runtimes
         self.upstreamRuntimes = upstreamRuntimes
         self.tlsClients = tlsClients
-        self.routeRuntimes = routeRuntimes
+        let unmatchedCounters = RouteCountersOwner(workers: registry.workers)
+        self.routeRuntimes = routeRuntimes + [unmatchedCounters]
         self.limits = Dictionary(limits) { first, _ in first }
         self.issuers = Dictionary(issuers) { first, _ in first }
         workers = registry.workers
@@ -129,6 +132,8 @@ package final class RoutingTable: @unchecked Sendable {
             }
         }
         self.plans = allocateCopy(plans)
+        unmatchedPlan = RoutePlan.unmatched(
+            configuration.unmatchedBehavior, clients: clients, counters: unmatchedCounters, in: arena)
         router = Router(configuration.routes, rateLimits: configuration.rateLimits, in: arena)
     }
 
@@ -171,9 +176,10 @@ package final class RoutingTable: @unchecked Sendable {
     ///   - listener: The hash of the listener's name.
     @inline(__always)
     func route(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64,
+        client: IPAddress
     ) -> Router.Decision? {
-        router.route(head, of: source, fields, listener: listener)
+        router.route(head, of: source, fields, listener: listener, client: client)
     }
 }
 

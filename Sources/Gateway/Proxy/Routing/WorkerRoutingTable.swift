@@ -6,6 +6,7 @@ struct WorkerRoutingTable {
     let table: Unmanaged<RoutingTable>
     let targets: UnsafeBufferPointer<CompiledUpstream>
     let plans: UnsafeBufferPointer<RoutePlan>
+    let unmatchedPlan: UnsafePointer<RoutePlan>?
     let clients: CompiledClientPolicy
     let consumers: APIConsumerLookupTables
     let tracing: CompiledTracingPolicy
@@ -21,6 +22,7 @@ struct WorkerRoutingTable {
         self.table = .passRetained(table)
         targets = table.targets
         plans = servesPeers ? allocateCopy(table.plans.map(\.forPeers)) : table.plans
+        unmatchedPlan = servesPeers ? nil : table.unmatchedPlan
         clients = servesPeers ? table.clients.forPeers : table.clients
         consumers = table.consumers.index
         tracing = table.tracing
@@ -35,10 +37,13 @@ struct WorkerRoutingTable {
 
     @inline(__always)
     func route(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64,
+        client: IPAddress
     ) -> Router.Decision? {
-        table._withUnsafeGuaranteedRef { $0.route(head, of: source, fields, listener: listener) }
+        table._withUnsafeGuaranteedRef { $0.route(head, of: source, fields, listener: listener, client: client) }
     }
+
+    var matcher: RouteMatcher { table._withUnsafeGuaranteedRef { $0.router.matcher } }
 }
 
 /// The routing tables of one worker: the current one, and older ones until their last request ends.

@@ -1,9 +1,11 @@
 import Configuration
+import Model
+import Posix
 import Testing
 
 @testable import GatewayTestKit
 
-/// Tests that routes are rejected if only their order in the file could decide between them.
+/// Tests that a route is rejected if an earlier one takes all of its requests.
 @Suite struct RouteConflictTests {
     private func problems(_ routes: String) -> [String] {
         do {
@@ -35,20 +37,33 @@ import Testing
     }
 
     private static let duplicate = "routes[1]: \"* /a\" is listed twice"
-    private static let ambiguous =
-        "routes[1]: matches the same requests as the route on line 1, and neither is more specific"
 
     @Test(arguments: [
-        ("", "", duplicate), ("", "everyHost: true", duplicate), ("", "path: ['/b', '/a/']", duplicate),
-        ("match: { headers: { A: '1' } }", "match: { headers: { a: '1' } }", ambiguous),
-        ("match: { headers: { A: '1' } }", "match: { headers: { B: '1' } }", ambiguous),
-        ("match: { methods: ['GET'] }", "match: { methods: ['HEAD'] }", ambiguous),
-        ("match: { query: { a: { regex: '.*' } } }", "match: { query: { a: { regex: 'b' } } }", ambiguous),
-        ("listeners: ['http']", "listeners: ['http', 'internal']", ambiguous),
+        ("", ""), ("", "everyHost: true"), ("", "path: ['/b', '/a/']"),
+        ("match: { headers: { A: '1' } }", "match: { headers: { a: '1' } }"),
     ])
-    func rejectsAmbiguousRoutes(one: String, other: String, expected: String) {
+    func rejectsDuplicates(one: String, other: String) {
         let second = other.contains("path:") ? "{ upstream: 'a', \(other) }" : route(other)
-        #expect(problems("\(route(one)), \(second)") == [expected])
+        #expect(problems("\(route(one)), \(second)") == [Self.duplicate])
+    }
+
+    @Test func parametersDifferByTheirRegexesAndNotByTheirNames() {
+        let first = "{ path: '/a/{id}', upstream: 'a' }"
+        #expect(
+            problems("\(first), { path: '/a/{name}', upstream: 'a' }") == ["routes[1]: \"* /a/{}\" is listed twice"])
+        #expect(problems("\(first), { path: '/a/{id:[0-9]+}', upstream: 'a' }") == [])
+    }
+
+    /// Released versions refuse these files.
+    @Test(arguments: [
+        ("match: { headers: { A: '1' } }", "match: { headers: { B: '1' } }"),
+        ("match: { methods: ['GET'] }", "match: { methods: ['HEAD'] }"),
+        ("match: { path: { regex: '/a/[0-9]+/b' } }", "match: { path: { regex: '/a/[0-9]+/c' } }"),
+        ("listeners: ['http']", "listeners: ['http', 'internal']"),
+    ])
+    func tiesNeedTheThirdFeatureLevel(one: String, other: String) throws {
+        let loaded = try RouteFile.load("\(route(one)), \(route(other))", RouteFile.upstreams)
+        #expect(loaded.levelRequirement?.level == .third)
     }
 
     @Test func oneHostAndPathHasABoundedNumberOfRoutes() {

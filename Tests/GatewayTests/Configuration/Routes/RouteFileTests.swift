@@ -24,7 +24,7 @@ import Testing
                     action: .upstream("orders"),
                     policy: RouteUpstreamOverrides(timeouts: .init(response: .seconds(10))),
                     behavior: RouteBehavior(
-                        rewrite: RouteRewrite(prefix: "/"),
+                        rewrite: RouteRewrite(prefix: Template("/")),
                         requestHeaders: HeaderEdits(
                             set: [HeaderLine(name: "X-Env", value: Template("prod"))], remove: ["X-Debug"]),
                         securityHeaders: true, cors: CORSPolicy(origins: .only([.exact("https://shop.example.org")])),
@@ -178,7 +178,7 @@ import Testing
 
     @Test(arguments: [
         ("[\"https://shop.example.org:443\"]", CORSPolicy.Origins.only([.exact("https://shop.example.org")])),
-        ("\"HTTP://*.Example.org:8080\"", .only([.wildcard(scheme: "http://", suffix: ".example.org:8080")])),
+        ("\"HTTP://*.Example.org:8080\"", .only([.wildcard(prefix: "http://", suffix: ".example.org:8080")])),
         ("\"*\"", .any),
     ])
     func normalizesOriginsLikeBrowsers(written: String, expected: CORSPolicy.Origins) throws {

@@ -48,7 +48,7 @@ import Testing
     @Test func shortFormsAreExpandedBeforeMerging() throws {
         let route = try route(
             "upstream: 'a', rewrite: { host: 'a.internal' }, cors: false", defaults: "rewrite: '/v2', cors: true")
-        #expect(route.behavior.rewrite == RouteRewrite(prefix: "/v2", host: "a.internal"))
+        #expect(route.behavior.rewrite == RouteRewrite(prefix: Template("/v2"), host: "a.internal"))
         #expect(route.behavior.cors == nil)
     }
 

@@ -1,3 +1,4 @@
+import HTTP
 import Model
 import Posix
 import Testing
@@ -7,8 +8,17 @@ import Testing
     private let sticky = StickySessionSettings(cookie: "where", secret: "a secret of sixteen")
 
     private func find(_ field: String, name: String = "where") -> StickyToken? {
-        let (name, field) = (Array(name.utf8), Array(field.utf8))
-        return StickyToken(cookie: name.span.bytes, in: field.span.bytes)
+        let fields = HeaderFieldTable()
+        var head = RequestHead()
+        head.fieldCount = 1
+        let line = Array("Cookie\(field)".utf8)
+        fields[0] = HeaderField(
+            name: HeadByteRange(from: 0, to: 6), value: HeadByteRange(from: 6, to: line.count), known: .unknown)
+        return line.withUnsafeBytes { line in
+            Array(name.utf8).withUnsafeBytes { name in
+                head.cookie(name, in: line, fields) { StickyToken($0) != nil }.flatMap { StickyToken($0) }
+            }
+        }
     }
 
     @Test func tokenDependsOnUpstreamBackendAndSecret() {

@@ -73,7 +73,7 @@ import Testing
     }
 
     private static let shop = CORSPolicy(
-        origins: .only([.exact("https://shop.test"), .wildcard(scheme: "https://", suffix: ".shop.test")]),
+        origins: .only([.exact("https://shop.test"), .wildcard(prefix: "https://", suffix: ".shop.test")]),
         methods: ["GET", "PUT"], headers: ["X-A"], exposedHeaders: ["X-B"], credentials: true)
 
     @Test func respondsToPreflightsLocally() throws {

@@ -26,7 +26,7 @@ import Testing
 
         mutating func behavior(around name: String) -> RouteBehavior {
             var behavior = RouteBehavior(auth: pick([[], [.provider("one")]]))
-            behavior.rewrite = pick([.none, .none, RouteRewrite(prefix: "/", host: "inner.test")])
+            behavior.rewrite = pick([.none, .none, RouteRewrite(prefix: Template("/"), host: "inner.test")])
             let edited = editable.contains(name) ? name : pick(editable)
             // A public page may depend on the consumer only through the header that it names in Vary.
             let line = HeaderLine.line(edited, pick(["fixed", "{scheme}", edited == name ? "{consumer}" : "other"]))

@@ -63,6 +63,67 @@ import Testing
         #expect(response["Referrer-Policy"] == nil)
     }
 
+    @Test func placeholdersInsertNamedValues() throws {
+        let value = "{id} {port} {header}[x-a] {arg}[b] {cookie}[c] [{header}[X-None]] {other_id}"
+        let harness = try RouteHarness(
+            file: "{ path: ['/u/{id}', '/v/w/{id}'], upstream: 'main', policies: ['p'] }",
+            "policies: [{ name: 'p', requestHeaders: { set: { X: '\(value)' } } }]")
+        for path in ["/u/7", "/v/w/7"] {
+            _ = try harness.request(
+                "\(path)?b=%0d%0a", host: "a:81", fields: ["X-A: one", "Cookie: d=1", "Cookie: cc=2; c=3"])
+            #expect(harness.lastBackendRequest?["X"] == "7 81 one %0d%0a 3 [] {other_id}")
+        }
+    }
+
+    @Test(
+        arguments: [
+            (200, "max-age=60", nil), (304, "max-age=60", nil), (404, "max-age=5", nil), (410, "private", nil),
+            (500, "private", "60"), (503, "private", "1"),
+        ] as [(Int, String, String?)])
+    func editsDependOnTheStatus(status: Int, lifetime: String, retryAfter: String?) throws {
+        let statuses = """
+            '404': { set: { 'Cache-Control': 'max-age=5' } }, '500-599': { set: { 'Retry-After': '60' } },
+            '503': { set: { 'Retry-After': '1' } }
+            """
+        let harness = try RouteHarness(
+            file:
+                "{ path: '/', upstream: 'main', responseHeaders: { set: { 'Cache-Control': 'max-age=60' }, statuses: { \(statuses) } } }",
+            "routeDefaults: { responseHeaders: { remove: ['Via'] } }", status: status,
+            responding: "Cache-Control: private\r\nContent-Length: 0\r\n\r\n")
+        let response = try harness.request("/")
+        #expect(response.all("Cache-Control") == [lifetime] && response["Retry-After"] == retryAfter)
+        #expect(response["Via"] == nil)
+    }
+
+    @Test func fixedResponsesGetAllHeadersButTheGatewaysErrorsDoNot() throws {
+        let lines = "'Retry-After': '9', 'Content-Type': 'text/csv', 'Cache-Control': 'max-age=9', Other: '1'"
+        let harness = try RouteHarness(
+            file:
+                "{ path: '/', deny: ['192.0.2.1'], respond: { status: 503, body: 'a' }, responseHeaders: { set: { \(lines) } } }"
+        )
+        let fixed = try harness.request("/")
+        #expect(fixed["Retry-After"] == "9" && fixed.all("Content-Type") == ["text/csv"])
+        #expect(fixed["Cache-Control"] == "max-age=9")
+        let denied = try harness.request("/", fields: ["X-Forwarded-For: 192.0.2.1"])
+        #expect(denied.status == 403 && denied["Other"] == "1" && denied["Content-Type"] != "text/csv")
+        #expect(denied["Retry-After"] == nil && denied["Cache-Control"] == nil)
+    }
+
+    @Test func everyResponseHasOneAllowedOrigin() throws {
+        let harness = try RouteHarness(
+            file: "{ path: '/a', upstream: 'main', responseHeaders: { set: { 'Access-Control-Allow-Origin': '*' } } }",
+            "routeDefaults: { cors: { origins: ['http://localhost:*', 'https://pr-*.shop.test', 'null'] } }")
+        for origin in ["http://localhost:3000", "https://pr-7.shop.test", "null"] {
+            for (target, status) in [("/a", 200), ("/b", 404)] {
+                let response = try harness.request(target, fields: ["Origin: \(origin)"])
+                #expect(response.status == status && response.all("Access-Control-Allow-Origin") == [origin])
+            }
+        }
+        for origin in ["http://localhost.evil.test", "https://pr-7.shop.test.evil.test", "https://shop.test"] {
+            #expect(try harness.request("/a", fields: ["Origin: \(origin)"])["Access-Control-Allow-Origin"] == nil)
+        }
+    }
+
     @Test func rejectsBodiesOverTheRoutesLimit() throws {
         let route = Route(
             paths: ["/small"], action: .upstream("main"), behavior: RouteBehavior(bodyBytes: 4))

@@ -41,6 +41,46 @@ import Testing
         #expect(response["Location"] == location)
     }
 
+    @Test(arguments: [
+        ("https://example.org{rest}{host}", "/old/7", "https://example.org/shop.test"),
+        ("https://example.org{query}{header}[X]", "/old/7", "https://example.org/%40other.test"),
+        ("https://example.org{rest}.html", "/old/7", "https://example.org/.html"),
+        ("https://example.org/{rest}", "/old/7/a", "https://example.org/a"),
+        ("/new?from=old{query}", "/old/7?a=1", "/new?from=old&a=1"), ("/new{query}&b=2", "/old/7", "/new?b=2"),
+        ("/new{query}?b=2", "/old/7?a=1", "/new?a=1&b=2"),
+        ("/login?next={path}{query}", "/old/7?a", "/login?next=/old/7?a"),
+        ("/{id}?q={arg}[q]&id={id}", "/old/a&b?q=c+d%26", "/a&b?q=c%20d%26&id=a%26b"),
+        ("/{arg}[to]", "/old/7?to=//evil.test", "/%2F%2Fevil.test"),
+    ])
+    func redirectsKeepTheirHostAndJoinTheirParts(to: String, target: String, location: String) throws {
+        let harness = try RouteHarness(file: "{ path: '/old/{id}', redirect: { to: '\(to)' } }")
+        #expect(try harness.request(target, fields: ["X: @other.test"])["Location"] == location)
+    }
+
+    @Test func anErrorPageReplacesOnlyTheContent() throws {
+        let harness = try RouteHarness(
+            file: """
+                { path: '/app', upstream: 'main', rewrite: '/', securityHeaders: true, responseHeaders: { remove: ['Server'] },
+                  errors: { '401': { body: 'Sorry.', backends: true } } }
+                """, status: 401,
+            responding:
+                "WWW-Authenticate: Basic\r\nSet-Cookie: a=1; Path=/\r\nServer: x\r\nETag: \"1\"\r\nX-Frame-Options: DENY\r\n"
+                + "Content-Type: image/png\r\nAccess-Control-Allow-Origin: *\r\nContent-Length: 1\r\n\r\nx")
+        let response = try harness.request("/app")
+        #expect(response.text == "Sorry." && response.all("Content-Type") == ["text/plain; charset=utf-8"])
+        #expect(response["WWW-Authenticate"] == "Basic" && response["Set-Cookie"] == "a=1; Path=/app")
+        #expect(response["Access-Control-Allow-Origin"] == "*" && response.all("X-Frame-Options").count == 1)
+        #expect(response["Server"] == nil && response["ETag"] == nil)
+    }
+
+    @Test func anErrorNamesTheRequestButNoAddress() throws {
+        let gone = try closingBackend()
+        let response = try RouteHarness(file: "{ path: '/', upstream: '\(gone.address)' }").request("/")
+        let id = try #require(gone.requests.first?["X-Request-Id"])
+        #expect(response.status == 502 && response["X-Request-Id"] == id)
+        #expect(response.text.contains(id) && !response.text.contains("127.0.0.1"))
+    }
+
     @Test func routesServeStaticResponses() throws {
         let robots = FixedRouteResponse(body: .parsed("User-agent: *\nDisallow: {path}\n"))
         let page = FixedRouteResponse(status: 503, body: .parsed("<p>{path}{query}</p>"), type: "text/html")
@@ -76,10 +116,11 @@ import Testing
         let harness = try RouteHarness([Route(path: "/there", upstream: "main")])
         let response = try harness.request("/")
         #expect(response.startLine == "HTTP/1.1 404 Not Found")
-        #expect(response.text == "404 Not Found: no route for this host and path\n")
+        let id = try #require(response["X-Request-Id"])
+        #expect(response.text == "404 Not Found: no route for this host and path (request \(id))\n")
         #expect(
             response.fields.filter { !$0.hasPrefix("Date: ") } == [
-                "Content-Type: text/plain; charset=utf-8", "Content-Length: 47",
+                "Content-Type: text/plain; charset=utf-8", "X-Request-Id: \(id)", "Content-Length: 90",
             ])
     }
 

@@ -14,7 +14,7 @@ import Testing
         ("/api", "/", "/%61pi/a%2Fb%20c", "/a%2Fb%20c"), ("/api", "/", "/x/../api/.//y", "/y"),
     ])
     func thePrefixIsReplacedInWholeSegments(path: String, prefix: String, target: String, sent: String) throws {
-        let harness = try RouteHarness(path: path, RouteBehavior(rewrite: RouteRewrite(prefix: prefix)))
+        let harness = try RouteHarness(path: path, RouteBehavior(rewrite: RouteRewrite(prefix: Template(prefix))))
         #expect(try harness.request(target).status == 200)
         #expect(harness.lastBackendRequest?.startLine == "GET \(sent) HTTP/1.1")
         #expect(harness.lastBackendRequest?["X-Forwarded-Prefix"] == (path == "/" ? nil : path))
@@ -27,7 +27,7 @@ import Testing
         "/v1/%2e%2e;a=b/admin", "/v1/..\\admin",
     ])
     func rejectsEncodedPathTraversal(target: String) throws {
-        let harness = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
+        let harness = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: Template("/public"))))
         #expect(try harness.request(target).status == 400)
         #expect(harness.backend.requests.isEmpty)
     }
@@ -35,7 +35,7 @@ import Testing
     /// Covers backends that percent-decode, strip segment parameters, or treat a backslash as a slash, in any
     /// combination.
     @Test func randomPathsNeverEscapeThePrefix() throws {
-        let harness = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
+        let harness = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: Template("/public"))))
         let pieces = [
             "/", "/", "//", ".", "..", "%2e", "%2E%2e", "%2F", "%5c", ";", ";a=b", "a", "admin", "v1", "%61", "?",
         ]
@@ -83,7 +83,7 @@ import Testing
 
     @Test(arguments: ["/v1/../admin", "/v1/%2E%2e/admin", "/v1//../../admin"])
     func dotSegmentsAreResolvedBeforeRouting(target: String) throws {
-        let harness = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
+        let harness = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: Template("/public"))))
         #expect(try harness.request(target).status == 404)
         #expect(harness.backend.requests.isEmpty)
     }
@@ -101,20 +101,74 @@ import Testing
         ("http://inner.test/login?to=/", "/app/login?to=/"), ("http://inner.test", "/app"),
         // A client that connected without TLS is redirected to HTTPS.
         ("https://inner.test/login", "\(TestPKI.isTLSForced ? "" : "https://shop.test")/app/login"),
-        ("http://127.0.0.1:99/x", "/app/x"),
+        ("http://127.0.0.1/x", "/app/x"), ("http://127.0.0.1:99/x", "http://127.0.0.1:99/x"),
         ("https://else.test/login", "https://else.test/login"), ("//else.test/x", "//else.test/x"), ("next", "next"),
         ("http://inner.test//else.test", "/app/else.test"), ("mailto:a@b.test", "mailto:a@b.test"),
     ])
     func rewritesLocationOfBackendRedirects(location: String, translated: String) throws {
         let harness = try RouteHarness(
-            path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/", host: "inner.test")), status: 302,
+            path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: Template("/"), host: "inner.test")), status: 302,
             responding: "Location: \(location)\r\nContent-Length: 0\r\n\r\n")
         #expect(try harness.request("/app/x").all("Location") == [translated])
     }
 
+    @Test(arguments: [
+        ("path: '/shop/', rewrite: '/v2/'", "/shop/cart", "/v2/cart"),
+        ("path: '/shop', rewrite: '/v2/'", "/shop", "/v2/"),
+        ("path: '/', pathType: 'exact', rewrite: '/index.html'", "/?a", "/index.html?a"),
+        ("path: '/u/{id}', rewrite: '/c/{id}'", "/u/7/x", "/c/7/x"),
+        ("path: '/u/{id}/orders', rewrite: { path: '/v2/{id}/o{rest}' }", "//u//a%2Fb/orders/1?x", "/v2/a%2Fb/o/1?x"),
+        ("path: '/u/{user_id}', rewrite: { path: '/v2/{user_id}/{rest}{query}' }", "/u/7/x?a", "/v2/7/x?a"),
+        ("path: '/a', rewrite: { path: '/fixed' }", "/a/b?c", "/fixed?c"),
+        ("path: '/a', rewrite: { path: '{rest}/index.html' }", "/a/b/", "/b/index.html"),
+        ("path: '/a', rewrite: { path: '{rest}' }", "/a", "/"),
+        ("path: '/a', rewrite: { path: '/b/{path}' }", "/a/x", "/b/a/x"),
+        (
+            "path: '/p/{id}', rewrite: { path: '/i.php?id={id}' }", "/p/1&admin=1%20?b=2",
+            "/i.php?id=1%26admin%3D1%20&b=2"
+        ),
+        ("path: '/API', caseSensitive: false, rewrite: '/v2'", "/aPi/Users", "/v2/Users"),
+    ])
+    func rewritesWithOneSlashAtEachJoint(route: String, target: String, sent: String) throws {
+        let harness = try RouteHarness(file: "{ upstream: 'main', \(route) }")
+        #expect(try harness.request(target).status == 200)
+        #expect(harness.lastBackendRequest?.startLine == "GET \(sent) HTTP/1.1")
+    }
+
+    @Test(arguments: [
+        ("'/'", "Location: http://shop.test/login", "http://shop.test/app/login"),
+        ("'/'", "Location: http://shop.test/sso/auth?a", "http://shop.test/sso/auth?a"),
+        ("'/'", "Location: https://shop.test:8443/realms/x", "https://shop.test:8443/realms/x"),
+        ("'/'", "Location: http://BACKEND/x", "/app/x"), ("'/'", "Location: http://shop.test:PORT/x", "/app/x"),
+        ("'/'", "Content-Location: /x", "/app/x"), ("'/'", "Refresh: 5; url=/x", "5; url=/app/x"),
+        ("'/v2/'", "Location: /v2/cart", "/app/cart"), ("'/app/v2'", "Location: /app/v2/x", "/app/x"),
+        ("{ path: '/v2{rest}' }", "Location: /v2/x", "/app/x"), ("{ path: '/fixed' }", "Location: /fixed", "/fixed"),
+        ("{ replacePrefix: '/', locations: false }", "Location: /x", "/x"),
+        ("{ locations: true }", "Location: http://BACKEND/app/x", "/app/x"),
+        ("'/'", "Set-Cookie: __Host-id=1; Path=/; Secure", "__Host-id=1; Path=/; Secure"),
+        ("{ replacePrefix: '/', cookies: false }", "Set-Cookie: a=1; Path=/", "a=1; Path=/"),
+    ])
+    func translatesOnlyWhatBelongsToTheBackend(rewrite: String, line: String, expected: String) throws {
+        let harness = try RouteHarness(
+            file:
+                "{ path: '/app', upstream: 'main', rewrite: \(rewrite) }, { path: '/sso', respond: {} }, { path: '/', respond: {} }",
+            responding: "\(line)\r\nContent-Length: 0\r\n\r\n")
+        #expect(try harness.request("/app/y").all(String(line.prefix { $0 != ":" })) == [expected])
+    }
+
+    @Test func translatesPrefixesWithParameters() throws {
+        let harness = try RouteHarness(
+            file: "{ path: '/{tenant}/app', upstream: 'main', rewrite: '/' }",
+            responding: "Location: /login\r\nSet-Cookie: a=1; Path=/\r\nContent-Length: 0\r\n\r\n")
+        let response = try harness.request("//evil.test;Domain=x/app/y")
+        let prefix = "/evil.test%3BDomain=x/app"
+        #expect(response["Location"] == "\(prefix)/login" && response["Set-Cookie"] == "a=1; Path=\(prefix)")
+        #expect(harness.lastBackendRequest?["X-Forwarded-Prefix"] == prefix)
+    }
+
     @Test func unfoldsFoldedLocationHeader() throws {
         let harness = try RouteHarness(
-            path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/")), status: 302,
+            path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: Template("/"))), status: 302,
             responding: "Location: /a\r\n b\r\nContent-Length: 0\r\n\r\n")
         let response = try harness.request("/app")
         #expect(response["Location"]?.hasPrefix("/a") == true && !response.fields.contains { $0.hasPrefix(" ") })
@@ -123,14 +177,14 @@ import Testing
     /// The scheme and host are preserved, because the backend may be redirecting the client to HTTPS.
     @Test func redirectToTheRequestedHostKeepsSchemeAndHost() throws {
         let harness = try RouteHarness(
-            path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/v2")), status: 302,
+            path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: Template("/v2"))), status: 302,
             responding: "Location: https://shop.test/v2/login\r\nContent-Length: 0\r\n\r\n")
         #expect(try harness.request("/app/x")["Location"] == "https://shop.test/app/login")
     }
 
     @Test func rewritesCookiePaths() throws {
         let harness = try RouteHarness(
-            path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/", host: "inner.test")),
+            path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: Template("/"), host: "inner.test")),
             responding: "Set-Cookie: a=/; Path=/; HttpOnly\r\nSet-Cookie: b=1;path=/x;Domain=.inner.test\r\n"
                 + "Set-Cookie: c=path=/\r\nContent-Length: 0\r\n\r\n")
         #expect(

@@ -1,4 +1,5 @@
 import Model
+import Ports
 import Posix
 import Testing
 
@@ -38,6 +39,25 @@ final class RouteHarness {
         try self.init(
             [Route(hosts: [host], paths: [path], action: .upstream("main"), behavior: behavior)], status: status,
             responding: response)
+    }
+
+    /// Creates a gateway from the routes and further top-level keys of a gateway file. The upstream `main` is the
+    /// backend, and `BACKEND` in a response stands for its address.
+    init(
+        file routes: String, _ rest: String = "", status: Int = 200,
+        responding response: String = "Content-Length: 2\r\n\r\nok"
+    ) throws {
+        let address = freeAddress()
+        backend = try TestBackend(
+            at: address,
+            responding: { _ in
+                "HTTP/1.1 \(status) Said\r\n\(response.replacing("BACKEND", with: "\(address)").replacing("PORT", with: "\(address.port)"))"
+            })
+        let upstreams = "upstreams: [{ name: 'main', backends: ['\(address)'], timeouts: { connect: '20s' } }]"
+        var configuration = try RouteFile.read(routes, "\(upstreams), \(rest)")
+        configuration.clients = Self.clients
+        gateway = try TestGateway(configuration)
+        client = try gateway.connect()
     }
 
     func request(

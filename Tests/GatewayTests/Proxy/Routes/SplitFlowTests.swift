@@ -35,6 +35,30 @@ import Testing
         #expect(try betaClients(split(stable: 1, beta: 0)).isEmpty)
     }
 
+    @Test func aCookieKeepsABrowserOnItsUpstream() throws {
+        func harness(beta: Int) throws -> RouteHarness {
+            let shares = [
+                WeightedUpstream(upstream: "stable", weight: 1), WeightedUpstream(upstream: "beta", weight: beta),
+            ]
+            var route = Route(paths: ["/"], action: .split(shares))
+            route.splitCookie = "release"
+            return try RouteHarness(
+                [route],
+                others: [("stable", try TestBackend(named: "stable")), ("beta", try TestBackend(named: "beta"))])
+        }
+        let (node, otherNode, rolledBack) = (try harness(beta: 1), try harness(beta: 1), try harness(beta: 0))
+        var upstreams: Set<String> = []
+        for browser in 0..<64 {
+            let first = try node.request("/")
+            let cookie = "Cookie: " + (try #require(first["Set-Cookie"])).prefix { $0 != ";" }
+            let later = try otherNode.request("/", fields: [cookie, "X-Forwarded-For: 10.0.0.\(browser)"])
+            #expect(later.text == first.text && later["Set-Cookie"] == nil)
+            #expect(try rolledBack.request("/", fields: [cookie]).text == "stable")
+            upstreams.insert(first.text)
+        }
+        #expect(upstreams == ["stable", "beta"], "browsers behind one address are split")
+    }
+
     @Test func mirrorGetsCopiesAndItsResponsesAreDiscarded() throws {
         let shadow = try TestBackend(responding: { _ in "HTTP/1.1 500 No\r\nContent-Length: 3\r\n\r\nbad" })
         let route = Route(

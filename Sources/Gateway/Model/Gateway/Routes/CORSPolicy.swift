@@ -10,9 +10,8 @@ package struct CORSPolicy: Hashable, Sendable {
     /// An allowed origin, serialized as browsers send it: in lowercase and without the scheme's default port.
     package enum Origin: Hashable, Sendable {
         case exact(String)
-        /// Matches all subdomains. For example, `https://*.example.org:8443` has the scheme `https://` and the suffix
-        /// `.example.org:8443`.
-        case wildcard(scheme: String, suffix: String)
+        /// The text before and after the asterisk of a pattern, such as `https://*.example.org` or `http://localhost:*`.
+        case wildcard(prefix: String, suffix: String)
     }
 
     package var origins: Origins
@@ -41,4 +40,12 @@ package struct CORSPolicy: Hashable, Sendable {
     }
 
     package static let defaultMaximumAge = Nanoseconds.seconds(600)
+}
+
+extension CORSPolicy {
+    /// Returns whether the policy sets this header itself, and browsers reject a response that has it twice.
+    package func isSoleSource(of header: String) -> Bool {
+        let name = header.lowercased()
+        return name == "access-control-allow-origin" || credentials && name == "access-control-allow-credentials"
+    }
 }

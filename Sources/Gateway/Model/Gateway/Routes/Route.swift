@@ -1,8 +1,8 @@
 /// A rule that matches requests and says how to serve them.
 ///
-/// The most specific route wins regardless of order. An exact host beats the longest matching wildcard, which beats any
-/// host. For the same host the longest path wins, exact paths first. For the same path the route with the most `match`
-/// conditions wins.
+/// The route with the highest priority wins, and then the most specific one. An exact host beats the longest matching
+/// wildcard, which beats any host. Paths are compared from the left: a literal segment beats a parameter, which beats the
+/// end of a prefix. For the same path an exact route wins, then the one with the most conditions, then the first one.
 package struct Route: Hashable, Sendable {
     /// How a route's paths are compared with the request path. The raw value is the keyword in the gateway file.
     package enum PathType: String, Hashable, Sendable, CaseIterable {
@@ -16,9 +16,12 @@ package struct Route: Hashable, Sendable {
     /// The hosts that the route matches. The list is never empty.
     package var hosts: [HostPattern]
     /// The paths that the route matches. The list is never empty. Each path starts with `/`, and only `/` itself and
-    /// exact paths may end with one.
+    /// exact paths may end with one. `PathPattern` finds their parameters.
     package var paths: [String]
     package var pathType: PathType
+    /// Whether the case of ASCII letters matters in `paths` and in the regular expressions for the path.
+    package var isCaseSensitive = true
+    package var priority = 0
     package var match: RouteMatchConditions
     /// The names of the listeners that the route applies to. An empty list means all listeners.
     package var listeners: [String]
@@ -26,6 +29,8 @@ package struct Route: Hashable, Sendable {
     /// that no route for their host matches.
     package var everyHost: Bool
     package var action: RouteAction
+    /// The cookie by which a split assigns clients to upstreams, or nil to use their addresses.
+    package var splitCookie: String?
     /// The route's overrides of its upstreams' timeouts and retries.
     package var policy: RouteUpstreamOverrides
     package var behavior: RouteBehavior
@@ -69,7 +74,9 @@ package struct Route: Hashable, Sendable {
         if let name { return name }
         var parts = [hosts[0].description, paths[0]]
         if pathType == .exact { parts.append("exact") }
+        if !isCaseSensitive { parts.append("any-case") }
         if match != .all { parts.append(match.description) }
+        if priority != 0 { parts.append("priority=\(priority)") }
         return (parts + listeners.map { "@\($0)" }).joined(separator: " ")
     }
 }

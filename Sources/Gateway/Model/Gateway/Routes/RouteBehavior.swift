@@ -67,54 +67,6 @@ package struct RouteBehavior: Hashable, Sendable {
     package static let none = RouteBehavior()
 }
 
-/// The changes that a route makes to the path and host of a request before proxying it.
-package struct RouteRewrite: Hashable, Sendable {
-    /// The replacement for the route's path prefix, in whole segments. It has no trailing slash unless it is `/`. With
-    /// the route `/api` and the prefix `/`, `/api/users` becomes `/users` and `/api` becomes `/`.
-    package var prefix: String?
-    /// The `Host` header to send to backends, optionally with a port.
-    package var host: String?
-
-    package init(prefix: String? = nil, host: String? = nil) {
-        self.prefix = prefix
-        self.host = host
-    }
-
-    package static let none = RouteRewrite()
-}
-
-/// The changes that a route makes to request or response headers. Ignoring case, a name appears in only one list, and
-/// at most once in `set` or `remove`.
-package struct HeaderEdits: Hashable, Sendable {
-    /// The headers to set, replacing all existing headers with the same name.
-    package var set: [HeaderLine]
-    /// The headers to add alongside any existing headers with the same name.
-    package var add: [HeaderLine]
-    package var remove: [String]
-    /// The identity headers that this route accepts from clients. They would otherwise be stripped, because the auth
-    /// providers of other routes set them.
-    package var keep: [String]
-
-    package init(set: [HeaderLine] = [], add: [HeaderLine] = [], remove: [String] = [], keep: [String] = []) {
-        self.set = set
-        self.add = add
-        self.remove = remove
-        self.keep = keep
-    }
-
-    package static let none = HeaderEdits()
-}
-
-package struct HeaderLine: Hashable, Sendable {
-    package var name: String
-    package var value: Template
-
-    package init(name: String, value: Template) {
-        self.name = name
-        self.value = value
-    }
-}
-
 /// A custom body that replaces the body of an error response. The status does not change.
 package struct ErrorPage: Hashable, Sendable {
     /// The statuses that the error page covers, within 400…599.

@@ -1,10 +1,11 @@
 import HTTP
+import Posix
 
 extension Route {
     /// The precedence among routes with the same host and path. The highest rank is tried first. More `match`
     /// conditions rank higher, and the kinds of condition break ties.
     package var rank: Int {
-        let conditions = match.headers + match.query
+        let conditions = match.headers + match.query + match.cookies
         let strength = conditions.reduce(0) { sum, condition in
             switch condition.test {
             case .equal: sum + 4
@@ -16,14 +17,17 @@ extension Route {
         let hasPath = match.path == nil ? 0 : 1
         let hasMethods = match.methods.isEmpty ? 0 : 1
         let hasListeners = listeners.isEmpty ? 0 : 1
-        var rank = conditions.count + hasPath + hasMethods + hasListeners
-        for (part, bound) in [(hasPath, 2), (hasMethods, 2), (match.headers.count, 17), (match.query.count, 17)] {
-            rank = rank * bound + part
-        }
-        return rank * 256 + strength
+        let widestNetwork = match.clients.map(\.prefixLength).min()
+        let count = conditions.count + hasPath + hasMethods + hasListeners + (widestNetwork == nil ? 0 : 1)
+        let digits = [
+            hasPath, hasMethods, match.headers.count, match.query.count, match.cookies.count, strength,
+            Int(widestNetwork ?? 0),
+        ]
+        return digits.reduce(count) { $0 << 8 | $1 }
     }
 
-    /// Returns true if the conditions of the two routes prove that no request can match both.
+    /// Returns true if the conditions of the two routes prove that no request can match both. Below feature level 3,
+    /// nodes refuse routes of equal rank for which this is false.
     package func excludes(_ other: Route) -> Bool {
         if !listeners.isEmpty, !other.listeners.isEmpty, Set(listeners).isDisjoint(with: other.listeners) {
             return true

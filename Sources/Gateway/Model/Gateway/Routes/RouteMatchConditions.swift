@@ -1,7 +1,9 @@
+import Posix
+
 /// The conditions, beyond host and path, that a request must meet to match a route.
 package struct RouteMatchConditions: Hashable, Sendable {
     package struct Condition: Hashable, Sendable {
-        /// The name of a header (case-insensitive) or of a query parameter.
+        /// The name of a header (case-insensitive), a query parameter or a cookie.
         package var name: String
         package var test: ValueTest
 
@@ -11,7 +13,7 @@ package struct RouteMatchConditions: Hashable, Sendable {
         }
     }
 
-    /// A test on the value of a header or query parameter. If the name occurs several times, the first value is tested.
+    /// A test on the value of a header, query parameter or cookie. Only the first value of a name is tested.
     package enum ValueTest: Hashable, Sendable {
         case equal(String)
         case present
@@ -27,8 +29,16 @@ package struct RouteMatchConditions: Hashable, Sendable {
     package var query: [Condition]
     /// A regular expression that must match the whole normalized path.
     package var path: String?
+    package var cookies: [Condition]
+    /// The client networks that match. An empty list matches all clients.
+    package var clients: [IPNetwork]
 
-    package init(methods: [String] = [], headers: [Condition] = [], query: [Condition] = [], path: String? = nil) {
+    package init(
+        methods: [String] = [], headers: [Condition] = [], query: [Condition] = [], path: String? = nil,
+        cookies: [Condition] = [], clients: [IPNetwork] = []
+    ) {
+        self.cookies = cookies
+        self.clients = clients
         self.methods = methods
         self.headers = headers
         self.query = query
@@ -44,6 +54,8 @@ extension RouteMatchConditions: CustomStringConvertible {
         if let path { parts.append("~\(path)") }
         parts += headers.map { "\($0.name)\($0.test)" }
         parts += query.map { "?\($0.name)\($0.test)" }
+        parts += cookies.map { "cookie:\($0.name)\($0.test)" }
+        if !clients.isEmpty { parts.append("from:" + clients.map(\.description).joined(separator: ",")) }
         return parts.joined(separator: " ")
     }
 }

@@ -2,11 +2,12 @@ import HTTP
 
 /// A string with placeholders for values from the request, such as `https://example.org{path}{query}`.
 package struct Template: Hashable, Sendable {
-    /// A request value that a template can insert. The raw value is the name between the braces.
+    /// A value that every request has. The raw value is the name between the braces.
     package enum Variable: String, Hashable, Sendable, CaseIterable {
         /// The requested host, without a port.
         case host
-        /// A template variable that expands to the requested path.
+        /// The requested port, or the default port of the scheme.
+        case port
         case path
         /// The remainder of the path after the route's prefix. It is empty or starts with exactly one slash.
         case rest
@@ -17,62 +18,132 @@ package struct Template: Hashable, Sendable {
         /// The client's IP address.
         case client
         case requestId
-        /// A template variable that expands to the name of the authenticated consumer. It is empty before
-        /// authentication and if there is no consumer.
+        /// The name of the authenticated consumer. It is empty before authentication and if there is no consumer.
         case consumer
         /// The complete requested URL, percent-encoded for use in a query.
         case url
+    }
+
+    /// A named value that is copied from a request only if a template of its route uses it.
+    package struct Capture: Hashable, Sendable, CustomStringConvertible {
+        package enum Source: String, Hashable, Sendable, CaseIterable {
+            /// A parameter of the route's path, written `{name}`.
+            case pathParameter = ""
+            /// These are written `{header}[name]`. Released versions read `{header:name}` as literal text.
+            case header, arg, cookie
+        }
+
+        package var source: Source
+        package var name: String
+
+        package init(_ source: Source, _ name: String) {
+            self.source = source
+            self.name = name
+        }
+
+        package var description: String { source == .pathParameter ? "{\(name)}" : "{\(source.rawValue)}[\(name)]" }
     }
 
     package enum Part: Hashable, Sendable {
         /// Literal text, which is never empty and never adjacent to another literal part.
         case text(String)
         case variable(Variable)
+        case capture(Capture)
     }
 
     package private(set) var parts: [Part] = []
 
     /// Creates a template of literal text, without parsing placeholders.
-    package init(_ text: String) {
-        if !text.isEmpty { parts = [.text(text)] }
+    package init(_ text: String) { append(.text(text)) }
+
+    package init(parts: some Sequence<Part>) { for part in parts { append(part) } }
+
+    package enum SyntaxError: Error, Equatable {
+        case unknownPlaceholder(String)
+        /// A placeholder such as `{header}` is not followed by a name in brackets.
+        case missingName(Capture.Source)
     }
 
-    /// The error for the first placeholder in a template that names no known variable.
-    package struct UnknownVariableError: Error {
-        package var name: String
-    }
-
-    /// Parses a template. Only an alphanumeric name in braces is a placeholder, so JSON and CSS remain literal. A
-    /// doubled opening brace escapes a placeholder: `{{host}` yields the text `{host}`.
-    package init(parsing source: String) throws(UnknownVariableError) {
+    /// Parses a template. Only an alphanumeric name or one of `parameters` in braces is a placeholder, so JSON and CSS
+    /// remain literal. A doubled opening brace escapes a placeholder: `{{host}` yields the text `{host}`.
+    ///
+    /// - Parameter parameters: The names of the parameters in the route's path.
+    package init(parsing source: String, parameters: Set<String> = []) throws(SyntaxError) {
         var text: [UInt8] = []
         var rest = Array(source.utf8)[...]
         while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "{") else {
-                text.append(byte)
-                continue
-            }
             let isEscaped = rest.first == byte
-            let identifier = (isEscaped ? rest.dropFirst() : rest).prefix(while: \.isASCIILetterOrDigit)
-            guard !identifier.isEmpty, rest[identifier.endIndex...].first == UInt8(ascii: "}") else {
+            guard byte == UInt8(ascii: "{"),
+                let name = Self.name(startingAt: rest.dropFirst(isEscaped ? 1 : 0), parameters)
+            else {
                 text.append(byte)
                 continue
             }
-            let name = String(decoding: identifier, as: UTF8.self)
-            rest = rest[(identifier.endIndex + 1)...]
+            rest = rest.dropFirst(name.utf8.count + (isEscaped ? 2 : 1))
             if isEscaped {
                 text += "{\(name)}".utf8
                 continue
             }
-            guard let variable = Variable(rawValue: name) else { throw UnknownVariableError(name: name) }
-            append(text)
+            append(.text(String(decoding: text, as: UTF8.self)))
             text = []
-            parts.append(.variable(variable))
+            append(try Self.placeholder(name, followedBy: &rest, parameters))
         }
-        append(text)
+        append(.text(String(decoding: text, as: UTF8.self)))
     }
 
-    private mutating func append(_ text: [UInt8]) {
-        if !text.isEmpty { parts.append(.text(String(decoding: text, as: UTF8.self))) }
+    /// Returns whether `name` is a built-in placeholder, and so cannot name a path parameter.
+    package static func isReserved(_ name: String) -> Bool {
+        Variable(rawValue: name) != nil || Capture.Source(rawValue: name) != nil
+    }
+
+    /// The pieces of literal text between the placeholders.
+    package var texts: [String] { parts.compactMap { if case .text(let text) = $0 { text } else { nil } } }
+
+    package var captures: [Capture] { parts.compactMap { if case .capture(let value) = $0 { value } else { nil } } }
+
+    private static func name(startingAt bytes: ArraySlice<UInt8>, _ parameters: Set<String>) -> String? {
+        let identifier = bytes.prefix { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-") }
+        guard !identifier.isEmpty, bytes[identifier.endIndex...].first == UInt8(ascii: "}") else { return nil }
+        let name = String(decoding: identifier, as: UTF8.self)
+        return identifier.allSatisfy(\.isASCIILetterOrDigit) || parameters.contains(name) ? name : nil
+    }
+
+    private static func placeholder(
+        _ name: String, followedBy rest: inout ArraySlice<UInt8>, _ parameters: Set<String>
+    ) throws(SyntaxError) -> Part {
+        if let variable = Variable(rawValue: name) { return .variable(variable) }
+        guard let source = Capture.Source(rawValue: name) else {
+            guard parameters.contains(name) else { throw .unknownPlaceholder(name) }
+            return .capture(Capture(.pathParameter, name))
+        }
+        let key = rest.dropFirst().prefix(128).prefix(while: ASCIICharacterSet.token.contains)
+        guard rest.first == UInt8(ascii: "["), !key.isEmpty, rest[key.endIndex...].first == UInt8(ascii: "]") else {
+            throw .missingName(source)
+        }
+        rest = rest[(key.endIndex + 1)...]
+        return .capture(Capture(source, String(decoding: key, as: UTF8.self)))
+    }
+
+    private mutating func append(_ part: Part) {
+        switch (parts.last, part) {
+        case (_, .text("")): break
+        case (.text(let start), .text(let end)): parts[parts.count - 1] = .text(start + end)
+        case (_, _): parts.append(part)
+        }
+    }
+}
+
+extension Route {
+    /// The named values that the route's templates take from a request, apart from its path parameters.
+    package var captures: Set<Template.Capture> {
+        let own: [Template?] =
+            switch action {
+            case .redirect(let redirect): [redirect.to]
+            case .respond(let response): [response.body]
+            case .upstream, .split: []
+            }
+        let lines = behavior.requestHeaders.lines + behavior.responseHeaders.allLines
+        let templates = own.compactMap(\.self) + lines.map(\.value) + behavior.errors.map(\.body)
+        return Set(templates.flatMap(\.captures).filter { $0.source != .pathParameter })
     }
 }

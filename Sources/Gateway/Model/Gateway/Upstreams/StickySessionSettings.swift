@@ -35,6 +35,17 @@ package struct StickySessionSettings: Equatable, Sendable {
 
     package static let standardCookie = "gwnode-backend"
 
+    /// Returns the default cookie name of an upstream in a configuration with several sticky upstreams, which would
+    /// otherwise overwrite each other's cookies.
+    package static func standardCookie(of upstream: String) -> String { "\(standardCookie)-\(upstream)" }
+
+    /// Returns the names under which a client may hold the cookie. Both default names are accepted, so that sessions
+    /// survive when other sticky upstreams are added or removed.
+    package func acceptedCookies(upstream: String) -> [String] {
+        let defaults = [Self.standardCookie, Self.standardCookie(of: upstream)]
+        return [cookie] + (defaults.contains(cookie) ? defaults.filter { $0 != cookie } : [])
+    }
+
     /// Returns the cookie value that identifies `backend` within `upstream`.
     package func token(upstream: String, backend: SocketAddress) -> StickyToken {
         let secret = Array((secret ?? "").utf8)
@@ -55,4 +66,16 @@ package struct StickySessionSettings: Equatable, Sendable {
 
 extension String {
     fileprivate var capitalizedFirst: String { prefix(1).uppercased() + dropFirst() }
+}
+
+extension [Upstream] {
+    /// The upstreams with a cookie name of their own for each one that would share the default name.
+    package var withDistinctStickyCookies: [Upstream] {
+        let sharing = indices.filter { self[$0].sticky?.cookie == StickySessionSettings.standardCookie }
+        var upstreams = self
+        for index in sharing where sharing.count > 1 {
+            upstreams[index].sticky?.cookie = StickySessionSettings.standardCookie(of: self[index].name)
+        }
+        return upstreams
+    }
 }

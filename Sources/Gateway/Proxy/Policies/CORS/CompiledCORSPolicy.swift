@@ -5,7 +5,7 @@ import Posix
 /// The compiled form of a route's `CORSPolicy`, which writes the CORS fields of responses.
 struct CompiledCORSPolicy {
     private struct OriginPattern {
-        var scheme: UnsafeRawBufferPointer
+        var prefix: UnsafeRawBufferPointer
         /// The part of an allowed-origin pattern after the wildcard, or the whole origin if there is no wildcard.
         var suffix: UnsafeRawBufferPointer
         var isWildcard: Bool
@@ -17,10 +17,10 @@ struct CompiledCORSPolicy {
                 return origin.count == suffix.count && origin.equalsIgnoringCase(0..<suffix.count, suffix)
             }
             let suffixStart = origin.count - suffix.count
-            guard suffixStart > scheme.count, origin.equalsIgnoringCase(0..<scheme.count, scheme),
+            guard suffixStart > prefix.count, origin.equalsIgnoringCase(0..<prefix.count, prefix),
                 origin.equalsIgnoringCase(suffixStart..<origin.count, suffix)
             else { return false }
-            return origin[scheme.count..<suffixStart].allSatisfy { ASCIICharacterSet.unreserved.contains($0) }
+            return origin[prefix.count..<suffixStart].allSatisfy { ASCIICharacterSet.unreserved.contains($0) }
         }
     }
 
@@ -42,9 +42,9 @@ struct CompiledCORSPolicy {
             self.origins = arena.copy(
                 origins.map { origin in
                     switch origin {
-                    case .exact(let text): OriginPattern(scheme: .empty, suffix: arena.copy(text), isWildcard: false)
-                    case .wildcard(let scheme, let suffix):
-                        OriginPattern(scheme: arena.copy(scheme), suffix: arena.copy(suffix), isWildcard: true)
+                    case .exact(let text): OriginPattern(prefix: .empty, suffix: arena.copy(text), isWildcard: false)
+                    case .wildcard(let prefix, let suffix):
+                        OriginPattern(prefix: arena.copy(prefix), suffix: arena.copy(suffix), isWildcard: true)
                     }
                 })
         }

@@ -55,14 +55,16 @@ struct CompiledCachePolicy {
                         switch part {
                         case .text(let text): "=" + text
                         case .variable(let variable): variable.rawValue
+                        case .capture(let capture): capture.description
                         }
                     }
             }
         }
         let (rewrite, edits) = (route.behavior.rewrite, route.behavior.requestHeaders)
+        let paths = [rewrite.prefix, rewrite.path].map { HeaderLine(name: "", value: $0 ?? Template("")) }
         let codings = (route.behavior.compression?.encodings ?? []).map { "\($0)" }
         return StableHash.hash(
-            "\(route.label) \([rewrite.prefix, rewrite.host]) \(words(of: edits.set)) \(words(of: edits.add)) "
+            "\(route.label) \(words(of: paths)) \([rewrite.host]) \(words(of: edits.set)) \(words(of: edits.add)) "
                 + "\(edits.remove) \(edits.keep) \(policy.key.query) \(policy.key.headers) \(policy.ignoreCookies) "
                 + "\(codings)")
     }

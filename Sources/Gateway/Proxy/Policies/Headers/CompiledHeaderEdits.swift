@@ -7,9 +7,6 @@ struct CompiledHeaderEdits {
         /// The field name, followed by a colon and a space.
         var name: UnsafeRawBufferPointer
         var value: CompiledTemplate
-        /// Whether the field is specific to one response, like `Content-Type` or `Location`, and so is left out of
-        /// local responses.
-        var describesContent: Bool
     }
 
     let droppedNames: FieldNameSet
@@ -23,31 +20,13 @@ struct CompiledHeaderEdits {
 
     init(_ changes: HeaderEdits, in arena: MemoryArena) {
         droppedNames = FieldNameSet(changes.remove + changes.set.map(\.name), in: arena)
-        let added = changes.set + changes.add
-        addedNames = FieldNameSet(added.map(\.name), in: arena)
+        addedNames = FieldNameSet(changes.lines.map(\.name), in: arena)
         lines = arena.copy(
-            added.map { field in
-                Line(
-                    name: arena.copy("\(field.name): "), value: CompiledTemplate(field.value, in: arena),
-                    describesContent: CompiledHeaderEdits.contentFieldNames.contains(field.name.lowercased()))
-            })
+            changes.lines.map { Line(name: arena.copy("\($0.name): "), value: CompiledTemplate($0.value, in: arena)) })
         needsVariables = !lines.allSatisfy(\.value.isConstant)
-        let texts = added.map { field in
-            let value = field.value.parts.map { part in
-                switch part {
-                case .text(let text): text
-                case .variable: ""
-                }
-            }
-            return "\(field.name): \(value.joined())\r\n"
-        }
+        let texts = changes.lines.map { "\($0.name): \($0.value.texts.joined())\r\n" }
         constantLines = needsVariables ? .empty : arena.copy(texts.joined())
     }
-
-    private static let contentFieldNames: Set = [
-        "content-type", "content-encoding", "content-language", "content-disposition", "content-range", "etag",
-        "last-modified", "accept-ranges", "location", "retry-after",
-    ]
 
     /// Drops the fields that are removed or replaced, and writes the new field lines.
     func apply(
@@ -56,19 +35,15 @@ struct CompiledHeaderEdits {
         into output: inout HeadWriter
     ) {
         droppedNames.drop(from: fields, count: count, of: source)
+        write(variables, to: &output)
+    }
+
+    func write(_ variables: RequestVariables?, to output: inout HeadWriter) {
         guard needsVariables else { return output.write(constantLines) }
-        for line in lines { write(line, variables, &output) }
-    }
-
-    /// Writes the header lines that the route adds to a response that the gateway generates itself, except those that
-    /// would misdescribe its content.
-    func write(_ variables: RequestVariables?, toLocalResponse output: inout HeadWriter) {
-        for line in lines where !line.describesContent { write(line, variables, &output) }
-    }
-
-    private func write(_ line: Line, _ variables: RequestVariables?, _ output: inout HeadWriter) {
-        output.write(line.name)
-        line.value.write(variables, as: .plain, to: &output)
-        output.write("\r\n")
+        for line in lines {
+            output.write(line.name)
+            line.value.write(variables, as: .plain, to: &output)
+            output.write("\r\n")
+        }
     }
 }

@@ -28,10 +28,10 @@ struct FieldNameSet {
         for index in 0..<count where contains(fields[index].name, of: source) { fields.drop(index) }
     }
 
-    /// Removes the fields whose names are in the set from a trailer section, compacting it in place.
+    /// Removes the fields whose names are in the set from complete lines, such as a trailer section, in place.
     ///
     /// - Returns: The range of the remaining lines.
-    func drop(fromTrailer lines: Range<Int>, of bytes: UnsafeMutableRawBufferPointer) -> Range<Int> {
+    func drop(fromLines lines: Range<Int>, of bytes: UnsafeMutableRawBufferPointer) -> Range<Int> {
         let source = UnsafeRawBufferPointer(bytes)
         var (start, writeOffset) = (lines.lowerBound, lines.lowerBound)
         while let lineFeed = source[start..<lines.upperBound].firstIndex(of: UInt8.lineFeed) {

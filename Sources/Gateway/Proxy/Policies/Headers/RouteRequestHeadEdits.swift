@@ -5,7 +5,7 @@ struct RouteRequestHeadEdits {
     let plan: UnsafePointer<RoutePlan>
     let variables: RequestVariables?
     let consumer: UnsafePointer<CompiledAPIConsumer>?
-    /// The buffer into which the route's `requestHeaders` lines are written.
+    /// The buffer into which the rewritten path and the route's header lines are written.
     let linesBuffer: UnsafeMutableRawBufferPointer
 
     /// Applies the route's rewrite, header edits and identity fields to a request.
@@ -15,12 +15,17 @@ struct RouteRequestHeadEdits {
         to head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         into edits: inout RequestHeadEdits
     ) -> UnsafeMutableRawBufferPointer? {
-        plan.pointee.rewrite?.pointee.apply(head, of: source, fields, to: &edits)
         var output = HeadWriter(linesBuffer)
+        var linesStart = 0
+        if let rewrite = plan.pointee.rewrite, let variables {
+            rewrite.pointee.apply(head, of: source, fields, variables, to: &edits, writingTo: &output, in: linesBuffer)
+            linesStart = output.end
+            rewrite.pointee.writeForwardedPrefix(variables, to: &output)
+        }
         plan.pointee.requestHeaders?.pointee.apply(
             to: fields, count: head.fieldCount, of: source, variables, into: &output)
         guard let count = output.count else { return nil }
-        edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]))
+        edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[linesStart..<count]))
         if let access = plan.pointee.access?.pointee, let consumer {
             access.addIdentityFields(consumer, of: head, source, fields, to: &edits)
         }

@@ -1,5 +1,4 @@
 import HTTP
-import Model
 
 /// Adds default security headers, such as `X-Frame-Options`, to responses. A value from the backend takes precedence.
 struct SecurityHeaders {
@@ -10,13 +9,9 @@ struct SecurityHeaders {
 
     private let fields: UnsafeBufferPointer<Field>
 
-    /// Compiles the default security headers for a route.
-    ///
-    /// - Parameter changes: The route's response header edits. A field that they set, add or remove gets no default.
-    init(excluding changes: HeaderEdits, in arena: MemoryArena) {
-        let editedNames = Set((changes.remove + (changes.set + changes.add).map(\.name)).map { $0.lowercased() })
+    init(in arena: MemoryArena) {
         fields = arena.copy(
-            SecurityHeaders.all.filter { !editedNames.contains($0.name.lowercased()) }.map { name, value in
+            SecurityHeaders.all.map { name, value in
                 Field(name: arena.copy(name), line: arena.copy("\(name): \(value)\r\n"))
             })
     }
@@ -26,12 +21,28 @@ struct SecurityHeaders {
         ("Referrer-Policy", "strict-origin-when-cross-origin"),
     ]
 
-    /// Writes the security headers that the response does not already have.
+    /// Writes the security headers that the response does not already have, and that the route's `edits` do not name.
     func write(
         excluding head: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer,
-        to output: inout HeadWriter
+        and edits: CompiledHeaderEdits?, to output: inout HeadWriter
     ) {
-        for field in fields where !isPresent(field, head, count, source) { output.write(field.line) }
+        for field in fields where !isPresent(field, head, count, source) {
+            let name = HeadByteRange(offset: 0, count: field.name.count)
+            if let edits,
+                edits.droppedNames.contains(name, of: field.name) || edits.addedNames.contains(name, of: field.name)
+            {
+                continue
+            }
+            output.write(field.line)
+        }
+    }
+
+    /// Drops a backend's own security headers from its response.
+    func drop(from head: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer) {
+        for index in 0..<count {
+            let name = head[index].name
+            if fields.contains(where: { source.equalsIgnoringCase(name, $0.name) }) { head.drop(index) }
+        }
     }
 
     private func isPresent(

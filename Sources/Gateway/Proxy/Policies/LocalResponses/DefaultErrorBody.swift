@@ -38,6 +38,11 @@ struct DefaultErrorBody {
             writeStatus(&output)
             output.write(": ")
             writeReason(.plain, &output)
+            if !requestID.isEmpty {
+                output.write(" (request ")
+                output.write(requestID, as: .plain)
+                output.write(")")
+            }
             output.write(.lineFeed)
         case .html:
             output.write("<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>")

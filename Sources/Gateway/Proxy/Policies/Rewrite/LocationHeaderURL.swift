@@ -52,8 +52,17 @@ struct LocationHeaderURL {
         }
     }
 
+    /// The port, or nil if the URL has none.
+    var port: UInt16? { Self.port(of: authority) }
+
+    static func port(of authority: Slice<UnsafeRawBufferPointer>) -> UInt16? {
+        let digits = authority[hostName(authority).endIndex...].dropFirst()
+        guard 1...5 ~= digits.count, digits.allSatisfy({ 0x30...0x39 ~= $0 }) else { return nil }
+        return UInt16(exactly: digits.reduce(0) { $0 * 10 + Int($1 - 0x30) })
+    }
+
     /// Returns the host part of an authority, without the port.
-    private static func hostName(_ authority: Slice<UnsafeRawBufferPointer>) -> Slice<UnsafeRawBufferPointer> {
+    static func hostName(_ authority: Slice<UnsafeRawBufferPointer>) -> Slice<UnsafeRawBufferPointer> {
         if authority.first == UInt8(ascii: "[") {
             return authority[...(authority.firstIndex(of: UInt8(ascii: "]")) ?? authority.endIndex - 1)]
         }
@@ -62,7 +71,7 @@ struct LocationHeaderURL {
 }
 
 extension UnsafeRawBufferPointer {
-    fileprivate func startsIgnoringCase(with text: StaticString) -> Bool {
+    func startsIgnoringCase(with text: StaticString) -> Bool {
         let count = text.utf8CodeUnitCount
         return self.count >= count
             && equalsIgnoringCase(0..<count, UnsafeRawBufferPointer(start: text.utf8Start, count: count))

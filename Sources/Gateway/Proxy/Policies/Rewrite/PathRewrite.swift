@@ -1,151 +1,104 @@
 import HTTP
 import Model
-import Posix
 
-/// The compiled form of a `RouteRewrite`. It rewrites the path and host of requests, and reverses the rewrite in
-/// `Location` and `Set-Cookie`.
+/// The compiled form of a `RouteRewrite`, which rewrites the path and host of requests.
 struct PathRewrite {
-    /// The route's path prefix as clients see it. It is empty for `/`, as is `backendPrefix`.
-    private let publicPrefix: UnsafeRawBufferPointer
-    private let backendPrefix: UnsafeRawBufferPointer
-    private let replacesPath: Bool
-    /// The `Host` to send to the backend, or empty to keep the client's.
-    private let host: UnsafeRawBufferPointer
-    /// The `X-Forwarded-Prefix` line that tells the backend its public path prefix.
-    private let prefixLine: UnsafeRawBufferPointer
-    private let segmentCount: Int
-
-    init(_ rewrite: RouteRewrite, of path: String, in arena: MemoryArena) {
-        let publicPrefix = path == "/" ? "" : path
-        self.publicPrefix = arena.copy(publicPrefix)
-        replacesPath = rewrite.prefix != nil
-        backendPrefix = arena.copy(rewrite.prefix.map { $0 == "/" ? "" : $0 } ?? publicPrefix)
-        host = arena.copy(rewrite.host ?? "")
-        prefixLine =
-            replacesPath && !publicPrefix.isEmpty ? arena.copy("X-Forwarded-Prefix: \(publicPrefix)\r\n") : .empty
-        segmentCount = RawPathPrefixLocator.count(of: path)
+    private enum Target {
+        case unchanged
+        /// Replaces the route's segments, and keeps the client's bytes after them.
+        case prefix(CompiledTemplate, endsWithSlash: Bool)
+        case whole(CompiledTemplate, hasQuery: Bool)
     }
 
-    /// Records the rewritten host and path in `edits`, for the head that is sent to the backend.
+    private let target: Target
+    /// The `Host` to send to the backend, or empty to keep the client's.
+    private let host: UnsafeRawBufferPointer
+    /// The value of `X-Forwarded-Prefix`, which tells the backend its public path prefix.
+    private let forwardedPrefix: CompiledTemplate?
+    private let segmentCount: Int
+    let reverse: ReverseRewrite
+    let needsVariables: Bool
+
+    init(_ route: Route, path: PathPattern, in arena: MemoryArena) {
+        let rewrite = route.behavior.rewrite
+        let publicPrefix = Template(prefixOf: path)
+        if let whole = rewrite.path ?? (route.pathType == .exact ? rewrite.prefix : nil) {
+            target = .whole(CompiledTemplate(whole, in: arena), hasQuery: whole.hasQuery)
+        } else if let prefix = rewrite.prefix {
+            let trimmed = prefix.withoutTrailingSlash
+            target = .prefix(CompiledTemplate(trimmed, in: arena), endsWithSlash: trimmed != prefix)
+        } else {
+            target = .unchanged
+        }
+        host = arena.copy(rewrite.host ?? "")
+        let sendsPrefix = rewrite.prefix != nil && !publicPrefix.parts.isEmpty
+        forwardedPrefix = sendsPrefix ? CompiledTemplate(publicPrefix, in: arena) : nil
+        segmentCount = path.prefixSegments.count
+        reverse = ReverseRewrite(rewrite, publicPrefix: publicPrefix, backendPrefix: rewrite.backendPrefix, in: arena)
+        needsVariables = rewrite.path != nil || !path.parameters.isEmpty
+    }
+
+    /// Records the rewritten host and path in `edits`. The path is written to `output`, and `buffer` is its storage.
     func apply(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        to edits: inout RequestHeadEdits
+        _ variables: RequestVariables, to edits: inout RequestHeadEdits, writingTo output: inout HeadWriter,
+        in buffer: UnsafeMutableRawBufferPointer
     ) {
-        edits.lines.add(prefixLine)
         if !host.isEmpty {
             edits.host = host
             for index in 0..<head.fieldCount where fields[index].known == .host { fields.drop(index) }
         }
-        guard replacesPath, !head.isAsterisk else { return }
-        let path = UnsafeRawBufferPointer(rebasing: source[head.path.range])
-        let rest = head.path.start + RawPathPrefixLocator.restOffset(of: path, after: segmentCount)
-        edits.pathSuffix = HeadByteRange(from: rest, to: head.path.end)
-        edits.pathPrefix = backendPrefix.isEmpty && rest == head.path.end ? PathRewrite.slash : backendPrefix
-    }
-
-    private static var slash: UnsafeRawBufferPointer {
-        let text: StaticString = "/"
-        return UnsafeRawBufferPointer(start: text.utf8Start, count: 1)
-    }
-
-    /// Translates the backend's paths and host in `Location` and `Set-Cookie` back to those that clients use.
-    func rewriteResponseFields(
-        to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer,
-        _ variables: RequestVariables,
-        _ backend: SocketAddress?, into output: inout HeadWriter
-    ) {
-        for index in 0..<count where fields[index].known != .dropped {
-            let field = fields[index]
-            let isLocation = field.name.count == 8 && source.equalsIgnoringCase(field.name, "location")
-            guard isLocation || field.name.count == 10 && source.equalsIgnoringCase(field.name, "set-cookie") else {
-                continue
-            }
-            let value = UnsafeRawBufferPointer(rebasing: source[field.value.range])
-            // Do not rewrite a header value that is folded over several lines (obs-fold). `ResponseHeadWriter` unfolds
-            // it later.
-            if value.contains(.lineFeed) { continue }
-            if isLocation {
-                output.write("Location: ")
-                writeReversed(location: value, variables, backend, &output)
-            } else {
-                output.write("Set-Cookie: ")
-                writeReversed(cookie: value, &output)
-            }
-            output.write("\r\n")
-            fields.drop(index)
+        if head.isAsterisk { return }
+        switch target {
+        case .unchanged: return
+        case .prefix(let prefix, let endsWithSlash):
+            let path = UnsafeRawBufferPointer(rebasing: source[head.path.range])
+            let rest = head.path.start + RawPathPrefixLocator.restOffset(of: path, after: segmentCount)
+            prefix.write(variables, as: .pathSegment, to: &output)
+            if endsWithSlash, rest == head.path.end { output.write(.slash) }
+            edits.pathSuffix = HeadByteRange(from: rest, to: head.path.end)
+        case .whole(let path, let hasQuery):
+            path.writeURL(variables, to: &output)
+            (edits.pathSuffix, edits.pathHasQuery) = (.empty, hasQuery)
         }
+        edits.pathPrefix = UnsafeRawBufferPointer(rebasing: buffer[..<output.end])
     }
 
-    /// Whether `Location` contains the backend's IP address, so that rewriting it depends on which backend responded.
-    static func locationNamesBackend(
-        _ backend: SocketAddress?, in fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer
-    ) -> Bool {
-        for index in 0..<count where source.equalsIgnoringCase(fields[index].name, "location") {
-            let value = UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
-            if LocationHeaderURL(value)?.hasHost(backend?.ip) == true { return true }
-        }
-        return false
+    func writeForwardedPrefix(_ variables: RequestVariables, to output: inout HeadWriter) {
+        guard let forwardedPrefix else { return }
+        output.write("X-Forwarded-Prefix: ")
+        forwardedPrefix.write(variables, as: .pathSegment, to: &output)
+        output.write("\r\n")
+    }
+}
+
+extension RouteRewrite {
+    /// The backend's counterpart of the route's path, or nil if the path is unchanged or the rewrite cannot be reversed.
+    fileprivate var backendPrefix: Template? {
+        guard let path else { return prefix?.withoutTrailingSlash }
+        let start = Template(parts: path.parts.dropLast())
+        let hasVariables = start.parts.contains { if case .variable = $0 { true } else { false } }
+        return path.parts.last == .variable(.rest) && !hasVariables && !start.hasQuery
+            ? start.withoutTrailingSlash : nil
+    }
+}
+
+extension Template {
+    /// Creates the template of a route's path without a trailing slash, so it is empty for `/`.
+    fileprivate init(prefixOf path: PathPattern) {
+        self.init(
+            parts: path.prefixSegments.flatMap { segment -> [Part] in
+                switch segment {
+                case .literal(let text): [.text("/" + text)]
+                case .parameter(let name, _): [.text("/"), .capture(Capture(.pathParameter, name))]
+                }
+            })
     }
 
-    /// Writes a `Location` value as the client should see it. A URL for an unrelated host is left unchanged.
-    private func writeReversed(
-        location value: UnsafeRawBufferPointer, _ variables: RequestVariables, _ backend: SocketAddress?,
-        _ output: inout HeadWriter
-    ) {
-        guard let url = LocationHeaderURL(value) else { return output.write(value) }
-        if url.authority.isEmpty { return writeReversed(path: url.path, &output) }
-        let isRequestedHost = url.hasHost(host.isEmpty ? variables.authority : host)
-        guard isRequestedHost || url.hasHost(backend?.ip) else { return output.write(value) }
-        if isRequestedHost, host.isEmpty {
-            output.write(UnsafeRawBufferPointer(rebasing: value[..<url.authority.endIndex]))
-        } else if url.isSecure, !variables.isSecure {
-            // The backend redirects to HTTPS. Omit the port, because only the operator knows the public one.
-            output.write("https://")
-            output.write(variables.host)
-        }
-        writeReversed(path: url.path, &output)
+    fileprivate var withoutTrailingSlash: Template {
+        guard case .text(let text) = parts.last, text.hasSuffix("/") else { return self }
+        return Template(parts: parts.dropLast() + [.text(String(text.dropLast()))])
     }
 
-    /// Translates a backend path, which may include a query, to the public path. A path that already has the public
-    /// prefix is left alone, because applications that honor `X-Forwarded-Prefix` add it themselves. The result starts
-    /// with exactly one slash, since two would name a host.
-    private func writeReversed(path: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
-        let isTranslated =
-            replacesPath && (publicPrefix.isEmpty || !path.starts(withSegments: publicPrefix))
-            && path.starts(withSegments: backendPrefix)
-        let rest = isTranslated ? path[backendPrefix.count...] : path[...]
-        if isTranslated { output.write(publicPrefix) }
-        let slashes = rest.prefix { $0 == .slash }.count
-        if slashes > 0 || !isTranslated || publicPrefix.isEmpty { output.write(.slash) }
-        output.write(UnsafeRawBufferPointer(rebasing: rest.dropFirst(slashes)))
-    }
-
-    /// Writes a `Set-Cookie` value with its `Path` translated. A `Domain` equal to the rewritten host is removed,
-    /// because browsers would reject the cookie.
-    private func writeReversed(cookie value: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
-        var start = 0
-        while start < value.count {
-            let end = value[start...].firstIndex(of: .semicolon) ?? value.count
-            writeReversed(attribute: UnsafeRawBufferPointer(rebasing: value[start..<end]), isFirst: start == 0, &output)
-            start = end + 1
-        }
-    }
-
-    private func writeReversed(attribute: UnsafeRawBufferPointer, isFirst: Bool, _ output: inout HeadWriter) {
-        let text = UnsafeRawBufferPointer(rebasing: attribute.drop { $0.isWhitespace })
-        let nameEnd = text.firstIndex(of: UInt8(ascii: "=")) ?? text.count
-        let value = UnsafeRawBufferPointer(rebasing: text[min(nameEnd + 1, text.count)...])
-        let name = HeadByteRange(from: 0, to: nameEnd)
-        if !isFirst, text.equalsIgnoringCase(name, "domain"), !host.isEmpty {
-            let domain = value.first == .period ? UnsafeRawBufferPointer(rebasing: value.dropFirst()) : value
-            if domain.count == host.count, host.equalsIgnoringCase(0..<host.count, domain) { return }
-        }
-        if !isFirst { output.write(.semicolon) }
-        guard !isFirst, text.equalsIgnoringCase(name, "path"), value.first == .slash else {
-            return output.write(attribute)
-        }
-        output.write(" Path=")
-        let isRootPath = replacesPath && backendPrefix.isEmpty && !publicPrefix.isEmpty && value.count == 1
-        if isRootPath { output.write(publicPrefix) } else { writeReversed(path: value, &output) }
-    }
+    fileprivate var hasQuery: Bool { texts.contains { $0.contains("?") } }
 }

@@ -16,23 +16,47 @@ struct WeightedSplit {
     }
 
     private let shares: UnsafeBufferPointer<Share>
+    /// The name of the cookie that identifies a client, or empty if its address does.
+    private let cookie: UnsafeRawBufferPointer
 
     /// Compiles a route's traffic split between weighted upstreams.
     ///
     /// - Parameter targets: The index in `RoutingTable.targets` of each upstream, in the order of `shares`.
-    init(_ shares: [WeightedUpstream], targets: [Int32], in arena: MemoryArena) {
+    init(_ shares: [WeightedUpstream], targets: [Int32], cookie: String?, in arena: MemoryArena) {
+        self.cookie = arena.copy(cookie ?? "")
         self.shares = arena.copy(
             zip(shares, targets).filter { $0.0.weight > 0 }.map { share, target in
                 Share(seed: StableHash.hash(share.upstream), weight: Double(share.weight), target: target)
             })
     }
 
-    func target(for client: IPAddress) -> Int32 {
-        // Hash only the /64 prefix of an IPv6 address, because a host can change the rest at will.
-        let hash = client.isIPv4 ? StableHash.hash(client) : mix(client.high)
+    var usesCookie: Bool { !cookie.isEmpty }
+
+    /// Returns the number that identifies the request's client, or nil if it does not have the cookie yet.
+    func clientID(
+        _ client: IPAddress, _ head: RequestHead, of source: UnsafeRawBufferPointer,
+        _ fields: borrowing HeaderFieldTable
+    ) -> UInt64? {
+        // Only the /64 prefix of an IPv6 address counts, because a host can change the rest at will.
+        guard usesCookie else { return client.isIPv4 ? StableHash.hash(client) : mix(client.high) }
+        return head.cookie(cookie, in: source, fields).map { StickyToken($0)?.number ?? StableHash.hash($0) }
+    }
+
+    /// Writes the cookie that gives a new client its ID for 30 days. It does not name the upstream, so the weights stay
+    /// in control.
+    func writeCookie(_ id: UInt64, isSecure: Bool, to output: inout HeadWriter) {
+        output.write("Set-Cookie: ")
+        output.write(cookie)
+        output.write("=")
+        output.write(hexadecimal: id)
+        output.write("; Path=/; Max-Age=2592000; HttpOnly; SameSite=Lax")
+        output.write(isSecure ? "; Secure\r\n" : "\r\n")
+    }
+
+    func target(for clientID: UInt64) -> Int32 {
         var best = (target: Int32(-1), time: Double.infinity)
         for share in shares {
-            let draw = (Double(mix(hash ^ share.seed) >> 11) + 0.5) * 0x1p-53
+            let draw = (Double(mix(clientID ^ share.seed) >> 11) + 0.5) * 0x1p-53
             let time = -log(draw) / share.weight
             if time < best.time { best = (share.target, time) }
         }

@@ -7,6 +7,10 @@ enum EscapingContext {
     /// The request data is inserted into the part of a URL after the authority.
     case url
     case queryParameter
+    /// A percent-encoded path segment is inserted into a path. A semicolon would end a cookie's `Path` attribute.
+    case pathSegment
+    /// Percent-encoded data is inserted into a URL as one component.
+    case encodedComponent
     case html
     case json
     /// The request data is inserted into the value of the `grpc-message` field.
@@ -26,6 +30,8 @@ enum EscapingContext {
         case .plain: byte < 0x80
         case .url: ASCIICharacterSet.urlSafe.contains(byte)
         case .queryParameter: ASCIICharacterSet.unreserved.contains(byte)
+        case .pathSegment: ASCIICharacterSet.urlSafe.contains(byte) && byte != .semicolon
+        case .encodedComponent: ASCIICharacterSet.unreserved.contains(byte) || byte == .percent
         case .html, .json: ASCIICharacterSet.markupSafe.contains(byte)
         case .grpcMessage: 0x20..<0x7f ~= byte && byte != .percent
         }
@@ -43,7 +49,8 @@ extension HeadWriter {
                 write(.percent, hexadecimal: byte)
             } else {
                 switch context {
-                case .plain, .url, .queryParameter, .grpcMessage: write(.percent, hexadecimal: byte)
+                case .plain, .url, .queryParameter, .pathSegment, .encodedComponent, .grpcMessage:
+                    write(.percent, hexadecimal: byte)
                 case .html:
                     write("&#")
                     write(decimal: UInt64(byte))

@@ -22,7 +22,8 @@ struct RequestVariables {
     }
 
     private let layout: Layout
-    private let strings: UnsafeRawPointer
+    /// The strings that `layout` describes, followed by the captured values.
+    private let strings: UnsafeRawBufferPointer
     /// The name of the authenticated consumer. It is set separately from the other request variables, which are copied
     /// before authentication.
     var consumer = UnsafeRawBufferPointer.empty
@@ -32,55 +33,48 @@ struct RequestVariables {
     /// - Parameter copy: The bytes that `write` produced, aligned like a heap allocation.
     init(_ copy: UnsafeRawBufferPointer) {
         layout = copy.load(as: Layout.self)
-        strings = copy.baseAddress! + MemoryLayout<Layout>.size
+        strings = UnsafeRawBufferPointer(rebasing: copy[MemoryLayout<Layout>.size...])
     }
 
     /// Copies the variables of a request into `buffer`.
     ///
     /// - Parameters:
-    ///   - segments: The number of segments in the route's path.
+    ///   - plan: The request's route. Unless it uses variables, only the authority and the request ID are copied, which
+    ///     is enough to translate a backend's `Location` and to write an error response.
     ///   - isSecure: Whether the client used HTTPS, either to the gateway or to a trusted proxy.
-    ///   - includesAllValues: If false, the authority is the only string copied, which is enough to rewrite a backend's
-    ///     `Location`.
     /// - Returns: The number of bytes written, or nil if they do not fit.
     static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        _ trace: RequestTraceContext,
-        segments: Int, client: IPAddress, isSecure: Bool,
-        includesAllValues: Bool, into buffer: UnsafeMutableRawBufferPointer
+        _ trace: RequestTraceContext, for plan: UnsafePointer<RoutePlan>?, client: IPAddress, isSecure: Bool,
+        into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
-        var output = HeadWriter(buffer)
-        var layout = Layout(client: client)
-        layout.authority = head.authority.count
-        layout.host = head.host.count
-        layout.isSecure = isSecure
-        if !includesAllValues {
-            withUnsafeBytes(of: layout) { output.write($0) }
-            output.write(head.authority, of: source)
-            return output.count
+        var layout = Layout(authority: head.authority.count, host: head.host.count, isSecure: isSecure, client: client)
+        var (path, query, origin) = (HeadByteRange.empty, HeadByteRange.empty, HeadByteRange.empty)
+        if let plan, plan.pointee.features.contains(.variables) {
+            (path, query) = (head.path, head.hasQuery ? head.query : .empty)
+            origin = CORSRequestFields.origin(head, of: source, fields)
+            let rawPath = UnsafeRawBufferPointer(rebasing: source[path.range])
+            layout.rest = UInt32(RawPathPrefixLocator.restOffset(of: rawPath, after: plan.pointee.segmentCount))
+            layout.hasQuery = head.hasQuery
         }
-        let origin = CORSRequestFields.origin(head, of: source, fields)
-        let path = UnsafeRawBufferPointer(rebasing: source[head.path.range])
-        layout.path = head.path.count
-        layout.rest = UInt32(RawPathPrefixLocator.restOffset(of: path, after: segments))
-        layout.query = head.hasQuery ? head.query.count : 0
-        layout.hasQuery = head.hasQuery
-        layout.origin = origin.count
+        (layout.path, layout.query, layout.origin) = (path.count, query.count, origin.count)
         switch trace.requestID {
         case .untouched: break
         case .preserved(let id): layout.requestID = id.count
         case .generated: layout.requestID = 32
         }
+        var output = HeadWriter(buffer)
         withUnsafeBytes(of: layout) { output.write($0) }
         output.write(head.authority, of: source)
-        output.write(path)
-        if head.hasQuery { output.write(head.query, of: source) }
+        output.write(path, of: source)
+        output.write(query, of: source)
         switch trace.requestID {
         case .untouched: break
         case .preserved(let id): output.write(id, of: source)
         case .generated(let number): output.write(number)
         }
         output.write(origin, of: source)
+        plan?.pointee.captures?.pointee.write(head, of: source, fields, to: &output)
         return output.count
     }
 
@@ -104,7 +98,15 @@ struct RequestVariables {
         slice(at: layout.authority + layout.path + layout.query + layout.requestID, layout.origin)
     }
 
+    /// The requested port, or the default port of the scheme.
+    var port: UInt16 { LocationHeaderURL.port(of: authority[...]) ?? (isSecure ? 443 : 80) }
+
+    func captured(_ key: UInt64) -> UnsafeRawBufferPointer {
+        let start = layout.authority + layout.path + layout.query + layout.requestID + layout.origin
+        return RequestCaptures.value(for: key, in: UnsafeRawBufferPointer(rebasing: strings[Int(start)...]))
+    }
+
     private func slice(at offset: UInt32, _ count: UInt32) -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(start: strings + Int(offset), count: Int(count))
+        UnsafeRawBufferPointer(start: strings.baseAddress! + Int(offset), count: Int(count))
     }
 }

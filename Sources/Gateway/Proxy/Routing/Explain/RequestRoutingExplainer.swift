@@ -25,7 +25,7 @@ struct RequestRoutingExplainer {
         self.consumers = consumers
         guard let listener = listener(for: request) else { return }
         let finder = StandaloneRouteMatcher(configuration.routes, rateLimits: configuration.rateLimits)
-        guard let match = finder.find(request, listener: listener.name) else {
+        guard let match = finder.find(request, listener: listener.name, client: client) else {
             record("route", "no route matches the request")
             document.status = 404
             return
@@ -67,7 +67,8 @@ struct RequestRoutingExplainer {
     private func reason(_ route: Route, path: String) -> String {
         let host = route.hosts == [.any] ? (route.everyHost ? "every host" : "any host") : "matching host"
         let conditions = route.match == .all ? "" : ", and \(route.match) holds"
-        return "\(host), \(route.pathType == .exact ? "exact path" : "longest prefix") \(path)\(conditions)"
+        let priority = route.priority == 0 ? "" : "priority \(route.priority), "
+        return "\(priority)\(host), \(route.pathType == .exact ? "exact path" : "longest prefix") \(path)\(conditions)"
     }
 
     private mutating func explainSteps(
@@ -86,10 +87,10 @@ struct RequestRoutingExplainer {
             providers: configuration.authProviders, issuers: [:], in: arena)
         let variablesBuffer = UnsafeMutableRawBufferPointer(rebasing: buffer[..<Self.bufferSize])
         let count = RequestVariables.write(
-            request.head, of: request.bytes, request.fields, .none, segments: plan.segmentCount, client: client,
-            isSecure: request.isSecure, includesAllValues: true, into: variablesBuffer)
-        guard count != nil else { return document.status = 431 }
-        var variables = RequestVariables(UnsafeRawBufferPointer(variablesBuffer))
+            request.head, of: request.bytes, request.fields, .none, for: arena.copy(plan), client: client,
+            isSecure: request.isSecure, into: variablesBuffer)
+        guard let count else { return document.status = 431 }
+        var variables = RequestVariables(UnsafeRawBufferPointer(rebasing: variablesBuffer[..<count]))
         if let addresses = plan.addresses {
             let isAllowed = addresses.pointee.allows(client)
             record("addresses", "\(client) \(isAllowed ? "is allowed" : "is denied")")
@@ -106,8 +107,7 @@ struct RequestRoutingExplainer {
         }
         for limit in limits where limit.keySource != .address { record(limit) }
         if let response = plan.responseSource { return record(response.pointee, variables) }
-        let upstream = route.upstreams[plan.split.map { Int($0.pointee.target(for: client)) } ?? 0]
-        if plan.split != nil { record("split", "\(client) is assigned to \(upstream)") }
+        let upstream = plan.split.map { explainSplit($0.pointee, request, route) } ?? route.upstreams[0]
         if let mirror = route.behavior.mirror {
             record("mirror", "\(mirror.percent) % of the requests are copied to \(mirror.upstream)")
         }
@@ -127,6 +127,19 @@ struct RequestRoutingExplainer {
             request, plan, variables, consumer, backend: backends.first,
             UnsafeMutableRawBufferPointer(rebasing: buffer[Self.bufferSize...]))
         recordBackends(backends, of: upstream)
+    }
+
+    /// Returns the upstream to which a split assigns the request.
+    private mutating func explainSplit(_ split: WeightedSplit, _ request: SyntheticRequest, _ route: Route) -> String {
+        let id = split.clientID(client, request.head, of: request.bytes, request.fields)
+        let upstream = route.upstreams[Int(split.target(for: id ?? 0))]
+        let subject = route.splitCookie.map { "the cookie \($0)" } ?? "\(client)"
+        record(
+            "split",
+            id == nil
+                ? "\(subject) is missing, so the upstream is random; assuming \(upstream)"
+                : "\(subject) is assigned to \(upstream)")
+        return upstream
     }
 
     /// Returns the consumer as which `gwnode explain` authenticates the request, or nil if the request is refused.
@@ -209,7 +222,7 @@ struct RequestRoutingExplainer {
             record("respond", "the gateway responds with \(status)")
             document.status = Int(status)
         case .redirect(let status, let location):
-            let address = Self.text { location.writeRedirectURL(variables, to: &$0) }
+            let address = Self.text { location.writeURL(variables, to: &$0) }
             record("redirect", "\(status) to \(address)")
             document.status = Int(status)
         }

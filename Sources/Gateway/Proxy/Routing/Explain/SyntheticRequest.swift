@@ -1,5 +1,6 @@
 import HTTP
 import Model
+import Posix
 
 /// A parsed HTTP request that is built from a method, URL and headers instead of being received from a client.
 package final class SyntheticRequest {
@@ -85,9 +86,12 @@ package final class StandaloneRouteMatcher {
     }
 
     /// Returns nil if no route matches the request.
-    package func find(_ request: SyntheticRequest, listener: String = "") -> Match? {
+    package func find(_ request: SyntheticRequest, listener: String = "", client: IPAddress = IPAddress(v4: 0))
+        -> Match?
+    {
         let (head, source) = (request.head, request.bytes)
-        guard let decision = router.route(head, of: source, request.fields, listener: StableHash.hash(listener)) else {
+        let listener = StableHash.hash(listener)
+        guard let decision = router.route(head, of: source, request.fields, listener: listener, client: client) else {
             return nil
         }
         var match = matches[Int(decision.planIndex)]

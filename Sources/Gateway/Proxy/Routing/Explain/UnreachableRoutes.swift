@@ -25,7 +25,7 @@ extension GatewayConfiguration {
             case .any: "host.invalid"
             }
         let (method, listener) = (route.match.methods.first ?? "GET", route.listeners.first ?? "")
-        for path in route.paths {
+        for path in route.paths where PathPattern(path).parameters.isEmpty {
             guard let request = try? SyntheticRequest(method: method, url: "http://\(host)\(path)"),
                 let match = finder.find(request, listener: listener), match.route == index,
                 let conflict = match.conflict
@@ -44,9 +44,11 @@ extension GatewayConfiguration {
         if !route.match.methods.isEmpty, unsupported.isSuperset(of: route.match.methods) {
             return "the gateway rejects \(route.match.methods.joined(separator: " and ")) with 501"
         }
-        if route.pathType == .exact, let source = route.match.path, let pattern = try? LinearRegex(source),
+        if route.pathType == .exact, route.isCaseSensitive, let source = route.match.path,
+            let pattern = try? LinearRegex(source),
             !route.paths.contains(where: {
-                pattern.matches(String(decoding: PathNormalizer.normalizedForm(of: $0), as: UTF8.self))
+                !PathPattern($0).parameters.isEmpty
+                    || pattern.matches(String(decoding: PathNormalizer.normalizedForm(of: $0), as: UTF8.self))
             })
         {
             return "its path does not match \(source)"

@@ -73,12 +73,10 @@ extension BackendPathInterpretation {
 
     init(affectingPathsOf route: Route) {
         self = []
-        for path in route.paths {
-            formUnion(
-                PathNormalizer.normalizedForm(of: path).withUnsafeBytes {
-                    BackendPathInterpretation(affecting: $0.bytes)
-                })
+        for label in route.paths.flatMap({ PathPattern($0).segments }).compactMap(\.label) {
+            formUnion(label.withUnsafeBytes { BackendPathInterpretation(affecting: $0.bytes) })
         }
+        if !route.isCaseSensitive { remove(.pathCase) }
     }
 
     /// Writes the normalized form of `path` under this interpretation, and returns its length.
@@ -124,16 +122,19 @@ extension BackendPathInterpretation {
         return end
     }
 
-    /// Returns a copy of the route with these backend path transformations applied to its paths. This allocates, so do
-    /// not call it on the hot path.
-    func applied(to route: Route) -> Route {
-        var route = route
-        route.paths = route.paths.map { [type = route.pathType] path in
-            let interpreted = Array(path.utf8).withUnsafeBytes { interpretedPath(of: $0) }
-            return type == .prefix && interpreted != "/" && interpreted.hasSuffix("/")
-                ? String(interpreted.dropLast()) : interpreted
+    /// Returns a route's path with these transformations applied to its literal segments. This allocates, so do not
+    /// call it on the hot path.
+    func applied(to pattern: PathPattern) -> PathPattern {
+        if isEmpty { return pattern }
+        var result = pattern
+        result.segments = pattern.segments.enumerated().flatMap { index, segment in
+            guard case .literal(let text) = segment else { return [segment] }
+            let isLast = index == pattern.segments.count - 1
+            let interpretation = isLast ? self : subtracting(.finalNewline)
+            let path = Array("/\(text)".utf8).withUnsafeBytes { interpretation.interpretedPath(of: $0) }
+            return isLast ? PathPattern(path).segments : Array(PathPattern(path).prefixSegments)
         }
-        return route
+        return result
     }
 
     /// Returns `path` as a backend with these path transformations would interpret it. This allocates, so do not call

@@ -55,13 +55,14 @@ struct PathAmbiguityCheck {
             routeTransformations.formUnion(transformations)
             if source.isUnrestricted { continue }
             protectedTransformations.formUnion(transformations)
-            if let regex = route.match.path, (try? LinearRegex(regex))?.requiresUppercase == true {
+            let regexes = route.paths.flatMap { PathPattern($0).segments.map(\.regex) } + [route.match.path]
+            if regexes.contains(where: { $0.flatMap { try? LinearRegex($0) }?.requiresUppercase == true }) {
                 protectedTransformations.insert(.pathCase)
             }
         }
         var matchers = [RouteMatcher](repeating: matcher, count: Int(routeTransformations.rawValue) + 1)
         for interpretation in routeTransformations.combinations {
-            matchers[Int(interpretation.rawValue)] = RouteMatcher(routes.map(interpretation.applied), in: arena)
+            matchers[Int(interpretation.rawValue)] = RouteMatcher(routes, as: interpretation, in: arena)
         }
         self.accessByPlan = arena.copy(accessByPlan)
         self.routeTransformations = routeTransformations

@@ -1,5 +1,6 @@
 import HTTP
 import Model
+import Posix
 
 /// The properties of a request that route matching uses, apart from its header fields.
 struct RouteMatchInput {
@@ -7,8 +8,11 @@ struct RouteMatchInput {
     let source: UnsafeRawBufferPointer
     /// The hash of the name of the listener that accepted the request.
     let listener: UInt64
+    let client: IPAddress
     /// The normalized request path, after the backend path transformations in `interpretation`, if any.
     var path: UnsafeRawBufferPointer
+    /// False only if `path` has no uppercase letter.
+    let mayHaveUppercase: Bool
     var interpretation: BackendPathInterpretation = []
     /// A preflight's `Access-Control-Request-Method`. If it is set, the preflight is matched as the actual request that
     /// will follow it.
@@ -19,39 +23,55 @@ struct RouteMatchInput {
     }
 }
 
-/// The compiled conditions that a request must meet for a route, besides host and path: listener, method, path regex,
-/// headers and query.
+/// The compiled conditions that a request must meet for a route, besides host and path: listener, client, method, path
+/// regex, headers, query and cookies.
 struct CompiledRouteConditions {
     /// The route settings from which conditions are compiled. Many routes have equal settings and share one compiled
     /// copy.
     struct Settings: Hashable {
         fileprivate let listeners: [String]
         fileprivate let match: RouteMatchConditions
+        fileprivate let isCaseSensitive: Bool
+        fileprivate let hasCORS: Bool
 
         /// Returns nil if the route has no conditions.
         init?(_ route: Route) {
             if route.listeners.isEmpty, route.match == .all { return nil }
             (listeners, match) = (route.listeners, route.match)
+            (isCaseSensitive, hasCORS) = (route.isCaseSensitive, route.behavior.cors != nil)
         }
     }
 
     private struct NamedMatcher {
         var name: UnsafeRawBufferPointer
-        var matcher: HeaderOrQueryValueMatcher
+        var matcher: ValueMatcher
+        /// Whether a preflight reveals nothing about this header, because browsers send it without announcing it.
+        var isUnannounced: Bool
     }
+
+    /// `Cookie` and the CORS-safelisted request headers (Fetch Standard).
+    private static let unannouncedHeaders: Set = [
+        "cookie", "accept", "accept-language", "content-language", "content-type", "range",
+    ]
 
     private let listeners: UnsafeBufferPointer<UInt64>
     private let methods: UnsafeBufferPointer<UnsafeRawBufferPointer>
     private let path: CompiledRegex?
     private let headers: UnsafeBufferPointer<NamedMatcher>
     private let parameters: UnsafeBufferPointer<NamedMatcher>
+    private let cookies: UnsafeBufferPointer<NamedMatcher>
+    private let clients: UnsafeBufferPointer<IPNetwork>
+    private let isCaseSensitive: Bool
+    private let hasCORS: Bool
 
     init(_ settings: Settings, in arena: MemoryArena) {
         let match = settings.match
         func compile(_ conditions: [RouteMatchConditions.Condition]) -> UnsafeBufferPointer<NamedMatcher> {
             arena.copy(
                 conditions.map {
-                    NamedMatcher(name: arena.copy($0.name), matcher: HeaderOrQueryValueMatcher($0.test, in: arena))
+                    NamedMatcher(
+                        name: arena.copy($0.name), matcher: ValueMatcher($0.test, in: arena),
+                        isUnannounced: Self.unannouncedHeaders.contains($0.name.lowercased()))
                 })
         }
         listeners = arena.copy(settings.listeners.map { StableHash.hash($0) })
@@ -60,11 +80,16 @@ struct CompiledRouteConditions {
         path = match.path.map { CompiledRegex(source: $0, in: arena) }
         headers = compile(match.headers)
         parameters = compile(match.query)
+        cookies = compile(match.cookies)
+        clients = arena.copy(match.clients)
+        (isCaseSensitive, hasCORS) = (settings.isCaseSensitive, settings.hasCORS)
     }
 
     func matches(for request: RouteMatchInput, _ fields: borrowing HeaderFieldTable) -> Bool {
         guard listeners.isEmpty || listeners.contains(request.listener),
-            path?.matches(request.path, ignoringCase: request.interpretation.contains(.pathCase)) ?? true
+            clients.isEmpty || clients.contains(where: { $0.contains(request.client) }),
+            path?.matches(request.path, ignoringCase: !isCaseSensitive || request.interpretation.contains(.pathCase))
+                ?? true
         else { return false }
         let (head, source, method) = (request.head, request.source, request.method)
         let ignoresCase = request.interpretation.contains(.methodCase)
@@ -80,14 +105,29 @@ struct CompiledRouteConditions {
                 return false
             }
         }
-        for header in headers {
-            let isMatch =
-                request.preflightMethod == nil
-                ? header.matcher.matches(for: head.value(of: header.name, in: source, fields))
-                : (header.matcher.requiresAbsence != isListedInPreflight(header.name, request, fields))
-            guard isMatch else { return false }
+        if request.preflightMethod != nil { return mayMatchAfterPreflight(request, fields) }
+        for header in headers where !header.matcher.matches(for: head.value(of: header.name, in: source, fields)) {
+            return false
+        }
+        for cookie in cookies where !cookie.matcher.matches(for: head.cookie(cookie.name, in: source, fields)) {
+            return false
         }
         return true
+    }
+
+    /// Returns whether the request that a preflight announces may have the right headers and cookies. What the
+    /// preflight cannot tell is assumed to match only on a route with `cors`, where no backend is involved.
+    private func mayMatchAfterPreflight(_ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable) -> Bool {
+        for header in headers {
+            let isMatch =
+                isListedInPreflight(header.name, request, fields)
+                ? !header.matcher.requiresAbsence
+                : header.isUnannounced
+                    ? hasCORS
+                    : header.matcher.matches(for: request.head.value(of: header.name, in: request.source, fields))
+            guard isMatch else { return false }
+        }
+        return cookies.isEmpty || hasCORS
     }
 
     /// Whether `Access-Control-Request-Headers` lists `name`. A preflight gives the names of the actual request's
@@ -106,8 +146,8 @@ struct CompiledRouteConditions {
     }
 }
 
-/// A compiled test on the value of a header or query parameter.
-private enum HeaderOrQueryValueMatcher {
+/// A compiled test on the value of a header, query parameter or cookie.
+private enum ValueMatcher {
     case present, absent
     case equal(UnsafeRawBufferPointer)
     case prefix(UnsafeRawBufferPointer)

@@ -2,10 +2,10 @@ import HTTP
 
 /// Lazily decodes the name or value of a query parameter: percent escapes are resolved and `+` becomes a space.
 struct DecodedQueryComponent: Sequence, IteratorProtocol {
-    private let bytes: UnsafeRawBufferPointer
+    let encoded: UnsafeRawBufferPointer
     private var position = 0
 
-    private init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
+    init(_ encoded: UnsafeRawBufferPointer) { self.encoded = encoded }
 
     /// Returns the value of the first query parameter called `name`, or nil if there is none. A parameter without `=`
     /// has an empty value.
@@ -23,12 +23,12 @@ struct DecodedQueryComponent: Sequence, IteratorProtocol {
     }
 
     mutating func next() -> UInt8? {
-        guard position < bytes.count else { return nil }
-        let byte = bytes[position]
+        guard position < encoded.count else { return nil }
+        let byte = encoded[position]
         position += 1
         if byte == UInt8(ascii: "+") { return UInt8(ascii: " ") }
-        guard byte == .percent, position + 2 <= bytes.count, let high = bytes[position].hexadecimalValue,
-            let low = bytes[position + 1].hexadecimalValue
+        guard byte == .percent, position + 2 <= encoded.count, let high = encoded[position].hexadecimalValue,
+            let low = encoded[position + 1].hexadecimalValue
         else { return byte }
         position += 2
         return high << 4 | low

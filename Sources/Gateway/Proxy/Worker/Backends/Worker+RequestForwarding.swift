@@ -95,10 +95,10 @@ extension Worker where E: ~Copyable {
         if !progress.trailer.isEmpty, let plan = request.pointee.plan {
             // Fields that the route strips from the head must not be smuggled in as trailers.
             if let access = plan.pointee.access {
-                progress.trailer = access.pointee.identityFields.drop(fromTrailer: progress.trailer, of: bytes)
+                progress.trailer = access.pointee.identityFields.drop(fromLines: progress.trailer, of: bytes)
             }
             if let headers = plan.pointee.requestHeaders {
-                progress.trailer = headers.pointee.droppedNames.drop(fromTrailer: progress.trailer, of: bytes)
+                progress.trailer = headers.pointee.droppedNames.drop(fromLines: progress.trailer, of: bytes)
             }
         }
         request.pointee.body.isRead = progress.isComplete

@@ -104,6 +104,7 @@ extension Worker where E: ~Copyable {
             plan.pointee.errorPages?.pointee.replacesBackendResponse(withStatus: head.traits.status) == true
         else { return false }
         cancelHedgeOnResponse(request)
+        keepFieldsForErrorPage(head, source, request, plan)
         handleEvent(.respondedLocally(.errorPage(head.traits.status)), request)
         return true
     }

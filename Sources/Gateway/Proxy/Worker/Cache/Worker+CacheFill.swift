@@ -33,7 +33,7 @@ extension Worker where E: ~Copyable {
         // could not be rewritten.
         let namesBackend =
             request.pointee.plan?.pointee.rewrite != nil
-            && PathRewrite.locationNamesBackend(
+            && ReverseRewrite.namesBackend(
                 request.pointee.backend?.pointee.address, in: fields, count: head.fieldCount, of: source)
         let isCacheable =
             !isCompressionSkipped && !namesBackend && !rules.variesByClient(head, source, fields, access)

@@ -18,11 +18,7 @@ extension Worker where E: ~Copyable {
         var settings = ResponseHeadWriteOptions(
             framing: responseFraming.framing, announcesClose: responseFraming.announcesClose,
             clientVersion: request.pointee.exchange.request.version, date: date.value)
-        settings.edits.add(listenerFields(request))
-        if localResponse.hasExtraFields { settings.edits.add(request.pointee.replayBuffer.bytes) }
-        if let plan = request.pointee.plan, !plan.pointee.features.isDisjoint(with: .affectingResponses) {
-            settings.edits.add(routeFieldsForLocalResponse(request, plan))
-        }
+        let replacedFields = addHeaderLines(of: localResponse, request, to: &settings.edits)
         if localResponse.status >= 400, errorFormat(of: request) == .grpc {
             return sendGRPCError(localResponse, to: request, settings)
         }
@@ -30,12 +26,33 @@ extension Worker where E: ~Copyable {
         let isHead = request.pointee.exchange.request.method == .head
         if !isHead { request.pointee.logEntry?.pointee.bodyBytes += UInt64(count) }
         let response = LocalResponseWriter.write(
-            status: localResponse.status, contentType: type,
+            status: localResponse.status, contentType: replacedFields.contains(.contentType) ? .empty : type,
             body: UnsafeRawBufferPointer(rebasing: localBodyBuffer[..<count]),
-            isHead: isHead, settings: settings, retryAfterSeconds: localResponse.retryAfterSeconds,
+            isHead: isHead, settings: settings,
+            retryAfterSeconds: replacedFields.contains(.retryAfter) ? nil : localResponse.retryAfterSeconds,
             into: scratch.response
         )
         _ = send(response, to: request)
+    }
+
+    /// Adds the header lines of the listener, of this kind of response and of the route.
+    ///
+    /// - Returns: The fields that the route sets or removes, which the gateway must not add.
+    private func addHeaderLines(
+        of localResponse: LocalResponse, _ request: UnsafeMutablePointer<Request>, to lines: inout AddedHeaderLines
+    ) -> ResponseHeaderEdits.GatewayFields {
+        let origin: ResponseHeaderEdits.Origin = if case .directResponse = localResponse { .content } else { .gateway }
+        let variant = request.pointee.plan?.pointee.responseHeaders?.pointee.variant(
+            for: localResponse.status, from: origin)
+        let (edits, replacedFields) = (variant?.pointee.edits, variant?.pointee.replacedFields ?? [])
+        if !replacedFields.contains(.strictTransport) { lines.add(listenerFields(request)) }
+        if localResponse.hasExtraFields {
+            let own = UnsafeMutableRawBufferPointer(mutating: request.pointee.replayBuffer.bytes)
+            let kept = edits?.droppedNames.drop(fromLines: own.indices, of: own) ?? own.indices
+            lines.add(UnsafeRawBufferPointer(rebasing: own[kept]))
+        }
+        lines.add(addedLocalResponseLines(status: localResponse.status, edits, request))
+        return replacedFields
     }
 
     /// Sends an error to a gRPC client, which expects HTTP status 200 with `grpc-status` in the response head.
@@ -79,7 +96,7 @@ extension Worker where E: ~Copyable {
         output.write("\r\n")
     }
 
-    private func errorFormat(of request: UnsafeMutablePointer<Request>) -> LocalResponseFormat {
+    func errorFormat(of request: UnsafeMutablePointer<Request>) -> LocalResponseFormat {
         request.pointee.response.errorFormat ?? .negotiate(inHead: request.pointee.replayBuffer.bytes)
     }
 
@@ -132,10 +149,11 @@ extension Worker where E: ~Copyable {
     }
 
     /// Returns the detail text of an error response. It names the upstream if that caused the error, and is empty
-    /// otherwise.
+    /// otherwise. An upstream that a route gives by its address has no name that clients may see.
     private func errorDetail(_ localResponse: LocalResponse, _ request: UnsafeMutablePointer<Request>) -> String {
         guard let upstream = request.pointee.upstream else { return "" }
         let name = request.pointee.attempts.upstreamName
+        if name.utf8.contains(.colon) { return "" }
         switch localResponse {
         case .noBackend:
             let total = upstream.pointee.backends.count
@@ -157,7 +175,7 @@ extension Worker where E: ~Copyable {
 extension Request {
     /// The request ID that appears in the logs of the gateway and its backends, or an empty buffer if it is no longer
     /// available.
-    fileprivate var requestID: UnsafeRawBufferPointer {
+    var requestID: UnsafeRawBufferPointer {
         if let variables { return variables.requestID }
         guard let field = table?.pointee.tracing.field.linePrefix else { return .empty }
         let name = UnsafeRawBufferPointer(rebasing: field.dropLast())
@@ -171,7 +189,7 @@ extension LocalResponse {
     /// `replayBuffer` in place of the request head.
     fileprivate var hasExtraFields: Bool {
         switch self {
-        case .httpsRedirect, .redirected, .preflight, .rateLimited, .unauthenticated: true
+        case .httpsRedirect, .redirected, .preflight, .rateLimited, .unauthenticated, .errorPage: true
         default: false
         }
     }

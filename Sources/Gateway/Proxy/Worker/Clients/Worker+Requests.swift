@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// The start of a request: parses the head, matches a route, identifies the client and runs the route's steps.
+/// The start of a request: parses the head, identifies the client, matches a route and runs the route's steps.
 extension Worker where E: ~Copyable {
     mutating func handleClientData(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
         let client = clients[slot]
@@ -80,8 +80,8 @@ extension Worker where E: ~Copyable {
         client.pointee.receivedBytes = 0
         request.pointee.body.decoder = BodyDecoder(head.traits.framing)
         request.pointee.body.isRead = head.traits.framing.isEmpty
-        var rejection = matchRoute(head, request, bytes)
         let trustedField = resolveClientAddress(head, request, bytes)
+        var rejection = matchRoute(head, request, bytes)
         let trace = RequestTraceContext.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: trustedField != nil, &traceRandom)
         let parsed = ParsedRequest(head: head, bytes: bytes, trustedField: trustedField, trace: trace)
@@ -96,7 +96,7 @@ extension Worker where E: ~Copyable {
         if accessLog.isEnabled, plan?.pointee.features.contains(.skipsAccessLog) != true {
             request.pointee.logEntry = accessLog.startEntry(head, of: bytes, fields, trace, now: now)
         }
-        if let rejection { return respondWithoutBackend(rejection, bytes, request) }
+        if let rejection { return respondWithoutBackend(rejection, parsed, request) }
         processRequest(parsed, request, plan, rest: rest)
     }
 
@@ -114,15 +114,17 @@ extension Worker where E: ~Copyable {
         case .next: sendToUpstream(parsed, request, plan, rest: rest)
         case .suspend(let suspension): suspend(request, as: suspension, parsed, rest: UnsafeRawBufferPointer(rest))
         case .respond(.servedFromCache): respondFromCache(request)
-        case .respond(let event): respondWithoutBackend(event, parsed.bytes, request)
+        case .respond(let event): respondWithoutBackend(event, parsed, request)
         }
     }
 
     @inline(never)
     private mutating func respondWithoutBackend(
-        _ event: ExchangeEvent, _ head: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
+        _ event: ExchangeEvent, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) {
-        request.pointee.response.errorFormat = .negotiate(inHead: head)
+        request.pointee.response.errorFormat = .negotiate(inHead: parsed.bytes)
+        // An error response names the request's ID, which is among the variables.
+        if request.pointee.variables == nil { _ = saveVariables(parsed, request) }
         perform(request.pointee.exchange.handle(event), request)
     }
 
@@ -133,7 +135,7 @@ extension Worker where E: ~Copyable {
         rest: UnsafeMutableRawBufferPointer
     ) {
         guard let upstream = request.pointee.upstream else {
-            return respondWithoutBackend(.unroutable, parsed.bytes, request)
+            return respondWithoutBackend(.unroutable, parsed, request)
         }
         var actions = ExchangeActions.connect
         if !buildBackendRequest(parsed, request, plan, for: upstream) {
@@ -172,8 +174,9 @@ extension Worker where E: ~Copyable {
         let table = tables.current
         table.pointee.activeRequests += 1
         let listener = clients[request.pointee.client].pointee.listenerNameHash
-        let decision = table.pointee.route(head, of: bytes, fields, listener: listener)
-        let plan = decision.map { table.pointee.plans.baseAddress! + Int($0.planIndex) }
+        let decision = table.pointee.route(
+            head, of: bytes, fields, listener: listener, client: request.pointee.clientAddress)
+        let plan = decision.map { table.pointee.plans.baseAddress! + Int($0.planIndex) } ?? table.pointee.unmatchedPlan
         request.pointee.attempts.table = table
         request.pointee.plan = plan
         request.pointee.attempts.upstreamIndex = plan?.pointee.target ?? -1

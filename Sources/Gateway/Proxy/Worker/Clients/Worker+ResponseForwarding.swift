@@ -74,21 +74,25 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeMutableRawBufferPointer? {
         var edits = AddedHeaderLines()
-        edits.add(listenerFields(request))
         edits.add(stickyCookieField(request))
+        var replacedFields: ResponseHeaderEdits.GatewayFields = []
         var headroom = head.byteCount + Worker.headGrowth + Worker.fieldGrowth * head.fieldCount
         if let plan = request.pointee.plan, !plan.pointee.features.isDisjoint(with: .affectingResponses),
             !head.traits.isInterim
         {
-            guard let lines = applyResponseEdits(head, request, source, plan) else { return nil }
+            guard let lines = applyResponseEdits(head, request, source, plan, replacedFields: &replacedFields) else {
+                return nil
+            }
             edits.add(lines)
             headroom += lines.count
         }
+        if !replacedFields.contains(.strictTransport) { edits.add(listenerFields(request)) }
         let start = UnsafeMutableRawPointer(mutating: source.baseAddress! - headroom)
         let target = UnsafeMutableRawBufferPointer(start: start, count: headroom)
-        let settings = ResponseHeadWriteOptions(
+        var settings = ResponseHeadWriteOptions(
             framing: responseFraming.framing, announcesClose: responseFraming.announcesClose,
             clientVersion: request.pointee.exchange.request.version, date: date.value, edits: edits)
+        settings.addsVia = !replacedFields.contains(.via)
         guard
             let count = ResponseHeadWriter.write(head, of: source, fields: fields, settings: settings, into: target)
         else { return nil }

@@ -46,6 +46,8 @@ struct StepState {
     var suspensionID: UInt64 = 0
     /// The encoded `RequestVariables` that the route's templates use.
     var variablesBuffer = PooledBuffer.none
+    /// The ID that a split has given to a client without its cookie, which the response must set.
+    var newSplitID: UInt64?
     var authentication = AuthenticationState()
     var rateLimits = RateLimits()
 }

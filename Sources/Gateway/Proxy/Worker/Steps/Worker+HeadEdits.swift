@@ -29,43 +29,89 @@ extension Worker where E: ~Copyable {
     @inline(never)
     func applyResponseEdits(
         _ head: ResponseHead, _ request: UnsafeMutablePointer<Request>, _ source: UnsafeRawBufferPointer,
-        _ plan: UnsafePointer<RoutePlan>
+        _ plan: UnsafePointer<RoutePlan>, replacedFields: inout ResponseHeaderEdits.GatewayFields
     ) -> UnsafeRawBufferPointer? {
         var output = HeadWriter(scratch.lines)
         let (variables, count) = (request.pointee.variables, head.fieldCount)
-        plan.pointee.responseHeaders?.pointee.apply(to: fields, count: count, of: source, variables, into: &output)
-        plan.pointee.securityHeaders?.pointee.write(excluding: fields, count: count, of: source, to: &output)
+        let headers = plan.pointee.responseHeaders?.pointee.variant(for: head.traits.status, from: .content)
+        replacedFields = headers?.pointee.replacedFields ?? []
+        headers?.pointee.edits.apply(to: fields, count: count, of: source, variables, into: &output)
+        plan.pointee.securityHeaders?.pointee.write(
+            excluding: fields, count: count, of: source, and: headers?.pointee.edits, to: &output)
         if servesPeers {
             request.pointee.response.compression.writeForPeer(to: &output)
         } else {
             request.pointee.response.compression.apply(to: fields, count: count, of: source, into: &output)
         }
-        if plan.pointee.cache != nil { writeCacheStatus(request, to: &output) }
+        if plan.pointee.cache != nil, !replacedFields.contains(.cacheStatus) { writeCacheStatus(request, to: &output) }
+        reverseRewrite(head, source, request, plan, into: &output)
         if let variables {
-            if let rewrite = plan.pointee.rewrite, !servesPeers {
-                rewrite.pointee.rewriteResponseFields(
-                    to: fields, count: count, of: source, variables, request.pointee.backend?.pointee.address,
-                    into: &output)
-            }
             if let cors = plan.pointee.cors {
                 cors.pointee.drop(from: fields, count: count, of: source)
                 cors.pointee.writeResponseFields(for: variables.origin, &output)
+            }
+            if let id = request.pointee.steps.newSplitID, !servesPeers {
+                plan.pointee.split?.pointee.writeCookie(id, isSecure: variables.isSecure, to: &output)
             }
         }
         return output.count.map { UnsafeRawBufferPointer(rebasing: scratch.lines[..<$0]) }
     }
 
-    /// Returns the header lines that the route adds to a response that the gateway generates itself. They are omitted
-    /// if they do not fit.
+    private func reverseRewrite(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>,
+        _ plan: UnsafePointer<RoutePlan>, into output: inout HeadWriter
+    ) {
+        guard let rewrite = plan.pointee.rewrite, !servesPeers, let variables = request.pointee.variables else {
+            return
+        }
+        let context = ReverseRewrite.Context(
+            variables: variables, backend: request.pointee.backend?.pointee.address,
+            routes: tables.current.pointee.matcher)
+        rewrite.pointee.reverse.apply(to: fields, count: head.fieldCount, of: source, context, into: &output)
+    }
+
+    /// Saves the fields of a backend's response that still apply when an error page replaces its body, such as
+    /// `WWW-Authenticate`, `Retry-After` and cookies. They are omitted if they do not fit.
     @inline(never)
-    func routeFieldsForLocalResponse(
-        _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>
+    mutating func keepFieldsForErrorPage(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>,
+        _ plan: UnsafePointer<RoutePlan>
+    ) {
+        let count = head.fieldCount
+        plan.pointee.cors?.pointee.drop(from: fields, count: count, of: source)
+        plan.pointee.securityHeaders?.pointee.drop(from: fields, count: count, of: source)
+        for index in 0..<count where !ErrorPages.keeps(fields[index], of: head, source, fields) { fields.drop(index) }
+        var output = localResponseFields
+        reverseRewrite(head, source, request, plan, into: &output)
+        for index in 0..<count where fields[index].known != .dropped {
+            output.write(fields[index].name.start..<fields[index].value.end, of: source)
+            output.write("\r\n")
+        }
+        request.pointee.response.errorFormat = errorFormat(of: request)
+        releaseReplayBuffer(request)
+        request.pointee.replayBuffer = buffers.acquire(
+            copying: UnsafeRawBufferPointer(rebasing: scratch.head[..<(output.count ?? 0)]))
+    }
+
+    /// Returns the request ID and the route's header lines for a response that the gateway generates itself. They are
+    /// omitted if they do not fit.
+    @inline(never)
+    func addedLocalResponseLines(
+        status: UInt16, _ edits: CompiledHeaderEdits?,
+        _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeRawBufferPointer {
         var output = HeadWriter(scratch.lines)
-        let variables = request.pointee.variables
-        plan.pointee.responseHeaders?.pointee.write(variables, toLocalResponse: &output)
-        plan.pointee.securityHeaders?.pointee.write(excluding: fields, count: 0, of: .empty, to: &output)
-        if let variables { plan.pointee.cors?.pointee.writeResponseFields(for: variables.origin, &output) }
-        return UnsafeRawBufferPointer(rebasing: scratch.lines[..<(output.count ?? 0)])
+        if status >= 400, let field = request.pointee.table?.pointee.tracing.field, !request.pointee.requestID.isEmpty {
+            output.write(field.linePrefix)
+            output.write(request.pointee.requestID)
+            output.write("\r\n")
+        }
+        let idEnd = edits?.droppedNames.drop(fromLines: 0..<output.end, of: scratch.lines).upperBound ?? output.end
+        output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: scratch.lines[idEnd...]))
+        let (plan, variables) = (request.pointee.plan, request.pointee.variables)
+        edits?.write(variables, to: &output)
+        plan?.pointee.securityHeaders?.pointee.write(excluding: fields, count: 0, of: .empty, and: edits, to: &output)
+        if let variables { plan?.pointee.cors?.pointee.writeResponseFields(for: variables.origin, &output) }
+        return UnsafeRawBufferPointer(rebasing: scratch.lines[..<(idEnd + (output.count ?? 0))])
     }
 }

@@ -21,7 +21,7 @@ extension Worker where E: ~Copyable {
     {
         var output = localResponseFields
         output.write("Location: ")
-        if let variables = request.pointee.variables { location.writeRedirectURL(variables, to: &output) }
+        if let variables = request.pointee.variables { location.writeURL(variables, to: &output) }
         output.write("\r\n")
         return respond(with: .redirected(status), adding: output, request)
     }

@@ -41,16 +41,22 @@ extension Worker where E: ~Copyable {
         _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>
     ) -> Bool {
         if let split = plan.pointee.split {
-            request.pointee.attempts.upstreamIndex = split.pointee.target(for: request.pointee.clientAddress)
+            let known = split.pointee.clientID(request.pointee.clientAddress, parsed.head, of: parsed.bytes, fields)
+            let id = known ?? traceRandom.nextSpanID()
+            if known == nil { request.pointee.steps.newSplitID = id }
+            request.pointee.attempts.upstreamIndex = split.pointee.target(for: id)
         }
         if let compression = plan.pointee.compression {
             request.pointee.response.coding = compression.pointee.coding(for: parsed.head, of: parsed.bytes, fields)
         }
-        guard !plan.pointee.features.isDisjoint(with: [.variables, .rewrite]) else { return true }
+        return plan.pointee.features.isDisjoint(with: [.variables, .rewrite]) || saveVariables(parsed, request)
+    }
+
+    /// Copies the request's variables out of its head. Returns false if they do not fit.
+    mutating func saveVariables(_ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>) -> Bool {
         let count = RequestVariables.write(
-            parsed.head, of: parsed.bytes, fields, parsed.trace, segments: plan.pointee.segmentCount,
-            client: request.pointee.clientAddress, isSecure: isHTTPS(parsed, request),
-            includesAllValues: plan.pointee.features.contains(.variables), into: scratch.head)
+            parsed.head, of: parsed.bytes, fields, parsed.trace, for: request.pointee.plan,
+            client: request.pointee.clientAddress, isSecure: isHTTPS(parsed, request), into: scratch.head)
         guard let count else { return false }
         request.pointee.steps.variablesBuffer = buffers.acquire(
             copying: UnsafeRawBufferPointer(rebasing: scratch.head[..<count]))

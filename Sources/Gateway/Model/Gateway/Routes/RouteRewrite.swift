@@ -1,0 +1,29 @@
+/// The changes that a route makes to the path and host of a request before proxying it.
+package struct RouteRewrite: Hashable, Sendable {
+    /// The replacement for the route's path prefix, in whole segments. With the route `/api` and the prefix `/`,
+    /// `/api/users` becomes `/users` and `/api` becomes `/`.
+    package var prefix: Template?
+    /// The replacement for the whole path, optionally with a query. It is never set together with `prefix`.
+    package var path: Template?
+    /// The `Host` header to send to backends, optionally with a port.
+    package var host: String?
+    /// Whether URLs in response headers are translated back. If nil, they are if the path or host is rewritten.
+    package var locations: Bool?
+    /// Whether the paths and domains of cookies are translated back.
+    package var cookies: Bool
+
+    package init(
+        prefix: Template? = nil, path: Template? = nil, host: String? = nil, locations: Bool? = nil,
+        cookies: Bool = true
+    ) {
+        self.prefix = prefix
+        self.path = path
+        self.host = host
+        self.locations = locations
+        self.cookies = cookies
+    }
+
+    package static let none = RouteRewrite()
+
+    package var changesRequests: Bool { prefix != nil || path != nil || host != nil }
+}

@@ -1,0 +1,195 @@
+import HTTP
+import Model
+import Posix
+
+/// Translates the backend's URLs and cookie paths in a response back to those that clients use.
+struct ReverseRewrite {
+    /// What the translation of one response depends on.
+    struct Context {
+        let variables: RequestVariables
+        /// The backend that responded, or nil for a cached response.
+        let backend: SocketAddress?
+        let routes: RouteMatcher
+    }
+
+    /// The route's path as clients and as the backend see it, without trailing slashes.
+    private struct Prefixes {
+        var client: UnsafeRawBufferPointer
+        /// Nil if paths are not translated.
+        var backend: UnsafeRawBufferPointer?
+    }
+
+    private let publicPrefix: CompiledTemplate
+    private let backendPrefix: CompiledTemplate?
+    /// The `Host` that the backend receives, or empty if it is the client's.
+    private let host: UnsafeRawBufferPointer
+    private let translatesURLs: Bool
+    private let translatesCookies: Bool
+
+    private static let maxPrefixBytes = 1024
+
+    init(_ rewrite: RouteRewrite, publicPrefix: Template, backendPrefix: Template?, in arena: MemoryArena) {
+        self.publicPrefix = CompiledTemplate(publicPrefix, in: arena)
+        self.backendPrefix = backendPrefix.map { CompiledTemplate($0, in: arena) }
+        host = arena.copy(rewrite.host ?? "")
+        translatesURLs = rewrite.locations ?? rewrite.changesRequests
+        translatesCookies = rewrite.cookies && rewrite.changesRequests
+    }
+
+    /// Drops each field that has a URL or a cookie, and writes its translation to `output`.
+    func apply(
+        to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer, _ context: Context,
+        into output: inout HeadWriter
+    ) {
+        for index in 0..<count where fields[index].known == .unknown {
+            let (name, value) = (
+                fields[index].name, UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
+            )
+            let urlStart = translatesURLs ? Self.urlStart(in: fields[index], of: source) : nil
+            // A value that is folded over several lines (obs-fold) is left to `ResponseHeadWriter`, which unfolds it.
+            guard urlStart != nil || translatesCookies && source.equalsIgnoringCase(name, "set-cookie"),
+                !value.contains(.lineFeed)
+            else { continue }
+            output.write(name, of: source)
+            output.write(": ")
+            withPrefixes(context.variables) { prefixes in
+                guard let urlStart else { return write(cookie: value, prefixes, &output) }
+                output.write(0..<urlStart, of: value)
+                write(url: UnsafeRawBufferPointer(rebasing: value[urlStart...]), prefixes, context, &output)
+            }
+            output.write("\r\n")
+            fields.drop(index)
+        }
+    }
+
+    /// Whether a URL in the response has the backend's address or port, so that its translation depends on the backend.
+    static func namesBackend(
+        _ backend: SocketAddress?, in fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer
+    ) -> Bool {
+        for index in 0..<count {
+            guard let start = urlStart(in: fields[index], of: source),
+                let url = LocationHeaderURL(
+                    UnsafeRawBufferPointer(rebasing: source[fields[index].value.range].dropFirst(start)))
+            else { continue }
+            if url.hasHost(backend?.ip) || url.port != nil && url.port == backend?.port { return true }
+        }
+        return false
+    }
+
+    /// Returns the offset of the URL in the field's value, or nil if the field has none.
+    private static func urlStart(in field: HeaderField, of source: UnsafeRawBufferPointer) -> Int? {
+        if source.equalsIgnoringCase(field.name, "location")
+            || source.equalsIgnoringCase(field.name, "content-location")
+        {
+            return 0
+        }
+        guard source.equalsIgnoringCase(field.name, "refresh") else { return nil }
+        return source[field.value.range].firstIndex(of: UInt8(ascii: "=")).map { $0 + 1 - field.value.start }
+    }
+
+    private func withPrefixes(_ variables: RequestVariables, _ body: (Prefixes) -> Void) {
+        func withExpansion(of template: CompiledTemplate?, _ body: (UnsafeRawBufferPointer?) -> Void) {
+            withUnsafeTemporaryAllocation(byteCount: Self.maxPrefixBytes, alignment: 1) { buffer in
+                var output = HeadWriter(buffer)
+                template?.write(variables, as: .pathSegment, to: &output)
+                body(template == nil ? nil : output.count.map { UnsafeRawBufferPointer(rebasing: buffer[..<$0]) })
+            }
+        }
+        withExpansion(of: publicPrefix) { client in
+            withExpansion(of: client == nil ? nil : backendPrefix) {
+                body(Prefixes(client: client ?? .empty, backend: $0))
+            }
+        }
+    }
+
+    // MARK: URLs
+
+    /// Writes a URL as the client should see it. The URL of another service is left unchanged.
+    private func write(
+        url text: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ context: Context, _ output: inout HeadWriter
+    ) {
+        guard let url = LocationHeaderURL(text) else { return output.write(text) }
+        let variables = context.variables
+        if url.authority.isEmpty { return write(path: url.path, prefixes, &output) }
+        let isPublic =
+            host.isEmpty && url.hasHost(variables.authority) && (url.port ?? variables.port) == variables.port
+        if isPublic {
+            // Without a backend prefix, nothing marks a path as the backend's own, so another route may have it.
+            let path = UnsafeRawBufferPointer(
+                rebasing: url.path.prefix { $0 != .questionMark && $0 != UInt8(ascii: "#") })
+            if prefixes.backend?.isEmpty != false, context.routes.hasSpecificRoute(host: variables.host, path: path) {
+                return output.write(text)
+            }
+            output.write(0..<url.authority.endIndex, of: text)
+        } else {
+            guard isInternal(url, context) else { return output.write(text) }
+            if url.isSecure, !variables.isSecure {
+                // The backend redirects to HTTPS. The port is omitted, because only the operator knows the public one.
+                output.write("https://")
+                output.write(variables.host)
+            }
+        }
+        write(path: url.path, prefixes, &output)
+    }
+
+    /// Whether the URL names the backend: by its address or by the `Host` that it received, and without another port.
+    private func isInternal(_ url: LocationHeaderURL, _ context: Context) -> Bool {
+        let sentHost = host.isEmpty ? context.variables.authority : host
+        let hasBackendPort = url.port == nil || url.port == context.backend?.port
+        if url.hasHost(sentHost), hasBackendPort || url.port == LocationHeaderURL.port(of: sentHost[...]) {
+            return true
+        }
+        return hasBackendPort && url.hasHost(context.backend?.ip)
+    }
+
+    /// Translates a backend path, which may include a query, to the public path. The result starts with exactly one
+    /// slash, since two would name a host.
+    private func write(path: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ output: inout HeadWriter) {
+        var rest = path[...]
+        var needsSlash = true
+        // Applications that honor `X-Forwarded-Prefix` add the public prefix themselves. If a path has both prefixes,
+        // the longer one says whose it is.
+        if let backend = prefixes.backend, path.starts(withSegments: backend),
+            backend.count >= prefixes.client.count || !path.starts(withSegments: prefixes.client)
+        {
+            output.write(prefixes.client)
+            rest = path[backend.count...]
+            needsSlash = prefixes.client.isEmpty || rest.first == .slash
+        }
+        if needsSlash { output.write(.slash) }
+        output.write(UnsafeRawBufferPointer(rebasing: rest.drop { $0 == .slash }))
+    }
+
+    // MARK: Cookies
+
+    /// Writes a `Set-Cookie` value with its `Path` translated. A `Domain` equal to the rewritten host is removed,
+    /// because browsers would reject the cookie.
+    private func write(cookie value: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ output: inout HeadWriter) {
+        // Browsers accept such a cookie only with `Path=/` (RFC 6265bis section 4.1.3.2).
+        if value.startsIgnoringCase(with: "__Host-") { return output.write(value) }
+        var start = value.firstIndex(of: .semicolon) ?? value.count
+        output.write(0..<start, of: value)
+        while start < value.count {
+            let end = value[(start + 1)...].firstIndex(of: .semicolon) ?? value.count
+            write(attribute: UnsafeRawBufferPointer(rebasing: value[start + 1..<end]), prefixes, &output)
+            start = end
+        }
+    }
+
+    private func write(attribute: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ output: inout HeadWriter) {
+        let text = UnsafeRawBufferPointer(rebasing: attribute.drop { $0.isWhitespace })
+        if text.startsIgnoringCase(with: "domain="), !host.isEmpty {
+            let domain = UnsafeRawBufferPointer(rebasing: text.dropFirst(7).drop { $0 == .period })
+            if domain.isEqualIgnoringCase(to: UnsafeRawBufferPointer(rebasing: LocationHeaderURL.hostName(host[...]))) {
+                return
+            }
+        }
+        output.write(.semicolon)
+        guard text.startsIgnoringCase(with: "path=/") else { return output.write(attribute) }
+        output.write(" Path=")
+        let path = UnsafeRawBufferPointer(rebasing: text.dropFirst(5))
+        // A cookie for `/app/` would not be sent for `/app` itself.
+        let isRoot = path.count == 1 && prefixes.backend?.isEmpty == true && !prefixes.client.isEmpty
+        if isRoot { output.write(prefixes.client) } else { write(path: path, prefixes, &output) }
+    }
+}

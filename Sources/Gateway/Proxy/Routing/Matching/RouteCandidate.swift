@@ -1,0 +1,61 @@
+import HTTP
+import Model
+
+/// One path of a route, as it is stored at the node of the `RouteTrie` where that path ends.
+struct RouteCandidate {
+    /// A test that the trie cannot make: the letter case of a literal segment, or the regex of a parameter.
+    enum SegmentTest {
+        case any
+        case literal(UnsafeRawBufferPointer)
+        case regex(UnsafePointer<CompiledRegex>)
+    }
+
+    var planIndex: Int32
+    var priority: Int16
+    var isExact: Bool
+    var isCaseSensitive: Bool
+    /// Whether `segmentTests` can fail for a path without uppercase letters.
+    var alwaysTestsSegments: Bool
+    /// Whether the next candidate at this node is equally specific.
+    var tiesWithNext = false
+    /// Orders paths across hosts. The higher value is the more specific path.
+    var pathRank: Int32 = 0
+    /// Identifies the path as it was configured, before any `BackendPathInterpretation`.
+    var configuredPath: Int32
+    var segmentTests: UnsafeBufferPointer<SegmentTest>
+    var conditions: UnsafePointer<CompiledRouteConditions>?
+
+    /// Returns whether the request matches, given that its path has led to this candidate's node.
+    @inline(__always)
+    func matches(_ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, isWholePath: Bool) -> Bool {
+        if isExact, !isWholePath { return false }
+        if alwaysTestsSegments || request.mayHaveUppercase, !passesSegmentTests(request) { return false }
+        return conditions?.pointee.matches(for: request, fields) != false
+    }
+
+    @inline(never)
+    private func passesSegmentTests(_ request: RouteMatchInput) -> Bool {
+        let ignoresCase = !isCaseSensitive || request.interpretation.contains(.pathCase)
+        var position = 0
+        for test in segmentTests {
+            let segment = request.path.segment(after: &position)
+            switch test {
+            case .any: break
+            case .literal(let text): if !ignoresCase, !text.equalsExactly(segment) { return false }
+            case .regex(let regex): if !regex.pointee.matches(segment, ignoringCase: ignoresCase) { return false }
+            }
+        }
+        return true
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Returns the path segment that follows the slash at `position`, and moves `position` to the end of that segment.
+    @inline(__always)
+    func segment(after position: inout Int) -> UnsafeRawBufferPointer {
+        let start = position &+ 1
+        position = start
+        while position < count, self[position] != .slash { position &+= 1 }
+        return UnsafeRawBufferPointer(start: baseAddress! + start, count: position &- start)
+    }
+}

@@ -79,7 +79,7 @@ private struct BackendListEditor {
 
     struct Element {
         var value: JSON5Value
-        var address: SocketAddress?
+        var address: BackendAddress?
     }
 
     let bytes: [UInt8]
@@ -103,7 +103,8 @@ private struct BackendListEditor {
         guard let address = value.string ?? value["address"]?.string ?? value["service"]?.string else {
             throw .unreadable
         }
-        return Element(value: value, address: SocketAddress(address) ?? HTTPURL(address)?.hostPort.numericAddress)
+        let url = HTTPURL(address)?.hostPort.numericAddress
+        return Element(value: value, address: BackendAddress(url?.description ?? address))
     }
 
     /// Returns the text replacements that append an element to a backend list in the gateway file. The element gets its

@@ -11,6 +11,8 @@ extension Schema where Value == BackendAddressOrDNSName {
 
     private static func entry(_ weight: SchemaField<Int>) -> Schema {
         let addressSchema = object(.address, weight, .backup, make: makeEntry)
+        let socket = object(
+            .socketAddress, weight, .backup, make: { .address(Backend(socket: $0, weight: $1, isBackup: $2)) })
         let service = object(.service, .backup, make: { .name(BackendDNSName(service: $0, isBackup: $1)) })
         // The configuration reference documents backends given by `address` and by SRV `service` as a single object,
         // although a service has no address and no weight.
@@ -23,7 +25,8 @@ extension Schema where Value == BackendAddressOrDNSName {
             return field
         }
         let combined = Schema(.object(fields), write: { _ in "{}" }) { node, reader in
-            node.member("service") == nil ? addressSchema.read(node, &reader) : service.read(node, &reader)
+            if node["address"]?.namesUnixSocket == true { return socket.read(node, &reader) }
+            return node.member("service") == nil ? addressSchema.read(node, &reader) : service.read(node, &reader)
         }
         return combined.orShorthand(Schema<HostPort>.backendAddress.shape) { [JSON5Member(implied: "address", $0)] }
     }
@@ -80,8 +83,8 @@ extension SchemaField where Value == HostPort {
     fileprivate static var address: SchemaField {
         .required(
             "address", .backendAddress.distinct(),
-            "IP address or DNS name with a port, or URL. Each address of a DNS name becomes a backend."
-        )
+            "IP address or DNS name with a port, URL, or Unix socket such as \"unix:/run/app.sock\". "
+                + "Each address of a DNS name becomes a backend.")
     }
 }
 

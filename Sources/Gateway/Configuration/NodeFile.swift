@@ -97,7 +97,7 @@ extension NodeConfiguration {
             "I/O engine. \"auto\" uses io_uring if the kernel allows it, otherwise epoll."),
         .optional("limits", .nodeLimits, default: .standard, "Connection and cache memory limits of this node."),
         .optional("accessLog", .accessLog, default: nil, "Access log: one line for each request."),
-        scalingHookField, nameServersField,
+        scalingHookField, nameServersField, socketRootsField,
         .optional("logLevel", .choice, default: LogLevelKeyword.info, "Minimum level of log messages."),
         logFormatField,
         make: NodeConfiguration.assemble
@@ -160,6 +160,12 @@ extension NodeConfiguration {
         "nameServers", .array(of: .nameServer.distinct(), count: 0...8), default: [],
         "DNS servers that resolve the names of backends and peers. Default: those in /etc/resolv.conf.")
 
+    private static let socketRootsField: SchemaField<[String]?> = .optional(
+        "socketRoots", Schema<[String]>.array(of: .absolutePath.distinct(), count: 0...64),
+        "Directories below which the Unix sockets of backends must lie, after following links. An empty list allows "
+            + "none. Default: any socket except gwnode's own."
+    ).example("[\"/run/app\"]")
+
     private static let moveTimeoutField: SchemaField<Nanoseconds> = .optional(
         "moveTimeout", .duration(from: .zero, to: maxMoveTimeout), default: defaultMoveTimeout,
         "Time that requests in flight get to finish before a planned move of the virtual addresses.")
@@ -188,7 +194,8 @@ extension NodeConfiguration {
         timing: FailoverTimingProfile, moveTimeout: Nanoseconds, upgradeTimeout: Nanoseconds, movesConnections: Bool,
         rebuildsConnections: Bool,
         gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits, accessLog: AccessLogOptions?,
-        scalingHook: ScalingHook?, nameServers: [SocketAddress], logLevel: LogLevelKeyword, logFormat: LogFormat
+        scalingHook: ScalingHook?, nameServers: [SocketAddress], socketRoots: [String]?, logLevel: LogLevelKeyword,
+        logFormat: LogFormat
     ) -> NodeConfiguration {
         NodeConfiguration(
             cluster: cluster, node: node, dataDirectory: dataDirectory, listen: listen, admin: admin,
@@ -200,7 +207,7 @@ extension NodeConfiguration {
             upgradeTimeout: upgradeTimeout, movesConnections: movesConnections,
             rebuildsConnections: rebuildsConnections, gatewayFile: gatewayFile,
             workers: workers, engine: engine, limits: limits, accessLog: accessLog, scalingHook: scalingHook,
-            nameServers: nameServers, logLevel: logLevel.level,
+            nameServers: nameServers, socketRoots: socketRoots, logLevel: logLevel.level,
             logFormat: logFormat)
     }
 }

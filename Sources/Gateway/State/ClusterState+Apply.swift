@@ -60,7 +60,9 @@ extension ClusterState {
         removeResolvedAddresses(configuredAs: change.backends)
         let previousBackends = backends
         backends = [:]
-        for key in change.backends + registeredBackends + resolvedBackends.backends {
+        // The level is raised before such a change is proposed. Checking it here keeps every snapshot readable.
+        let configured = change.backends.filter { $0.address.requiredLevel <= level }
+        for key in configured + registeredBackends + resolvedBackends.backends {
             backends[key] = previousBackends[key] ?? ReplicatedBackendState()
         }
         journal.append(.configurationApplied(record.revision, author: change.author), at: change.at)
@@ -112,14 +114,14 @@ extension ClusterState {
         _ verdict: HealthVerdict?, of node: NodeID, on key: BackendKey, at time: WallTime
     ) -> Bool {
         guard var record = backends[key], record.verdict(of: node) != verdict else { return false }
-        let before = record.agreedVerdict.status
+        let before = record.clusterVerdict(on: key).status
         record.reports.removeAll { $0.node == node }
         if let verdict {
             let index = record.reports.firstIndex { node < $0.node } ?? record.reports.endIndex
             record.reports.insert(HealthReport(node: node, verdict: verdict, since: time), at: index)
         }
         backends[key] = record
-        let after = record.agreedVerdict
+        let after = record.clusterVerdict(on: key)
         if after.status != before { journal.append(.backendHealthChanged(key, after), at: time) }
         return true
     }

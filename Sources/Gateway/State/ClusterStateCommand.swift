@@ -95,6 +95,9 @@ package struct ConfigurationChange: Equatable, Sendable {
     /// description, or nil if level 1 suffices. Keys in the text may require a higher level, which only the parser can
     /// determine.
     package var levelRequirement: FeatureLevelRequirement? {
+        if backends.contains(where: \.address.isUnix) {
+            return FeatureLevelRequirement(level: .third, feature: "a Unix socket as a backend")
+        }
         if !message.isEmpty { return FeatureLevelRequirement(level: .second, feature: "a message") }
         if source.utf8.count > ClusterStateCommand.Limit.legacySourceBytes {
             return FeatureLevelRequirement(level: .second, feature: "a gateway file of more than 1 MiB")

@@ -18,6 +18,13 @@ package struct ReplicatedBackendState: Equatable, Sendable {
         return reports.first { $0.verdict.status == .up }?.verdict ?? .unknown
     }
 
+    /// Returns the verdict to show for the whole cluster. A Unix socket is a different server on each node, so no
+    /// majority decides: it is up as long as it is up on any node.
+    package func clusterVerdict(on backend: BackendKey) -> HealthVerdict {
+        guard backend.address.isUnix else { return agreedVerdict }
+        return reports.first { $0.verdict.status == .up }?.verdict ?? agreedVerdict
+    }
+
     /// Returns the verdict that `node` last reported, or nil if it has reported none.
     package func verdict(of node: NodeID) -> HealthVerdict? { reports.first { $0.node == node }?.verdict }
 }

@@ -23,8 +23,11 @@ extension CLIInvocation {
         guard let seconds = Int(text) ?? duration, BackendRegistrations.ttlRange.contains(seconds) else {
             throw UsageError("--ttl \(printable(text)) is not a number of seconds from \(first) to \(last)")
         }
+        guard let address = try address(parsed.operands[2]).socketAddress else {
+            throw UsageError("\(BackendRegistration.socketRefusal.problem); \(BackendRegistration.socketRefusal.hint)")
+        }
         let registration = BackendRegistration(
-            address: try address(parsed.operands[2]), weight: try parsed.value("--weight").map(weight) ?? 1,
+            address: address, weight: try parsed.value("--weight").map(weight) ?? 1,
             timeToLiveSeconds: seconds)
         return .register(try access(parsed), try registrationKey(parsed), registration)
     }
@@ -33,7 +36,12 @@ extension CLIInvocation {
         BackendRegistrationKey(upstream: parsed.operands[0], id: parsed.operands[1])
     }
 
-    static func address(_ text: String) throws(UsageError) -> SocketAddress {
+    static func address(_ text: String) throws(UsageError) -> BackendAddress {
+        if UnixSocketPath.isIntended(by: text) {
+            do throws(UnixSocketPath.ParseError) { return .unix(try UnixSocketPath(address: text)) } catch {
+                throw UsageError("\(printable(text)) \(error.problem); \(error.hint)")
+            }
+        }
         guard let address = SocketAddress(text) else {
             if HostPort(parsing: text) != nil {
                 throw UsageError(
@@ -42,7 +50,7 @@ extension CLIInvocation {
             }
             throw UsageError("\(printable(text)) is not an address such as 10.0.0.1:8080 or [fd00::1]:8080")
         }
-        return address
+        return .tcp(address)
     }
 
     private static func weight(_ text: String) throws(UsageError) -> Int {

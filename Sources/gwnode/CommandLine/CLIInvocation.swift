@@ -36,7 +36,7 @@ package enum CLIInvocation: Equatable, Sendable {
     case limits(AdminClientOptions, OutputFormat)
     case events(AdminClientOptions, OutputFormat, AdminServices.Consistency, follow: Bool)
     case listBackends(AdminClientOptions, OutputFormat)
-    case setMode(AdminClientOptions, BackendAdminMode, upstream: String?, SocketAddress, isConfirmed: Bool)
+    case setMode(AdminClientOptions, BackendAdminMode, upstream: String?, BackendAddress, isConfirmed: Bool)
     /// Adds a backend or changes its weight. A nil weight keeps the current weight, or means 1 for a new backend.
     case putBackend(AdminClientOptions, BackendKey, weight: Int?, mustExist: Bool, ifRevision: ConfigurationRevision?)
     case removeBackend(AdminClientOptions, BackendKey, ifRevision: ConfigurationRevision?, isConfirmed: Bool)

@@ -11,7 +11,10 @@ extension CommandName {
         operands: "UPSTREAM ADDRESS", operandCount: 2...2, options: accessOptions + [weight, ifRevision],
         summary: "Adds a backend to an upstream.",
         details: editDetails,
-        examples: [("gwnode backend add app 10.0.0.9:8080 --weight 3", "Add a backend with weight 3")])
+        examples: [
+            ("gwnode backend add app 10.0.0.9:8080 --weight 3", "Add a backend with weight 3"),
+            ("gwnode backend add app unix:/run/app/green.sock", "Add a Unix socket on each node"),
+        ])
 
     static let backendWeightSyntax = CommandSyntax(
         operands: "UPSTREAM ADDRESS N", operandCount: 3...3, options: accessOptions + [ifRevision],

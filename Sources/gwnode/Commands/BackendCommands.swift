@@ -20,7 +20,7 @@ enum BackendCommands {
     }
 
     static func setMode(
-        _ client: ClusterAdminClient, _ mode: BackendAdminMode, upstream: String?, _ address: SocketAddress,
+        _ client: ClusterAdminClient, _ mode: BackendAdminMode, upstream: String?, _ address: BackendAddress,
         isConfirmed: Bool
     ) throws(CommandError) -> ExitCode {
         let upstreams = if let upstream { [upstream] } else { try upstreamNames(with: address, client) }
@@ -115,7 +115,7 @@ enum BackendCommands {
     }
 
     private static func upstreamNames(
-        with address: SocketAddress, _ client: ClusterAdminClient
+        with address: BackendAddress, _ client: ClusterAdminClient
     ) throws(CommandError) -> [String] {
         let upstreams = try client.status().upstreams
         let names =

@@ -74,7 +74,9 @@ package enum ValidateCommand {
         guard let file = node.gatewayFile, let bytes = try? readGatewayFile(file) else { return ([], []) }
         let gateway = try GatewayConfiguration.read(bytes, file: file)
         let findings = gateway.certificateDiagnostics()
-        return (node.conflicts(with: gateway) + findings.problems, findings.warnings)
+        return (
+            node.conflicts(with: gateway) + findings.problems, findings.warnings + node.backendWarnings(for: gateway)
+        )
     }
 
     private static func count(_ elements: [some Any], _ noun: String) -> String {

@@ -139,8 +139,8 @@ import Testing
     func anySequenceOfEditsKeepsFileValid(seed: UInt64) throws {
         var random = RandomSource(seed: seed)
         var text = Self.file(seed % 2 == 0 ? Self.lines : "[{address: '10.0.0.1:80'}, {address: '10.0.0.2:80'}]")
-        var expected: [SocketAddress: Int] = [SocketAddress("10.0.0.1:80")!: 1]
-        expected[SocketAddress("10.0.0.2:80")!] = seed % 2 == 0 ? 5 : 1
+        var expected: [BackendAddress: Int] = [BackendAddress("10.0.0.1:80")!: 1]
+        expected[BackendAddress("10.0.0.2:80")!] = seed % 2 == 0 ? 5 : 1
         for _ in 0..<30 {
             let key = Self.key("10.0.0.\(1 + random.below(5)):80")
             if random.below(3) == 0, expected[key.address] != nil {

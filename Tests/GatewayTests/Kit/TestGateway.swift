@@ -31,7 +31,7 @@ final class TestGateway {
         _ configuration: GatewayConfiguration, options: DataPlaneOptions = DataPlaneOptions(limits: TestGateway.limits),
         pki: TestPKI? = TestPKI.ifTLSForced, securities: UpstreamTLSClientTable = .none,
         listener name: String = "", at endpoint: SocketAddress = SocketAddress("127.0.0.1:0")!,
-        acceptsHTTP2: Bool = false,
+        acceptsHTTP2: Bool = false, socketPolicy: UnixSocketPolicy = .unrestricted,
         isUsable: (BackendKey) -> Bool = { _ in true }
     ) throws {
         try options.engine.skipIfUnavailable()
@@ -39,7 +39,7 @@ final class TestGateway {
         registry = CrossReloadStateRegistry(roundRobinOffset: 0, workers: options.workers)
         let table = RoutingTable(
             configuration, generation: 1, registry: &registry, oldestAdopted: 0, securityTable: securities,
-            isUsable: isUsable)
+            socketPolicy: socketPolicy, isUsable: isUsable)
         pool = try WorkerPool(options, table: table)
         if let pki {
             var settingsMap = ListenerSettingsMap()

@@ -29,7 +29,7 @@ import Testing
             configuration.clients.limits.head.fields = 16 + number
             configuration.clients.trustedProxies =
                 number % 3 == 0 ? [IPNetwork(IPAddress("127.0.0.1")!, prefixLength: 32)!] : []
-            gateway.publish(configuration) { number % 5 != 0 || $0.address == addresses[number % 4] }
+            gateway.publish(configuration) { number % 5 != 0 || $0.address == .tcp(addresses[number % 4]) }
             let before = load.responseCount
             #expect(gateway.wait { load.responseCount >= before + 4 || load.failure != nil })
         }

@@ -55,7 +55,7 @@ import Testing
         #expect(elsewhere.text == first.text && elsewhere["set-cookie"] == nil)
 
         let pinned = try #require(backends.first { $0.requests.count > 6 })
-        gateway.publish(configuration(backends)) { $0.address != pinned.address }
+        gateway.publish(configuration(backends)) { $0.address != .tcp(pinned.address) }
         let moved = try gateway.connect().get(fields: "Cookie: \(cookie)\r\n")
         #expect(moved.text != first.text)
         let newCookie = try self.cookie(moved)
@@ -79,7 +79,7 @@ import Testing
         configuration.upstreams[0].limits.requestsPerBackend = 1
         let gateway = try TestGateway(configuration)
         let sessions = try #require(configuration.upstreams[0].sticky)
-        let fields = "Cookie: where=\(sessions.token(upstream: "main", backend: pinned.address))\r\n"
+        let fields = "Cookie: where=\(sessions.token(upstream: "main", backend: .tcp(pinned.address)))\r\n"
         let client = try gateway.connect()
         let dropped = try client.get("/drop", fields: fields)
         #expect(dropped.text == "home" && dropped["set-cookie"] == nil, "it has the session")

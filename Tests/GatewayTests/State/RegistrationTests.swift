@@ -85,7 +85,7 @@ extension ClusterState {
         _ = state.register("a", registration("10.0.0.2:80", weight: 2))
         #expect(state.apply(.expireRegistrations(serials, at: timestamp)) == .applied)
         #expect(state.registrations.entries.keys.map(\.id) == ["a"])
-        #expect(state.backends.keys.map(\.address) == [SocketAddress("10.0.0.2:80")!])
+        #expect(state.backends.keys.map(\.address) == [BackendAddress("10.0.0.2:80")!])
         #expect(state.apply(.expireRegistrations(serials, at: timestamp)) == .unchanged)
     }
 

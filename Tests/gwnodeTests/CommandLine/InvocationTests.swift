@@ -176,15 +176,15 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ),
         (
             "backend enable 10.0.0.1:80",
-            .setMode(defaultOptions, .enabled, upstream: nil, SocketAddress("10.0.0.1:80")!, isConfirmed: false)
+            .setMode(defaultOptions, .enabled, upstream: nil, BackendAddress("10.0.0.1:80")!, isConfirmed: false)
         ),
         (
             "backend drain a 10.0.0.1:80",
-            .setMode(defaultOptions, .draining, upstream: "a", SocketAddress("10.0.0.1:80")!, isConfirmed: false)
+            .setMode(defaultOptions, .draining, upstream: "a", BackendAddress("10.0.0.1:80")!, isConfirmed: false)
         ),
         (
             "backend disable a [::1]:80",
-            .setMode(defaultOptions, .disabled, upstream: "a", SocketAddress("[::1]:80")!, isConfirmed: false)
+            .setMode(defaultOptions, .disabled, upstream: "a", BackendAddress("[::1]:80")!, isConfirmed: false)
         ),
     ]
 

@@ -22,7 +22,9 @@ import gwnode
         #expect(node.gatewayFile == "d/gateway.json5" && node.dataDirectory == "d/data")
         #expect(node.listen["web"] == (listen.ip.isUnspecified ? nil : listen))
         #expect(gateway.listeners.map(\.port) == [9000])
-        #expect(gateway.upstreams[0].backends.map { HostPort($0.address) } == Array(backends.prefix(2)))
+        #expect(
+            gateway.upstreams[0].backends.compactMap(\.address.socketAddress).map { HostPort($0) }
+                == Array(backends.prefix(2)))
         #expect(gateway.upstreams[0].names == [BackendDNSName(host: "app.internal", port: 80)])
     }
 }

@@ -16,7 +16,7 @@ extension ClusterStatusInputs {
         return upstream.names.map { name in
             let report = reports.first { $0.name == name.name.text }
             let backends = upstream.backends.filter { backend in
-                backend.name == name.serverName && (name.port == 0 || backend.address.port == name.port)
+                backend.name == name.serverName && (name.port == 0 || backend.address.socketAddress?.port == name.port)
             }
             let age = report?.answeredAt.map { WallTime.now().millisecondsSince1970 - $0.millisecondsSince1970 }
             return StatusDocument.Name(

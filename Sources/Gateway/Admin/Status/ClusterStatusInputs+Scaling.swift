@@ -17,8 +17,9 @@ extension ClusterStatusInputs {
             if let sample { durations.add(sample.durations) }
         }
         let usable = upstream.backends.count { backend in
-            let record = state.backends[BackendKey(upstream: upstream.name, address: backend.address)]
-            return record?.mode ?? .enabled == .enabled && record?.agreedVerdict.status != .down
+            let key = BackendKey(upstream: upstream.name, address: backend.address)
+            let record = state.backends[key]
+            return record?.mode ?? .enabled == .enabled && record?.clusterVerdict(on: key).status != .down
         }
         return UpstreamScalingLoad(activeRequests: active, latency: durations.quantile(0.9), backends: usable)
     }

@@ -150,11 +150,11 @@ package struct ClusterStatusInputs: Sendable {
     ) -> StatusDocument.Backend {
         let key = BackendKey(upstream: upstream, address: backend.address)
         let record = state.backends[key] ?? ReplicatedBackendState()
-        let (isHealthy, reason) = effectiveHealth(record, localBackends[key])
+        let (isHealthy, reason) = effectiveHealth(of: key, record)
         return StatusDocument.Backend(
             address: backend.address.description, weight: backend.weight, mode: record.mode.rawValue,
             healthy: isHealthy,
-            activeRequests: reports.reduce(0) { $0 + ($1.report.activeRequests[key] ?? 0) },
+            activeRequests: reports.reduce(0) { $0 + $1.report.activeRequests(at: key) },
             reason: reason + remoteEjections(ejected: key, reports),
             registration: state.registrations.key(of: backend.address, in: upstream)?.id)
     }
@@ -175,19 +175,29 @@ package struct ClusterStatusInputs: Sendable {
     /// Returns text to append to a backend's health description, naming the other nodes whose outlier detection has
     /// ejected the backend. Each node decides on ejections independently.
     private func remoteEjections(ejected key: BackendKey, _ reports: [(node: NodeID, report: NodeReport)]) -> String {
-        let others = reports.filter { $0.node != node && $0.report.ejected.contains(key) }
+        let others = reports.filter { $0.node != node && $0.report.hasEjected(key) }
         if others.isEmpty { return "" }
         return "; ejected by \(others.compactMap { directory[$0.node]?.name }.joined(separator: ", "))"
     }
 
+    /// Names the nodes on which a Unix socket is down, with the reason of the first, or returns nil if there are none.
+    private func describeDownSockets(_ record: ReplicatedBackendState) -> String? {
+        let down = record.reports.filter { $0.verdict.status == .down }
+        guard let first = down.first else { return nil }
+        let names = down.map { directory[$0.node]?.name ?? "node \($0.node)" }
+        return "down on \(names.joined(separator: ", ")): \(first.verdict.reason)"
+    }
+
     /// Returns a backend's health according to the cluster's verdict while there is a quorum, and according to this
     /// node's own verdict otherwise.
-    private func effectiveHealth(_ record: ReplicatedBackendState, _ local: LocalBackend?) -> (
+    private func effectiveHealth(of key: BackendKey, _ record: ReplicatedBackendState) -> (
         isHealthy: Bool, reason: String
     ) {
+        let local = localBackends[key]
         let localVerdict = local?.verdict ?? .unknown
-        let verdict = hasQuorum ? record.agreedVerdict : localVerdict
+        let verdict = hasQuorum ? record.clusterVerdict(on: key) : localVerdict
         if verdict.status == .down { return (false, verdict.reason) }
+        if hasQuorum, key.address.isUnix, let reason = describeDownSockets(record) { return (true, reason) }
         if localVerdict.status == .down {
             return (true, "up for the cluster, unreachable from this node: \(localVerdict.reason)")
         }

@@ -192,12 +192,30 @@ package struct NodeReport: Equatable, Sendable {
     }
 }
 
+extension BackendKey {
+    /// The address under which reports list the backend. Their format is frozen and has only IP addresses, so a Unix
+    /// socket appears as a hash of its path with port 0, which no backend has.
+    fileprivate var reportedAddress: SocketAddress {
+        address.socketAddress ?? SocketAddress(ip: IPAddress(high: .max, low: address.stableHash), port: 0)
+    }
+
+    fileprivate var asReported: BackendKey { BackendKey(upstream: upstream, address: reportedAddress) }
+}
+
+extension NodeReport {
+    package func activeRequests(at backend: BackendKey) -> Int {
+        activeRequests[backend] ?? activeRequests[backend.asReported] ?? 0
+    }
+
+    package func hasEjected(_ backend: BackendKey) -> Bool {
+        ejected.contains { $0.asReported == backend.asReported }
+    }
+}
+
 extension BinaryWriter {
     fileprivate mutating func write(reported key: BackendKey) {
         write(key.upstream)
-        write(key.address.ip.high)
-        write(key.address.ip.low)
-        write(key.address.port)
+        write(key.reportedAddress)
     }
 }
 

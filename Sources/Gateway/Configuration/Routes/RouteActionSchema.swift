@@ -8,7 +8,7 @@ import TLS
 enum RouteActionSchema {
     static let upstream = SchemaField<String?>.optional(
         "upstream", Schema<String>.upstreamName,
-        "Name of the upstream that serves the requests, or the address and port or the URL of a single backend."
+        "Name of the upstream that serves the requests, or a single backend's host and port, URL or Unix socket."
     ).example("\"10.0.0.11:3000\"")
 
     static let split = SchemaField<[WeightedUpstream]?>.optional(
@@ -87,6 +87,7 @@ extension Schema where Value == String {
         let address = Schema<HostPort>.backendAddress
         let expected = "the name of an upstream, or \(address.shape.summary)"
         return Schema(.scalar(expected), write: { quoted($0) }) { node, reader in
+            if node.namesUnixSocket { return Schema<UnixSocketPath>.unixSocket.read(node, &reader)?.description }
             guard case .string(let text) = node.content, text.contains(":") else {
                 return nameSchema.read(node, &reader)
             }
@@ -105,6 +106,9 @@ extension GatewayConfiguration {
     static func upstreams(namedByAddressIn routes: [Route]) -> [Upstream] {
         let names = Set(routes.flatMap { $0.upstreams + ($0.behavior.mirror.map { [$0.upstream] } ?? []) })
         return names.sorted().compactMap { name in
+            if let socket = try? UnixSocketPath(address: name) {
+                return Upstream(name: name, backends: [Backend(socket: socket)])
+            }
             let url = HTTPURL(name)
             guard let hostPort = url?.hostPort ?? HostPort(parsing: name) else { return nil }
             let tls = url?.isHTTPS == true ? TLSClientSettings() : nil

@@ -50,19 +50,23 @@ package struct BackendAvailability: Equatable, Sendable {
             let keys = upstream.backends.map { BackendKey(upstream: upstream.name, address: $0.address) }
             for key in keys {
                 avoidanceReasons[key] = Self.avoidanceReason(
-                    to: records[key] ?? ReplicatedBackendState(), local: local[key] ?? .unknown, hasQuorum: hasQuorum)
+                    to: records[key] ?? ReplicatedBackendState(), local: local[key] ?? .unknown,
+                    heedsCluster: Self.heedsCluster(on: key, hasQuorum))
             }
             let healthy = keys.filter { avoidanceReasons[$0] == nil }
             usable.formUnion(healthy.isEmpty ? lastResorts(of: keys, records, hasQuorum) : healthy)
         }
     }
 
-    private static func avoidanceReason(to record: ReplicatedBackendState, local: HealthVerdict, hasQuorum: Bool)
+    /// Whether the verdicts of other nodes count. They never do for a Unix socket, which is another server there.
+    private static func heedsCluster(on key: BackendKey, _ hasQuorum: Bool) -> Bool { hasQuorum && !key.address.isUnix }
+
+    private static func avoidanceReason(to record: ReplicatedBackendState, local: HealthVerdict, heedsCluster: Bool)
         -> AvoidanceReason?
     {
         guard record.mode == .enabled else { return .mode(record.mode) }
         if local.status == .down { return .localVerdict(local) }
-        guard hasQuorum else { return nil }
+        guard heedsCluster else { return nil }
         let agreed = record.agreedVerdict
         guard agreed.status == .down else { return nil }
         return .clusterVerdict(
@@ -76,12 +80,14 @@ package struct BackendAvailability: Equatable, Sendable {
         of keys: [BackendKey], _ records: [BackendKey: ReplicatedBackendState], _ hasQuorum: Bool
     ) -> [BackendKey] {
         let unresponsive = keys.filter { key in
-            let agreed = hasQuorum ? records[key]?.agreedVerdict : nil
+            let agreed = Self.heedsCluster(on: key, hasQuorum) ? records[key]?.agreedVerdict : nil
             return avoidanceReasons[key]?.isUnresponsive == true && agreed?.hasUnexpectedStatus != true
         }
         // After a network outage, a node may hold the virtual addresses before its own checks succeed again, so prefer
         // the backends that other nodes reach.
-        let reachedByOthers = unresponsive.filter { hasQuorum && records[$0]?.agreedVerdict.status == .up }
+        let reachedByOthers = unresponsive.filter {
+            Self.heedsCluster(on: $0, hasQuorum) && records[$0]?.agreedVerdict.status == .up
+        }
         return reachedByOthers.isEmpty ? unresponsive : reachedByOthers
     }
 

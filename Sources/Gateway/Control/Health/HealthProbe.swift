@@ -9,7 +9,7 @@ import TLS
 struct HealthProbe: ~Copyable {
     private let socket: HTTPClientSocket
     private let kind: HealthCheck.Probe
-    private let address: SocketAddress
+    private let address: BackendAddress
     private let version: BackendHTTPVersion
     private var hasSentRequest = false
     /// The HTTP/2 state, if the health check request uses HTTP/2.
@@ -18,13 +18,19 @@ struct HealthProbe: ~Copyable {
     /// Starts a non-blocking connect to the backend.
     init(_ target: HealthProbeTarget) throws(HTTPClientError) {
         let address = target.backend.address
-        let socket = try HTTPClientSocket(
-            to: address, proxyHeader: target.proxyProtocol.map(ProxyHeaderWriter.localHeader) ?? [])
+        let proxyHeader = target.proxyProtocol.map(ProxyHeaderWriter.localHeader) ?? []
+        let socket =
+            switch address {
+            case .tcp(let address): try HTTPClientSocket(to: address, proxyHeader: proxyHeader)
+            case .unix(let socket):
+                try HTTPClientSocket(toUnix: socket.path, under: target.socketPolicy, proxyHeader: proxyHeader)
+            }
         if case .tls(let client) = target.security {
             let offer = target.check.probe.alpnOffer(target.version)
             let session: InMemoryTLSConnection
             do throws(TLSError) {
-                session = try InMemoryTLSConnection(connectingTo: address.ip.description, as: client, offering: offer)
+                session = try InMemoryTLSConnection(
+                    connectingTo: address.socketAddress?.ip.description ?? "", as: client, offering: offer)
             } catch { throw .tlsSetupFailed(error) }
             try socket.startTLS(session)
         }
@@ -95,6 +101,17 @@ struct HealthProbe: ~Copyable {
 }
 
 extension HealthProbeResult {
+    /// Classifies the failure to start a probe.
+    init(_ failure: HTTPClientError, connectingTo address: BackendAddress) {
+        if case .unix(let socket) = address, case .unreachable(_, let code) = failure,
+            let failure = UnixConnectFailure(code: code, at: socket)
+        {
+            self = .unixConnectFailed(failure)
+        } else {
+            self.init(failure)
+        }
+    }
+
     init(_ failure: HTTPClientError) {
         self =
             switch failure {

@@ -1,4 +1,5 @@
 import Glibc
+import Model
 import Posix
 import TLS
 
@@ -12,6 +13,7 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     case grpcFailed(Int)
     /// Connecting or reading failed with this errno.
     case failed(Int32)
+    case unixConnectFailed(UnixConnectFailure)
     /// The backend accepts connections, but the TLS handshake or certificate verification failed.
     case tlsFailed(OutboundTLSFailure)
     /// This node cannot load the TLS files that it needs for the backend, for the given reason.
@@ -38,7 +40,9 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
         case .connected: true
         case .status(_, let isExpected): isExpected
         case .grpcHealth(let isServing): isServing
-        case .grpcFailed, .failed, .tlsFailed, .unusableTLSFiles, .timedOut, .closedWithoutResponse, .notHTTP: false
+        case .grpcFailed, .failed, .unixConnectFailed, .tlsFailed, .unusableTLSFiles, .timedOut, .closedWithoutResponse,
+            .notHTTP:
+            false
         case .inconclusive: nil
         }
     }
@@ -55,6 +59,7 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
         case .failed(ECONNREFUSED): "connect refused"
         case .failed(ECONNRESET): "connection reset"
         case .failed(let code), .inconclusive(let code): SystemError.message(for: code).lowercased()
+        case .unixConnectFailed(let failure): failure.description
         case .tlsFailed(let fault): fault.description
         case .unusableTLSFiles(let reason): reason
         case .timedOut(let limit): "timed out after \(limit.count / 1_000_000) ms"

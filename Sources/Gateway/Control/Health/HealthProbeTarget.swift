@@ -11,16 +11,19 @@ package struct HealthProbeTarget: Hashable, Sendable {
     package var proxyProtocol: ProxyHeaderVersion?
     package var security: BackendTLSMode
     package var version: BackendHTTPVersion
+    package var socketPolicy: UnixSocketPolicy
 
     package init(
         backend: BackendKey, check: HealthCheck, proxyProtocol: ProxyHeaderVersion? = nil,
-        security: BackendTLSMode = .plain, version: BackendHTTPVersion = .http1
+        security: BackendTLSMode = .plain, version: BackendHTTPVersion = .http1,
+        socketPolicy: UnixSocketPolicy = .unrestricted
     ) {
         self.backend = backend
         self.check = check
         self.proxyProtocol = proxyProtocol
         self.security = security
         self.version = version
+        self.socketPolicy = socketPolicy
     }
 
     /// The target without its upstream name. Upstreams that check the same address in the same way have equal keys and
@@ -34,15 +37,18 @@ package struct HealthProbeTarget: Hashable, Sendable {
 
 extension GatewayConfiguration {
     /// Returns a probe target for every backend that has a health check.
-    package func probeTargets(_ securities: UpstreamTLSClientTable = .none) -> [HealthProbeTarget] {
+    package func probeTargets(
+        _ securities: UpstreamTLSClientTable = .none, socketPolicy: UnixSocketPolicy = .unrestricted
+    ) -> [HealthProbeTarget] {
         upstreams.flatMap { upstream -> [HealthProbeTarget] in
             guard let check = upstream.health else { return [] }
             return upstream.backends.map { backend in
                 HealthProbeTarget(
                     backend: BackendKey(upstream: upstream.name, address: backend.address),
-                    check: check.defaultingHost(to: upstream.tls?.serverName ?? backend.name),
+                    check: check.defaultingHost(to: upstream.tls?.serverName ?? backend.serverName),
                     proxyProtocol: upstream.proxyProtocol,
-                    security: securities.security(of: upstream, named: backend.name), version: upstream.version)
+                    security: securities.security(of: upstream, named: backend.serverName), version: upstream.version,
+                    socketPolicy: socketPolicy)
             }
         }
     }

@@ -136,7 +136,7 @@ private final class HealthProberEventLoop {
         if case .unusable(let reason) = target.security { return finish(id, .unusableTLSFiles(reason)) }
         let running: RunningProbe
         do throws(HTTPClientError) { running = RunningProbe(try HealthProbe(target)) } catch {
-            return finish(id, HealthProbeResult(error))
+            return finish(id, HealthProbeResult(error, connectingTo: target.backend.address))
         }
         do throws(SystemError) {
             try poller.add(running.probe.descriptor, [.read, .write, .edgeTriggered], token: id.number)

@@ -44,6 +44,13 @@ public final class HTTPClientSocket {
         }
     }
 
+    /// Connects to a Unix socket that someone else has named, if `policy` allows it.
+    public init(toUnix path: String, under policy: UnixSocketPolicy, proxyHeader: [UInt8]) throws(HTTPClientError) {
+        peerName = path
+        unsent = proxyHeader[...]
+        do throws(SystemError) { socket = try policy.connect(to: path) } catch { throw .unreachable(path, error.code) }
+    }
+
     public var descriptor: Int32 { socket.raw }
 
     public var pollEntry: pollfd {

@@ -11,8 +11,9 @@ public struct ForwardingContext: @unchecked Sendable {
     /// The remote address of the connection on which the request arrived.
     public var peer: IPAddress
     public var scheme: Scheme
-    /// The backend's address, which is used as the Host of HTTP/1.0 requests that have none.
-    public var backend: SocketAddress
+    /// The backend's address, which is used as the Host of HTTP/1.0 requests that have none. It is nil for a Unix
+    /// socket.
+    public var backend: SocketAddress?
     /// The header (X-Forwarded-For or Forwarded) whose list of earlier hops is trusted and preserved, or nil if the
     /// request did not come from a trusted proxy.
     public var trustedField: ClientAddressField?
@@ -27,7 +28,7 @@ public struct ForwardingContext: @unchecked Sendable {
     public var trustedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
 
     public init(
-        client: IPAddress, peer: IPAddress? = nil, scheme: Scheme, backend: SocketAddress,
+        client: IPAddress, peer: IPAddress? = nil, scheme: Scheme, backend: SocketAddress?,
         trustedField: ClientAddressField? = nil, certificateSubject: UnsafeRawBufferPointer = .empty
     ) {
         self.client = client
@@ -131,7 +132,7 @@ public enum RequestHeadWriter {
         if !edits.host.isEmpty {
             output.write(edits.host)
         } else if head.authority.isEmpty {
-            output.write(context.backend)
+            output.write(hostOf: context.backend)
         } else {
             output.write(head.authority, of: source)
         }

@@ -147,6 +147,11 @@ public struct HeadWriter {
         write(decimal: UInt64(address.port))
     }
 
+    /// Writes a backend's address as the value of a Host field. A Unix socket has none, and is called localhost.
+    public mutating func write(hostOf backend: SocketAddress?) {
+        if let backend { write(backend) } else { write("localhost") }
+    }
+
     public mutating func write(_ address: IPAddress) {
         guard address.isIPv4 else { return write(ipv6: address) }
         write(decimal: UInt64(address.v4 >> 24))

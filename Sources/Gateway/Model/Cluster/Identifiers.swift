@@ -17,20 +17,18 @@ package struct ConfigurationRevision: Comparable, Sendable, CustomStringConverti
 /// health and mode.
 package struct BackendKey: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var upstream: String
-    package var address: SocketAddress
+    package var address: BackendAddress
 
-    package init(upstream: String, address: SocketAddress) {
+    package init(upstream: String, address: BackendAddress) {
         self.upstream = upstream.storedUpstreamName
         self.address = address
     }
 
-    /// Orders by upstream name, then by the numeric value of the address.
+    package init(upstream: String, address: SocketAddress) { self.init(upstream: upstream, address: .tcp(address)) }
+
+    /// Orders by upstream name, then by address.
     package static func < (left: BackendKey, right: BackendKey) -> Bool {
-        if left.upstream != right.upstream { return left.upstream < right.upstream }
-        let (leftAddress, rightAddress) = (left.address, right.address)
-        return (leftAddress.ip.high, leftAddress.ip.low, leftAddress.port) < (
-            rightAddress.ip.high, rightAddress.ip.low, rightAddress.port
-        )
+        (left.upstream, left.address) < (right.upstream, right.address)
     }
 
     package var description: String { "\(upstream) \(address)" }

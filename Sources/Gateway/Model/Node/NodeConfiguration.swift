@@ -60,6 +60,8 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var scalingHook: ScalingHook?
     /// The DNS servers to query. If the list is empty, the system's name servers are used.
     package var nameServers: [SocketAddress]
+    /// The directories below which the Unix sockets of backends must lie, or nil if they may lie anywhere.
+    package var socketRoots: [String]?
     package var logLevel: Log.Level
     package var logFormat: LogFormat
 
@@ -100,7 +102,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         rebuildsConnections: Bool = true, gatewayFile: String? = nil,
         workers: Int? = nil, engine: IOEngineKind = .auto, limits: NodeLimits = .standard,
         accessLog: AccessLogOptions? = nil, scalingHook: ScalingHook? = nil, nameServers: [SocketAddress] = [],
-        logLevel: Log.Level = .info,
+        socketRoots: [String]? = nil, logLevel: Log.Level = .info,
         logFormat: LogFormat = .text
     ) {
         self.cluster = cluster
@@ -128,6 +130,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.accessLog = accessLog
         self.scalingHook = scalingHook
         self.nameServers = nameServers
+        self.socketRoots = socketRoots
         self.logLevel = logLevel
         self.logFormat = logFormat
     }

@@ -7,6 +7,7 @@ package enum PassiveHealthFailure: Sendable, Equatable, CustomStringConvertible 
     case connectRefused
     case connectTimedOut
     case connectFailed(errno: Int32)
+    case unixConnectFailed(UnixConnectFailure)
     /// The TCP connection was established, but the TLS handshake or certificate verification failed.
     case tlsFailed(OutboundTLSFailure)
     case closedBeforeResponse
@@ -39,6 +40,7 @@ package enum PassiveHealthFailure: Sendable, Equatable, CustomStringConvertible 
         case .connectRefused: .connectRefused
         case .connectTimedOut: .connectTimeout
         case .connectFailed: .connectFailed
+        case .unixConnectFailed(let failure): failure == .notListening ? .connectRefused : .connectFailed
         case .tlsFailed: .tlsFailed
         case .closedBeforeResponse: .closedWithoutResponse
         case .responseTimedOut: .responseTimeout
@@ -52,6 +54,7 @@ package enum PassiveHealthFailure: Sendable, Equatable, CustomStringConvertible 
         case .connectRefused: "connect refused"
         case .connectTimedOut: "connect timed out"
         case .connectFailed(let code): "connect failed: \(SystemError.message(for: code))"
+        case .unixConnectFailed(let failure): failure.description
         case .tlsFailed(let error): error.description
         case .closedBeforeResponse: "closed the connection without a response"
         case .responseTimedOut: "no response in time"

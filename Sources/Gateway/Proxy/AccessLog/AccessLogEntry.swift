@@ -25,7 +25,7 @@ struct AccessLogEntry {
     var failure: LocalResponse?
     var isHedged = false
     /// The backend that responded, or else the backend of the last attempt. Nil if no backend was tried.
-    var backend: SocketAddress?
+    var backend: CompiledBackendAddress?
     private(set) var requestLine = 0..<0
     private(set) var host = 0..<0
     private(set) var referer = 0..<0

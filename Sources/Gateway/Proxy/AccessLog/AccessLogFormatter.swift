@@ -25,7 +25,7 @@ enum AccessLogFormatter {
         switch content.format {
         case .common, .combined:
             output.write(.space)
-            if let backend = entry.backend { output.write(backend) } else { output.write("-") }
+            if let backend = entry.backend { output.write(backend: backend) } else { output.write("-") }
             output.write(.space)
             writeSeconds(duration, &output)
         case .json: break
@@ -109,10 +109,10 @@ enum AccessLogFormatter {
         output.write("\"")
     }
 
-    private static func writeBackend(_ backend: SocketAddress?, _ output: inout HeadWriter) {
+    private static func writeBackend(_ backend: CompiledBackendAddress?, _ output: inout HeadWriter) {
         guard let backend else { return output.write("\"backend\":null") }
         output.write("\"backend\":\"")
-        output.write(backend)
+        output.write(backend: backend)
         output.write("\"")
     }
 

@@ -28,12 +28,17 @@ extension AttemptScheduler {
         guard attempt.backendIndex >= 0, let upstream = attempts.upstream, let table = attempts.routingTable else {
             return
         }
+        // A full backlog fails the connect at once, where TCP would wait. The backend is only busy, so the request is
+        // retried, and the backend stays in use.
+        if failure == .unixConnectFailed(.backlogFull) {
+            return logFailure(failure, of: attempt, in: attempts, at: now)
+        }
         let backend = upstream.pointee.backends.baseAddress! + Int(attempt.backendIndex)
         let count = backend.pointee.counters.pointee.countFailure(failure)
         let upstreamIndex = upstream.pointee.index
         logFailure(failure, of: attempt, in: attempts, at: now)
         switch failure {
-        case .connectRefused, .connectTimedOut, .connectFailed, .closedBeforeResponse, .tlsFailed:
+        case .connectRefused, .connectTimedOut, .connectFailed, .unixConnectFailed, .closedBeforeResponse, .tlsFailed:
             // The backend is unreachable, so steer requests away from it immediately, until a health check succeeds or
             // the `avoidance` period ends.
             table.runtime(upstream: upstreamIndex, backend: attempt.backendIndex)

@@ -85,7 +85,7 @@ package protocol Engine: ~Copyable {
 
     /// Takes ownership of an accepted descriptor and assigns it to `slot`. Closes the descriptor on failure.
     mutating func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws(SystemError)
-    mutating func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws(SystemError)
+    mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError)
 
     /// Requests one `received`, `receivedEOF` or `receiveFailed` completion. Bytes put back with `unread` are delivered
     /// first, without waiting.

@@ -180,8 +180,8 @@ package struct EpollEngine: ~Copyable, Engine {
         try register(FileDescriptor(owning: descriptor), as: slot, flags: .open)
     }
 
-    package mutating func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws(SystemError) {
-        let socket = try Socket.startConnecting(to: address)
+    package mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError) {
+        let socket = try address.startConnecting()
         try register(socket, as: slot, flags: [.open, .connecting])
     }
 

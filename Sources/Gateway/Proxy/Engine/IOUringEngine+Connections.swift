@@ -8,8 +8,8 @@ extension IOUringEngine {
         register(descriptor, as: slot, flags: [.open, .writable])
     }
 
-    package mutating func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws(SystemError) {
-        let socket = try Socket.startConnecting(to: address)
+    package mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError) {
+        let socket = try address.startConnecting()
         register(socket.take(), as: slot, flags: [.open, .connecting])
         pollOutput(slot.index, channels + Int(slot.index))
     }

@@ -131,12 +131,12 @@ extension HTTP2Layer where Base: ~Copyable {
 
     // MARK: Backend connections
 
-    mutating func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws(SystemError) {
+    mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError) {
         try base.connect(slot, to: address)
     }
 
     mutating func startTLS(
-        _ slot: ConnectionSlot, asClient client: TLSClientContext, at address: SocketAddress,
+        _ slot: ConnectionSlot, asClient client: TLSClientContext, at address: CompiledBackendAddress,
         after preamble: UnsafeRawBufferPointer,
         resuming session: TLSClientSession?, offering protocols: ApplicationProtocol.Offer = .none
     ) {

@@ -70,7 +70,7 @@ package struct CompiledUpstream {
 
 /// One backend within an `CompiledUpstream`.
 package struct CompiledBackend {
-    package let address: SocketAddress
+    package let address: CompiledBackendAddress
     /// The backend's load-balancing weight, which is at least 1 if `isUsable` is true.
     package let weight: Int32
     /// Whether the operator has enabled the backend and health checks have not marked it down, unless they have marked

@@ -47,12 +47,13 @@ package final class RoutingTable: @unchecked Sendable {
     ///   - lastResortBackends: The usable backends that health checks cannot reach.
     ///   - consumers: The consumers that can authenticate on protected routes.
     ///   - cachePeers: The nodes that fetch cached responses from each other.
+    ///   - socketPolicy: The Unix sockets that this node may connect to.
     ///   - isUsable: Whether a backend accepts requests, given its administrative mode and health verdict.
     package init(
         _ configuration: GatewayConfiguration, generation: UInt64, registry: inout CrossReloadStateRegistry,
         oldestAdopted: UInt64, now: Instant = .now(), securityTable: UpstreamTLSClientTable = .none,
         lastResortBackends: Set<BackendKey> = [], consumers: APIConsumerDirectory = .none,
-        cachePeers: CachePeers = .none,
+        cachePeers: CachePeers = .none, socketPolicy: UnixSocketPolicy = .unrestricted,
         isUsable: (BackendKey) -> Bool
     ) {
         var runtimes: [BackendCountersOwner] = []
@@ -65,7 +66,7 @@ package final class RoutingTable: @unchecked Sendable {
             upstreamRuntimes.append(upstreamRuntime)
             let slots = upstream.backends.map { backend -> CompiledBackend in
                 let key = BackendKey(upstream: upstream.name, address: backend.address)
-                let security = securityTable.security(of: upstream, named: backend.name)
+                let security = securityTable.security(of: upstream, named: backend.serverName)
                 if let client = security.client, tlsClients.last != client { tlsClients.append(client) }
                 let (runtime, id) = registry.registerBackend(key, generation: generation)
                 runtimes.append(runtime)
@@ -76,7 +77,7 @@ package final class RoutingTable: @unchecked Sendable {
                     !isUsable ? .unusable : lastResortBackends.contains(key) ? .lastResort : .healthy,
                     since: isNew && !lastResortBackends.contains(key) ? .zero : now)
                 return CompiledBackend(
-                    address: backend.address, weight: Int32(backend.weight),
+                    address: CompiledBackendAddress(backend.address, socketPolicy), weight: Int32(backend.weight),
                     isUsable: isUsable, isBackup: backend.isBackup, counters: runtime.counters,
                     tlsClient: security.client.map(Unmanaged.passUnretained), version: upstream.version,
                     runtimeID: id)
@@ -204,7 +205,7 @@ extension CompiledUpstream {
         case .leastConnections, .leastRequestP2C, .peakEWMA: break
         case .ipHash:
             slots = MaglevTable.build(
-                keys: backends.map { StableHash.hash($0.address) },
+                keys: upstream.backends.map(\.address.stableHash),
                 weights: backends.map { $0.isBackup ? 0 : Int($0.weight) })
         }
         self.init(

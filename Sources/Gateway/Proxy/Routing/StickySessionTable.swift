@@ -13,7 +13,7 @@ struct StickySessionTable {
     init?(_ sessions: StickySessionSettings, upstream: String, backends: [CompiledBackend]) {
         if sessions.secret == nil { return nil }
         cookieNames = allocateCopy(sessions.acceptedCookies(upstream: upstream).map { allocateCopy(Array($0.utf8)) })
-        let tokens = backends.map { sessions.token(upstream: upstream, backend: $0.address) }
+        let tokens = backends.map { sessions.token(upstream: upstream, backend: $0.address.configured) }
         self.tokens = allocateCopy(tokens)
         setCookieLines = allocateCopy(tokens.map { allocateCopy(Array(sessions.fieldLine($0).utf8)) })
     }

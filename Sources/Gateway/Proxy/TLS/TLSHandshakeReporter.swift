@@ -48,7 +48,7 @@ struct TLSHandshakeReporter {
     }
 
     /// Counts and logs a failed handshake with a backend, whichever side rejected the other.
-    mutating func recordFailure(_ error: OutboundTLSFailure, of backend: SocketAddress, upstream: String) {
+    mutating func recordFailure(_ error: OutboundTLSFailure, of backend: CompiledBackendAddress, upstream: String) {
         counters.pointee.handshakes.backendFailed.increase()
         guard let suppressed = backendLogThrottle.next(at: .now()) else { return }
         Log.warning("tls: upstream \(upstream): handshake with \(backend) failed: \(error)\(suppressed)")

@@ -9,13 +9,15 @@ extension TLSLayer where Base: ~Copyable {
     /// handshake. `connected` is reported after the handshake. If the handshake fails, `connectFailed` is reported and
     /// `backendTLSError` gives the reason.
     mutating func startTLS(
-        _ slot: ConnectionSlot, asClient client: TLSClientContext, at address: SocketAddress,
+        _ slot: ConnectionSlot, asClient client: TLSClientContext, at address: CompiledBackendAddress,
         after preamble: UnsafeRawBufferPointer,
         resuming session: TLSClientSession?, offering protocols: ApplicationProtocol.Offer = .none
     ) {
-        let link = SSLHandle(connectingTo: address.ip.description, as: client, on: wire, offering: protocols)
+        // The client for a Unix socket always has a server name, so it needs no IP address to verify.
+        let peer = address.socketAddress ?? SocketAddress(ip: IPAddress(v4: 0), port: 0)
+        let link = SSLHandle(connectingTo: peer.ip.description, as: client, on: wire, offering: protocols)
         if let session { link?.resume(session) }
-        var channel = TLSConnectionState(asClient: client, peer: address, link: link)
+        var channel = TLSConnectionState(asClient: client, peer: peer, link: link)
         if !preamble.isEmpty { channel.preamble = pool.acquire(copying: preamble) }
         insert(channel, slot)
     }

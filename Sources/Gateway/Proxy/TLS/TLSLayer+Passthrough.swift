@@ -16,7 +16,7 @@ extension TLSLayer where Base: ~Copyable {
         try base.adopt(descriptor, as: slot)
     }
 
-    mutating func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws(SystemError) {
+    mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError) {
         try base.connect(slot, to: address)
     }
 

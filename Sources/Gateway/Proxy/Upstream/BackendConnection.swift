@@ -23,7 +23,7 @@ struct BackendConnection {
         case none, connect, perTry, responseHead, responseBody, splice, quarantine, idle, ping
     }
 
-    let address: SocketAddress
+    let address: CompiledBackendAddress
     /// Identifies the connection's backend across routing tables; see `CompiledBackend.runtimeID`.
     let backendID: UInt32
     /// An unretained pointer to the connection's `TLSClientContext`, or nil for plaintext.

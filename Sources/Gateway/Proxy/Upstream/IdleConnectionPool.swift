@@ -12,7 +12,7 @@ struct IdleConnectionPool: ~Copyable {
         /// Connections are not reused until this time, because the backend has sent data beyond the end of a response.
         var reuseDisabledUntil = Instant.zero
         /// The backend's address, or nil if the current routing table has no backend with this ID.
-        var address: SocketAddress?
+        var address: CompiledBackendAddress?
         /// An unretained pointer to the backend's `TLSClientContext`, or nil for plaintext.
         var tlsClient: UnsafeMutableRawPointer?
         var version = BackendHTTPVersion.http1
@@ -26,7 +26,7 @@ struct IdleConnectionPool: ~Copyable {
             set { if isForAuth { newestForAuth = newValue } else { newestShared = newValue } }
         }
 
-        func matches(address: SocketAddress, _ tlsClient: UnsafeMutableRawPointer?) -> Bool {
+        func matches(address: CompiledBackendAddress, _ tlsClient: UnsafeMutableRawPointer?) -> Bool {
             self.address == address && self.tlsClient == tlsClient
         }
 

@@ -22,7 +22,9 @@ extension ClusterStateCommand {
             .changeIssuerKeys:
             .second
         case .applyConfiguration(let change): change.levelRequirement?.level ?? .released
-        case .setBackendMode, .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember,
+        case .setBackendMode(let change): change.backend.address.requiredLevel
+        case .reportHealth(let report): report.changes.lazy.map(\.backend.address.requiredLevel).max() ?? .released
+        case .leaderElected, .virtualAddressesMoved, .describeMember,
             .removeHealthReports,
             .changeMember, .cleanUpMembers, .transferLeadership, .register, .deregister, .expireRegistrations,
             .rotateTicketKeys, .decideScaling, .acknowledgeScaling, .changeLoan:

@@ -20,12 +20,37 @@ extension ConfigurationRevision: BinaryCodable {
 extension BackendKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let upstream = try reader.readString("upstream name", limit: GatewayLimits.nameBytes)
-        self.init(upstream: upstream, address: try reader.read())
+        self.init(upstream: upstream, address: try BackendAddress(from: &reader))
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(upstream)
         writer.write(address)
+    }
+}
+
+/// From feature level 3, a flag tells Unix sockets from IP addresses. Earlier levels have only the latter.
+extension BackendAddress: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        guard reader.level >= .third, try reader.readBool("kind of backend address") else {
+            self = .tcp(try reader.read())
+            return
+        }
+        let offset = reader.offset
+        let text = try reader.readString("Unix socket", limit: ClusterStateCommand.Limit.addressBytes)
+        guard let socket = try? UnixSocketPath(address: text), socket.description == text else {
+            throw .invalid(label: "Unix socket", offset: offset)
+        }
+        self = .unix(socket)
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        assertInvariant(writer.level >= requiredLevel, "a Unix socket is written only at a level that knows it")
+        if writer.level >= .third { writer.write(isUnix) }
+        switch self {
+        case .tcp(let address): writer.write(address)
+        case .unix(let socket): writer.write(socket.description)
+        }
     }
 }
 

@@ -16,7 +16,7 @@ extension ResolvedBackends {
     package init(_ configuration: GatewayConfiguration, _ answers: [DNSName: [DNSEndpoint]]) {
         var remainingCapacity = Limit.endpoints
         for upstream in configuration.upstreams where !upstream.names.isEmpty {
-            let configured = Set(upstream.backends.map(\.address))
+            let configured = Set(upstream.backends.compactMap(\.address.socketAddress))
             for name in upstream.names {
                 let found = (answers[name.name] ?? []).map { endpoint in
                     var endpoint = endpoint

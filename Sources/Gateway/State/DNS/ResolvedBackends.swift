@@ -38,7 +38,7 @@ package struct ResolvedBackends: Equatable, Sendable {
 
     func contains(_ backend: BackendKey) -> Bool {
         entries.contains { key, endpoints in
-            key.upstream == backend.upstream && endpoints.contains { $0.address == backend.address }
+            key.upstream == backend.upstream && endpoints.contains { .tcp($0.address) == backend.address }
         }
     }
 }

@@ -26,6 +26,12 @@ package struct BackendRegistration: Equatable, Sendable {
     /// How long the registration lasts unless it is renewed, within `BackendRegistrations.ttlRange`.
     package var timeToLiveSeconds: Int
 
+    /// Why Unix sockets cannot register. A backend that registers does so for the whole cluster.
+    package static let socketRefusal = (
+        problem: "a Unix socket cannot register, because the other nodes cannot reach it",
+        hint: "list it in the gateway file, or use `gwnode backend add`"
+    )
+
     package init(address: SocketAddress, weight: Int, timeToLiveSeconds: Int) {
         self.address = address
         self.weight = weight
@@ -60,8 +66,8 @@ package struct BackendRegistrations: Equatable, Sendable {
 
     package init() {}
 
-    package func key(of address: SocketAddress, in upstream: String) -> BackendRegistrationKey? {
-        entries.first { $0.key.upstream == upstream && $0.value.registration.address == address }?.key
+    package func key(of address: BackendAddress, in upstream: String) -> BackendRegistrationKey? {
+        entries.first { $0.key.upstream == upstream && .tcp($0.value.registration.address) == address }?.key
     }
 
     /// Returns the backends that are registered in `upstream`, sorted by address.

@@ -16,7 +16,7 @@ extension ClusterState {
         if existing == nil, registrations.entries.count == BackendRegistrations.Limit.count {
             return .refused(.tooMany(what: "registrations", limit: BackendRegistrations.Limit.count))
         }
-        if let existing, existing.address != backend.address {
+        if let existing, existing.address != change.registration.address {
             removeBackendRecord(BackendKey(upstream: backend.upstream, address: existing.address))
         }
         registrations.set(change.registration, for: change.key)

@@ -10,7 +10,7 @@ final class UpstreamTLSController {
     private var files = Files(
         paths: { $0.paths }, read: { settings throws(TLSError) in try TLSClientContext(settings) })
 
-    /// The TLS contexts for backends with DNS names. Each is derived from its upstream's context (`of`) by setting the
+    /// The TLS contexts for backends with server names. Each is derived from its upstream's context (`of`) by setting the
     /// server name.
     private var clientsByServerName: [TLSClientSettings: (of: TLSClientContext, client: TLSClientContext)] = [:]
     private var serverNames: [TLSClientSettings: Set<String>] = [:]
@@ -20,7 +20,8 @@ final class UpstreamTLSController {
         serverNames = [:]
         for upstream in gateway.upstreams {
             guard let settings = upstream.tls, settings.serverName == nil else { continue }
-            serverNames[settings, default: []].formUnion(upstream.names.map(\.serverName))
+            serverNames[settings, default: []].formUnion(
+                upstream.names.map(\.serverName) + upstream.backends.compactMap(\.serverName))
         }
     }
 

@@ -12,6 +12,7 @@ import State
 /// control thread.
 final class DataPlaneController {
     private let node: NodeConfiguration
+    private let socketPolicy: UnixSocketPolicy
     private let view: SharedClusterStateView
     private let dataPlane: DataPlaneState
     private let workers: WorkerPool
@@ -72,6 +73,7 @@ final class DataPlaneController {
         onConfigurationAdopted: @escaping (GatewayConfiguration) -> Void
     ) {
         self.node = node
+        socketPolicy = node.socketPolicy
         self.view = view
         self.dataPlane = dataPlane
         self.workers = workers
@@ -232,6 +234,7 @@ final class DataPlaneController {
 
     private func adopt(_ configuration: GatewayConfiguration, _ revision: ConfigurationRevision?) {
         for conflict in node.conflicts(with: configuration) { Log.warning("config: \(conflict)") }
+        for warning in node.backendWarnings(for: configuration) { Log.warning("config: \(warning)") }
         base = configuration
         upstreamTLS.adopt(configuration)
         names.adopt(configuration, revision)
@@ -262,7 +265,7 @@ final class DataPlaneController {
         let configuration = base.merged(with: servedSources).applying(stickySecret: servedSecret)
             .withChallengeRoute(servedChallenge)
         let tlsContexts = upstreamTLS.tlsContexts
-        let targets = configuration.probeTargets(tlsContexts)
+        let targets = configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
         let checked = Set(targets.map(\.backend))
         dataPlane.withState { state in
             state.configuration = configuration
@@ -280,7 +283,7 @@ final class DataPlaneController {
         let table = dataPlane.nextTable(
             records: view.served?.backends(withHealthOf: view.state) ?? [:], hasQuorum: view.raft.hasQuorum,
             configurationHasChanged: configurationHasChanged,
-            oldestAdopted: workers.oldestAdoptedGeneration)
+            oldestAdopted: workers.oldestAdoptedGeneration, socketPolicy: socketPolicy)
         if let table { workers.publish(table) }
     }
 

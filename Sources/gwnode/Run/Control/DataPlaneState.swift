@@ -159,7 +159,7 @@ final class DataPlaneState: Sendable {
     /// otherwise.
     func nextTable(
         records: [BackendKey: ReplicatedBackendState], hasQuorum: Bool, configurationHasChanged: Bool,
-        oldestAdopted: UInt64
+        oldestAdopted: UInt64, socketPolicy: UnixSocketPolicy
     ) -> RoutingTable? {
         state.withLock { state -> RoutingTable? in
             guard let configuration = state.configuration else { return nil }
@@ -176,7 +176,7 @@ final class DataPlaneState: Sendable {
                 configuration, generation: state.generation, registry: &state.registry, oldestAdopted: oldestAdopted,
                 securityTable: state.tlsContexts, lastResortBackends: availability.lastResortBackends,
                 consumers: state.consumers,
-                cachePeers: state.cacheNodes, isUsable: availability.usable.contains)
+                cachePeers: state.cacheNodes, socketPolicy: socketPolicy, isUsable: availability.usable.contains)
             state.backendCounters = configuration.backendKeys.compactMap { backend in
                 state.registry.runtime(backend).map { (backend, $0) }
             }

@@ -127,6 +127,10 @@ struct NodeAdminServices: Sendable {
         _ backend: BackendKey, _ mode: BackendAdminMode, _ author: String,
         _ completion: @escaping AdminServices.Completion<Void>
     ) {
+        // Older nodes could not read the command, and the cluster cannot have such a backend yet.
+        guard backend.address.requiredLevel <= view.current?.state.level ?? .released else {
+            return completion(.failure(.refused(.unknownBackend(backend))))
+        }
         let change = BackendModeChange(backend: backend, mode: mode, author: author, at: .now())
         propose(.setBackendMode(change)) { result in
             completion(

@@ -24,6 +24,18 @@ import VirtualIP
         #expect(try NodeReport(decoding: ejecting.encoded()) == ejecting)
     }
 
+    @Test func reportsUnixSocketsInTheReleasedFormat() throws {
+        let keys = ["unix:/a", "unix:/b"].map { BackendKey(upstream: "app", address: BackendAddress($0)!) }
+        var (withSocket, withAddress) = (report, report)
+        (withSocket.activeRequests, withSocket.ejected) = ([keys[0]: 4], [keys[0]])
+        (withAddress.activeRequests, withAddress.ejected) = ([FakeNode.backend: 4], [FakeNode.backend])
+        #expect(withSocket.encoded().count == withAddress.encoded().count)
+        for report in [withSocket, try NodeReport(decoding: withSocket.encoded())] {
+            #expect(keys.map(report.activeRequests(at:)) == [4, 0])
+            #expect(keys.map(report.hasEjected) == [true, false])
+        }
+    }
+
     @Test func isSentPromptlyOnChangeAndPeriodicallyOtherwise() {
         var scheduler = NodeReportScheduler()
         let start = Instant.zero + .seconds(100)

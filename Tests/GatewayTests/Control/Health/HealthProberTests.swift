@@ -107,9 +107,9 @@ private func target(
         prober.setTargets([
             target(silent.address, Self.http, timeout: .milliseconds(40)), target(responsive.address, Self.http),
         ])
-        let slow = observations.first { $0.backend.address == silent.address && $0.isChange }
+        let slow = observations.first { $0.backend.address == .tcp(silent.address) && $0.isChange }
         #expect(slow?.verdict == HealthVerdict(.down, reason: "timed out after 40 ms"))
-        let quick = observations.first { $0.backend.address == responsive.address && $0.isChange }
+        let quick = observations.first { $0.backend.address == .tcp(responsive.address) && $0.isChange }
         #expect(quick?.verdict == HealthVerdict(.up, reason: "status 204"))
     }
 
@@ -137,9 +137,9 @@ private func target(
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
         prober.setTargets([target(first.address, .tcp)])
-        #expect(observations.first { $0.backend.address == first.address } != nil)
+        #expect(observations.first { $0.backend.address == .tcp(first.address) } != nil)
         prober.setTargets([target(second.address, .tcp)])
-        #expect(observations.first { $0.backend.address == second.address } != nil)
+        #expect(observations.first { $0.backend.address == .tcp(second.address) } != nil)
     }
 
     /// Simulates a frozen process: its kernel accepts connections until the accept queue is full, and then stops

@@ -13,7 +13,7 @@ import Testing
     private let two = BackendKey(upstream: "a", address: SocketAddress("10.0.0.2:80")!)
 
     private func configuration(health: HealthCheck? = .standard) -> GatewayConfiguration {
-        let backends = [Backend(address: one.address), Backend(address: two.address)]
+        let backends = [Backend(address: one.address.socketAddress!), Backend(address: two.address.socketAddress!)]
         return GatewayConfiguration(
             listeners: [], routes: [], upstreams: [Upstream(name: "a", backends: backends, health: health)])
     }

@@ -20,7 +20,9 @@ import Waiting
         prober.setTargets(targets)
         var verdicts: [SocketAddress: HealthVerdict] = [:]
         _ = becomesTrue {
-            for observation in results.drain() { verdicts[observation.backend.address] = observation.verdict }
+            for observation in results.drain() {
+                verdicts[observation.backend.address.socketAddress!] = observation.verdict
+            }
             return verdicts.count == targets.count
         }
         return verdicts
@@ -43,7 +45,7 @@ import Waiting
         let securities = UpstreamTLSClientTable([settings: .tls(try TLSClientContext(settings))])
         var targets = configuration.probeTargets(securities)
         for (impostor, backend) in impostors where impostor == .silent {
-            let index = try #require(targets.firstIndex { $0.backend.address == backend.address })
+            let index = try #require(targets.firstIndex { $0.backend.address == .tcp(backend.address) })
             targets[index].check.timeout = .milliseconds(300)
         }
         let verdicts = try verdicts(of: targets)

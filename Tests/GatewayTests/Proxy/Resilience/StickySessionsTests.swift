@@ -22,12 +22,14 @@ import Testing
     }
 
     @Test func tokenDependsOnUpstreamBackendAndSecret() {
-        let token = sticky.token(upstream: "app", backend: address)
-        #expect(token == sticky.token(upstream: "app", backend: address))
-        #expect(token != sticky.token(upstream: "other", backend: address))
-        #expect(token != sticky.token(upstream: "app", backend: SocketAddress("10.0.0.1:81")!))
+        let token = sticky.token(upstream: "app", backend: .tcp(address))
+        #expect(token == sticky.token(upstream: "app", backend: .tcp(address)))
+        #expect(token != sticky.token(upstream: "other", backend: .tcp(address)))
+        #expect(token != sticky.token(upstream: "app", backend: BackendAddress("10.0.0.1:81")!))
         #expect(
-            token != StickySessionSettings(secret: "another secret, as long").token(upstream: "app", backend: address))
+            token
+                != StickySessionSettings(secret: "another secret, as long").token(
+                    upstream: "app", backend: .tcp(address)))
     }
 
     @Test func setCookieHasConfiguredAttributes() {

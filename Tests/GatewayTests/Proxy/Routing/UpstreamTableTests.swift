@@ -24,7 +24,7 @@ private struct BalancerHarness: ~Copyable {
         return RoutingTable(
             configuration, generation: generation, registry: &registry, oldestAdopted: generation, now: now,
             lastResortBackends: Set(doubted.map { BackendKey(upstream: "app", address: BalancerHarness.address($0)) })
-        ) { key in usable(Int(key.address.port) - 1) }
+        ) { key in usable(Int(key.address.socketAddress!.port) - 1) }
     }
 
     mutating func picks(

@@ -72,7 +72,7 @@ extension OpenAPIOperation.Parameter {
         ["type": "string", "enum": ["", "true", "false"]])
     static let upstream = path("upstream", "The name of an upstream.", name)
     static let address = path(
-        "address", "Address and port of a backend, as in 10.0.0.1:8080 or [fd00::1]:8080.",
+        "address", "Address of a backend, as in 10.0.0.1:8080, [fd00::1]:8080 or unix:/run/app.sock.",
         ["type": "string", "examples": ["10.0.0.1:8080"]])
     static let route = path(
         "route", "The name of a route with a split, its path, or its host and path.",

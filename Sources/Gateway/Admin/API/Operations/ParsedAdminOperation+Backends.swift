@@ -30,10 +30,11 @@ extension ParsedAdminOperation.PathParameters {
         BackendKey(upstream: self["upstream"], address: try address())
     }
 
-    private func address() throws(ParsedAdminOperation.Rejection) -> SocketAddress {
-        guard let address = SocketAddress(self["address"]) else {
+    private func address() throws(ParsedAdminOperation.Rejection) -> BackendAddress {
+        guard let address = BackendAddress(self["address"]) else {
             throw ParsedAdminOperation.rejection(
-                400, "invalid address in the path", "write it like 10.0.0.1:8080 or [fd00::1]:8080")
+                400, "invalid address in the path",
+                "write it like 10.0.0.1:8080, [fd00::1]:8080 or unix:%2Frun%2Fapp.sock")
         }
         return address
     }

@@ -8,6 +8,9 @@ extension ParsedAdminOperation {
         let document = try decodeBody(
             RegistrationDocument.self, in: request,
             example: #"{"address": "10.0.0.9:8080", "ttlSeconds": 15, "weight": 1}"#)
+        if UnixSocketPath.isIntended(by: document.address) {
+            throw rejection(400, BackendRegistration.socketRefusal.problem, BackendRegistration.socketRefusal.hint)
+        }
         guard let address = SocketAddress(document.address), address.port > 0, !address.ip.isUnspecified,
             !address.ip.isMulticast
         else { throw rejection(400, "invalid backend address", "write it like 10.0.0.1:8080 or [fd00::1]:8080") }

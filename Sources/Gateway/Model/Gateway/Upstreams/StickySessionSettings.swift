@@ -47,7 +47,7 @@ package struct StickySessionSettings: Equatable, Sendable {
     }
 
     /// Returns the cookie value that identifies `backend` within `upstream`.
-    package func token(upstream: String, backend: SocketAddress) -> StickyToken {
+    package func token(upstream: String, backend: BackendAddress) -> StickyToken {
         let secret = Array((secret ?? "").utf8)
         let key = ReleaseNoticeSigningKey(
             first: SipHash.hash(secret, key: ReleaseNoticeSigningKey(first: 1, second: 1)),

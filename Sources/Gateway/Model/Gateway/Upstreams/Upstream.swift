@@ -6,7 +6,7 @@ import TLS
 package struct Upstream: Equatable, Sendable {
     package var name: String
     package var algorithm: BalancingAlgorithm
-    /// The backends with known IP addresses. Addresses are unique within the upstream.
+    /// The backends with known IP addresses or Unix sockets. Addresses are unique within the upstream.
     package var backends: [Backend]
     /// The backends that are configured by DNS name. In the routing table, their resolved addresses are added to
     /// `backends`.
@@ -107,7 +107,7 @@ package enum BalancingAlgorithm: String, Hashable, Sendable, CaseIterable {
 
 /// One server of an upstream.
 package struct Backend: Equatable, Sendable {
-    package var address: SocketAddress
+    package var address: BackendAddress
     /// The backend's share of requests relative to the other backends, 1…1000.
     package var weight: Int
     /// Whether the backend only gets requests when no regular backend is available.
@@ -116,11 +116,20 @@ package struct Backend: Equatable, Sendable {
     package var name: String?
 
     package init(address: SocketAddress, weight: Int = 1, isBackup: Bool = false, name: String? = nil) {
-        self.address = address
+        self.address = .tcp(address)
         self.weight = weight
         self.isBackup = isBackup
         self.name = name
     }
+
+    package init(socket: UnixSocketPath, weight: Int = 1, isBackup: Bool = false) {
+        address = .unix(socket)
+        self.weight = weight
+        self.isBackup = isBackup
+    }
+
+    /// The default name for TLS and for the `Host` of health checks, or nil if the IP address is used.
+    package var serverName: String? { address.isUnix ? "localhost" : name }
 }
 
 package struct UpstreamTimeouts: Equatable, Sendable {

@@ -70,7 +70,7 @@ package struct CacheOwnerMap {
                     let (counters, id) = register(key)
                     let name = StableHash.hash(listener.name)
                     let backend = CompiledBackend(
-                        address: node.address, weight: 1, isUsable: true, isBackup: false, counters: counters,
+                        address: .tcp(node.address), weight: 1, isUsable: true, isBackup: false, counters: counters,
                         tlsClient: Unmanaged.passUnretained(node.tlsClient), version: .http1, runtimeID: id)
                     let preface = UnsafeRawBufferPointer(arena.copy(NonRaftConnectionPreface.bytes(name)))
                     return Node(

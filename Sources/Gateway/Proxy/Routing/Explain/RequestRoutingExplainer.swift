@@ -253,10 +253,11 @@ struct RequestRoutingExplainer {
         _ consumer: UnsafePointer<CompiledAPIConsumer>?, backend: String?,
         _ buffer: UnsafeMutableRawBufferPointer
     ) -> [String]? {
-        guard let backend = backend.flatMap({ SocketAddress($0) }) else { return nil }
+        guard let backend = backend.flatMap({ BackendAddress($0) }) else { return nil }
         let route = RouteRequestHeadEdits(
             plan: arena.copy(plan), variables: variables, consumer: consumer, linesBuffer: buffer)
-        let context = ForwardingContext(client: client, scheme: request.isSecure ? .https : .http, backend: backend)
+        let context = ForwardingContext(
+            client: client, scheme: request.isSecure ? .https : .http, backend: backend.socketAddress)
         let result = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
         defer { result.deallocate() }
         var headers = BackendRequestHeaders(request.head, of: request.bytes, context, .none, route, headBuffer: result)

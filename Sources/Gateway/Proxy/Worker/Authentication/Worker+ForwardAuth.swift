@@ -14,10 +14,10 @@ extension Worker where E: ~Copyable {
         }
         // The forward-auth server's address is only needed as the Host of the subrequest if the client's request names
         // no host.
-        let server = table.pointee.targets[Int(forward.target)].backends.first?.address
+        let server = table.pointee.targets[Int(forward.target)].backends.first?.address.socketAddress
         let count = forward.writeSubrequest(
             context.parsed.head, of: context.parsed.bytes, fields, variables, context.access.pointee.identityFields,
-            backend: server ?? clients[request.pointee.client].pointee.peer, into: scratch.head)
+            backend: server, into: scratch.head)
         guard let count,
             startSubrequest(
                 .forwardAuth(context.suspension), UnsafeRawBufferPointer(rebasing: scratch.head[..<count]),

@@ -48,7 +48,7 @@ extension Worker where E: ~Copyable {
         return slot
     }
 
-    /// Starts a TCP connection to a backend, with TLS if it uses that. Returns nil if the worker's connection limit is
+    /// Starts a connection to a backend, with TLS if it uses that. Returns nil if the worker's connection limit is
     /// reached.
     ///
     /// - Parameter tlsPreamble: Bytes to send before the TLS handshake.
@@ -76,14 +76,6 @@ extension Worker where E: ~Copyable {
 
     var canOpenConnection: Bool {
         counters.pointee.backendConnections.load(ordering: .relaxed) < options.limits.backendConnections
-    }
-
-    /// Whether a connect errno means that this machine ran out of a resource, so that the backend is not at fault.
-    func isLocalResourceError(_ code: Int32) -> Bool {
-        switch code {
-        case EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL: true
-        default: false
-        }
     }
 
     private mutating func attachConnection(
@@ -124,7 +116,7 @@ extension Worker where E: ~Copyable {
         let request = requests[connection.pointee.request]
         if let tlsError { recordTLSFailure(tlsError, connection.pointee.address, request) }
         if connection.pointee.state == .connectingHedge {
-            let backendFailure: PassiveHealthFailure? = isLocalResourceError(code) ? nil : .connect(code)
+            let backendFailure = connection.pointee.address.connectFailure(code)
             return handleHedgeFailed(slot, tlsError.map { .tlsFailed($0) } ?? backendFailure)
         }
         guard let tlsError else { return failConnect(request, code) }
@@ -133,7 +125,7 @@ extension Worker where E: ~Copyable {
     }
 
     private mutating func recordTLSFailure(
-        _ tlsError: OutboundTLSFailure, _ address: SocketAddress, _ request: UnsafeMutablePointer<Request>
+        _ tlsError: OutboundTLSFailure, _ address: CompiledBackendAddress, _ request: UnsafeMutablePointer<Request>
     ) {
         // Failures of peer cache nodes have a counter of their own.
         if request.pointee.isPeerFetch { return }
@@ -159,13 +151,9 @@ extension Worker where E: ~Copyable {
     }
 
     private mutating func failConnect(_ request: UnsafeMutablePointer<Request>, _ code: Int32) {
-        if !isLocalResourceError(code) { recordFailure(.connect(code), of: request) }
+        if let failure = request.pointee.backend?.pointee.address.connectFailure(code) {
+            recordFailure(failure, of: request)
+        }
         failAttempt(.connectFailed, request, cost: .none)
-    }
-}
-
-extension PassiveHealthFailure {
-    static func connect(_ code: Int32) -> PassiveHealthFailure {
-        code == ECONNREFUSED ? .connectRefused : .connectFailed(errno: code)
     }
 }

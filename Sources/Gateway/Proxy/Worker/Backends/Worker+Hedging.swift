@@ -75,7 +75,7 @@ extension Worker where E: ~Copyable {
                 return
             }
         } catch {
-            if !isLocalResourceError(error.code) { recordHedgeFailure(.connect(error.code), request) }
+            if let failure = backend.address.connectFailure(error.code) { recordHedgeFailure(failure, request) }
         }
         _ = performHedgeAction(request.pointee.attempts.hedge.handle(.hedgeFailed), request)
     }

@@ -34,7 +34,7 @@ extension Worker where E: ~Copyable {
         let namesBackend =
             request.pointee.plan?.pointee.rewrite != nil
             && ReverseRewrite.namesBackend(
-                request.pointee.backend?.pointee.address, in: fields, count: head.fieldCount, of: source)
+                request.pointee.backend?.pointee.address.socketAddress, in: fields, count: head.fieldCount, of: source)
         let isCacheable =
             !isCompressionSkipped && !namesBackend && !rules.variesByClient(head, source, fields, access)
             && fill.acceptHead(

@@ -210,12 +210,11 @@ extension Worker where E: ~Copyable {
         _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>?,
         for upstream: UnsafePointer<CompiledUpstream>
     ) -> Bool {
-        let client = clients[request.pointee.client]
         // A backend's address is needed here only as the Host of a request that names none. If the upstream has no
-        // backend yet, a request with a Host can still be written and wait for one, so the client's address serves as
-        // an unused placeholder. A request without a Host is not written, and fails when its attempt finds no backend.
-        let fallback = parsed.head.authority.isEmpty ? nil : client.pointee.peer
-        guard let backend = upstream.pointee.backends.first?.address ?? fallback else { return true }
+        // backend yet, a request with a Host can still be written and wait for one. A request without a Host is not
+        // written, and fails when its attempt finds no backend.
+        if parsed.head.authority.isEmpty, upstream.pointee.backends.isEmpty { return true }
+        let backend = upstream.pointee.backends.first?.address.socketAddress
         let context = forwardingContext(request, parsed.trustedField, backend: backend)
         var edits = RequestHeadEdits()
         if let plan, !plan.pointee.features.isDisjoint(with: .affectingRequests) {

@@ -5,7 +5,7 @@ import Posix
 extension Worker where E: ~Copyable {
     @inline(__always)
     func forwardingContext(
-        _ request: UnsafeMutablePointer<Request>, _ trustedField: ClientAddressField?, backend: SocketAddress
+        _ request: UnsafeMutablePointer<Request>, _ trustedField: ClientAddressField?, backend: SocketAddress?
     ) -> ForwardingContext {
         let client = clients[request.pointee.client]
         var context = ForwardingContext(
@@ -30,9 +30,8 @@ extension Worker where E: ~Copyable {
     func backendHeaders(
         _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) -> BackendRequestHeaders {
-        let backend = request.pointee.upstream?.pointee.backends.first?.address
-        let context = forwardingContext(
-            request, parsed.trustedField, backend: backend ?? clients[request.pointee.client].pointee.peer)
+        let backend = request.pointee.upstream?.pointee.backends.first?.address.socketAddress
+        let context = forwardingContext(request, parsed.trustedField, backend: backend)
         let edits = request.pointee.plan.map { routeEdits(request, $0) }
         return BackendRequestHeaders(
             parsed.head, of: parsed.bytes, context, parsed.trace, edits, headBuffer: scratch.head)

@@ -65,7 +65,7 @@ extension Worker where E: ~Copyable {
             return
         }
         let context = ReverseRewrite.Context(
-            variables: variables, backend: request.pointee.backend?.pointee.address,
+            variables: variables, backend: request.pointee.backend?.pointee.address.socketAddress,
             routes: tables.current.pointee.matcher)
         rewrite.pointee.reverse.apply(to: fields, count: head.fieldCount, of: source, context, into: &output)
     }

@@ -33,13 +33,13 @@ struct CompiledForwardAuth {
     func writeSubrequest(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ variables: RequestVariables,
-        _ identityFields: FieldNameSet, backend: SocketAddress, into buffer: UnsafeMutableRawBufferPointer
+        _ identityFields: FieldNameSet, backend: SocketAddress?, into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
         var output = HeadWriter(buffer)
         output.write("GET ")
         output.write(path)
         output.write(" HTTP/1.1\r\nHost: ")
-        if variables.authority.isEmpty { output.write(backend) } else { output.write(variables.authority) }
+        if variables.authority.isEmpty { output.write(hostOf: backend) } else { output.write(variables.authority) }
         output.write("\r\n")
         HeaderFieldCopier.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) { field in
             field.known == .unknown && !isContentOrConditionalField(field.name, source)

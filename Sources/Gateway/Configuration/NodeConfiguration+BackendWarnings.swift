@@ -1,0 +1,45 @@
+import HTTP
+import Model
+import Posix
+
+extension NodeConfiguration {
+    /// Returns warnings about backends that this node refuses, or that expose its admin API. Each is formatted as
+    /// `path: problem; hint`.
+    package func backendWarnings(for gateway: GatewayConfiguration) -> [String] {
+        refusedSocketWarnings(gateway) + adminRouteWarnings(gateway)
+    }
+
+    private func refusedSocketWarnings(_ gateway: GatewayConfiguration) -> [String] {
+        let policy = socketPolicy
+        return Set(gateway.upstreams.flatMap(\.backends).map(\.address)).sorted().compactMap { address in
+            guard case .unix(let socket) = address, let code = policy.refusal(of: socket.path),
+                let failure = UnixConnectFailure(code: code, at: socket)
+            else { return nil }
+            return "backends: \(node.name) sends no requests to \(socket): \(failure)"
+        }
+    }
+
+    private func adminRouteWarnings(_ gateway: GatewayConfiguration) -> [String] {
+        guard adminToken == nil, !adminTLS else { return [] }
+        let ports = adminAddresses.compactMap(\.numericAddress)
+        let exposing = Set(gateway.upstreams.filter { upstream in ports.contains(where: upstream.reaches) }.map(\.name))
+        if exposing.isEmpty { return [] }
+        return gateway.routes.compactMap { route in
+            let upstreams = route.upstreams + (route.behavior.mirror.map { [$0.upstream] } ?? [])
+            guard route.behavior.auth.isEmpty, let upstream = upstreams.first(where: exposing.contains) else {
+                return nil
+            }
+            return "routes: \(quoted(route.label)) leads to the admin API through \(upstream) without authentication, "
+                + "so its clients can change the cluster; give the route auth, or set adminToken in the node files"
+        }
+    }
+}
+
+extension Upstream {
+    /// Whether a backend is the loopback address `target`. A connect to an unspecified address goes to loopback too.
+    fileprivate func reaches(_ target: SocketAddress) -> Bool {
+        backends.compactMap(\.address.socketAddress).contains {
+            $0.port == target.port && ($0.ip == target.ip || $0.ip.isUnspecified)
+        } || names.contains { $0.port == target.port && $0.serverName == "localhost" }
+    }
+}

@@ -1,0 +1,18 @@
+import Posix
+
+extension NodeConfiguration {
+    /// The admin addresses of this node and of its peers, which may run on the same machine.
+    package var adminAddresses: Set<AdminAddress> { Set([admin] + peers.map(\.admin)) }
+
+    /// The Unix sockets that this node may use as backends. Only admin sockets need to be forbidden: the sockets of
+    /// the guard and of upgrades have no file, so no path leads to them.
+    package var socketPolicy: UnixSocketPolicy {
+        let adminSockets = adminAddresses.compactMap { address in
+            switch address {
+            case .tcp: String?.none
+            case .unix(let path): path
+            }
+        }
+        return UnixSocketPolicy(roots: socketRoots, forbidden: adminSockets.sorted())
+    }
+}

@@ -57,7 +57,7 @@ public struct UnixSocketPolicy: Hashable, Sendable {
         guard fstat(file.raw, &status) == 0 else { throw SystemError("connect to", path) }
         for ownPath in forbidden {
             var own = stat()
-            if stat(ownPath, &own) == 0, own.st_dev == status.st_dev, own.st_ino == status.st_ino {
+            if ownPath.withCString({ stat($0, &own) }) == 0, own.st_dev == status.st_dev, own.st_ino == status.st_ino {
                 throw SystemError("connect to", path, code: Self.forbiddenSocket)
             }
         }
@@ -95,7 +95,7 @@ public struct UnixSocketPolicy: Hashable, Sendable {
 
     /// Returns a descriptor that identifies the file at `path` without opening the file itself.
     private static func locate(_ path: String) throws(SystemError) -> FileDescriptor {
-        let raw = open(path, pathOnly | O_CLOEXEC)
+        let raw = path.withCString { open($0, pathOnly | O_CLOEXEC) }
         guard raw >= 0 else { throw SystemError("connect to", path) }
         return FileDescriptor(owning: raw)
     }

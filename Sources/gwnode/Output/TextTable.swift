@@ -62,6 +62,9 @@ package struct TextTable: Sendable {
     }
 
     private static func truncate(_ text: String, to width: Int) -> String {
-        text.count > width ? text.prefix(max(0, width - 1)) + "…" : text
+        guard text.count > width else { return text }
+        let kept = max(0, width - 1)
+        // The paths of Unix sockets differ at their end.
+        return text.hasPrefix("unix:/") ? "…" + text.suffix(kept) : text.prefix(kept) + "…"
     }
 }

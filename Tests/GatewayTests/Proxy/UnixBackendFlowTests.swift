@@ -1,4 +1,5 @@
 import Glibc
+import HTTP
 import Model
 import Posix
 import Proxy
@@ -111,7 +112,7 @@ import Testing
 
     @Test func stickySessionsTellSocketsApart() throws {
         for name in ["a", "b"] { try directory.listen(name).respond { _ in name } }
-        let gateway = try gateway(["a", "b"]) { $0.sticky = StickySessionSettings() }
+        let gateway = try gateway(["a", "b"]) { $0.sticky = StickySessionSettings(secret: "a secret of some length") }
         let client = try gateway.connect()
         let responses = try [client.get(), client.get()]
         #expect(Set(responses.map(\.text)) == ["a", "b"])
@@ -139,7 +140,8 @@ import Testing
         let gateway = try gateway(["app"], engine) { $0.retry.waitForBackend = .seconds(30) }
         let client = try gateway.connect()
         try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 2\r\n\r\nhi")
-        let counters = try #require(gateway.registry.runtime(key("app"))).counters
+        let runtime = gateway.registry.runtime(key("app"))
+        let counters = try #require(runtime).counters
         #expect(gateway.wait { counters.pointee.requests.load(ordering: .relaxed) > 6 })
         #expect(gateway.registry.avoidance(key("app"), at: .now()) == nil)
         try listener.respond(\.text)

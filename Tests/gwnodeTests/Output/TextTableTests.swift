@@ -16,6 +16,12 @@ import gwnode
         #expect(table.lines(coloured: true)[2] == "büro  12345678  \u{1b}[31mx\u{1b}[0m")
     }
 
+    @Test func keepsTheEndOfSocketPaths() {
+        var table = TextTable(columns: [.left])
+        for text in ["unix:/run/app/green.sock", "backend.example.org:8080"] { table.add([.init(text)]) }
+        #expect(table.lines(coloured: false, limit: 12) == ["…/green.sock", "backend.exa…"])
+    }
+
     @Test func escapesControlCharacters() {
         var table = TextTable(columns: [.left])
         table.add([.init("\u{1b}]0;title\u{7}\n\u{202e}")])

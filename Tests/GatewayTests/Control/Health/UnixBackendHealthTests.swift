@@ -41,7 +41,7 @@ import Waiting
         }
         #expect(
             configuration.backendKeys.map { latest[$0] } == [
-                .status(200, isExpected: true), .unixConnectFailed(.adminSocket), .unixConnectFailed(.backlogFull),
+                .unixConnectFailed(.adminSocket), .status(200, isExpected: true), .unixConnectFailed(.backlogFull),
             ])
     }
 

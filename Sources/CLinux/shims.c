@@ -1,6 +1,7 @@
 #define _GNU_SOURCE
 #include "include/CLinux.h"
 
+#include <errno.h>
 #include <malloc.h>
 #include <pthread.h>
 #include <string.h>
@@ -49,6 +50,12 @@ int clinux_pin_thread(int processor) {
     cpu_set_t set;
     CPU_ZERO(&set);
     CPU_SET(processor, &set);
+    return pthread_setaffinity_np(pthread_self(), sizeof set, &set);
+}
+
+int clinux_unpin_thread(void) {
+    cpu_set_t set;
+    if (sched_getaffinity(getpid(), sizeof set, &set) != 0) return errno;
     return pthread_setaffinity_np(pthread_self(), sizeof set, &set);
 }
 

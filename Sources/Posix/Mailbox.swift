@@ -6,6 +6,8 @@ import Synchronization
 public final class Mailbox<Message: Sendable>: Sendable {
     private struct Queue {
         var messages: [Message] = []
+        /// The number of `messages` that do not count against the capacity.
+        var replies = 0
         /// Whether the mailbox's consumer thread has been, or is about to be, woken for the queued messages. Further
         /// posts then need no wakeup.
         var isSignalled = false
@@ -36,12 +38,22 @@ public final class Mailbox<Message: Sendable>: Sendable {
         while !post(message) { sched_yield() }
     }
 
+    /// Posts the reply to something that the owning thread has asked for. Replies are never dropped and leave the
+    /// capacity to other messages, so the owner must bound what it asks for.
+    public func post(reply message: Message) {
+        queue.withLock { queue in
+            queue.messages.append(message)
+            queue.replies += 1
+        }
+        wakeOwner()
+    }
+
     /// Queues a message without waking the owning thread, so that it can handle a whole batch after `wakeOwner`.
     /// Returns false if the mailbox is full.
     @discardableResult
     public func postWithoutWaking(_ message: Message) -> Bool {
         queue.withLock { queue in
-            if queue.messages.count >= capacity { return false }
+            if queue.messages.count - queue.replies >= capacity { return false }
             queue.messages.append(message)
             return true
         }

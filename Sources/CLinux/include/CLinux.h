@@ -100,6 +100,8 @@ int clinux_fallocate(int descriptor, off_t offset, off_t length);
 int clinux_name_thread(const char *name);
 /// Pins the calling thread to one processor.
 int clinux_pin_thread(int processor);
+/// Lets the calling thread run wherever the main thread may. Returns 0 or an errno value.
+int clinux_unpin_thread(void);
 /// Switches the calling thread to SCHED_FIFO at `priority`. Returns 0 or an errno value.
 int clinux_set_fifo(int priority);
 /// Sets the nice value of the calling thread. Returns 0 or an errno value.

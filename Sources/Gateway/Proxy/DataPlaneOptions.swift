@@ -25,6 +25,7 @@ package struct DataPlaneOptions: Sendable {
     package var connectionPublisher: ConnectionRebuildPublisher?
     package var limiter: RateLimiter
     package var cache: ResponseCache
+    package var disk = DiskThreadPool()
     /// The TLS server that authenticates other nodes when they fetch from this node's cache. If nil, there is no peer
     /// cache worker.
     package var peerCacheServer: TLSServerContext?

@@ -38,7 +38,7 @@ extension Schema where Value == ClientLimits {
             "Maximum number of request headers. Requests with more get 431."),
         .optional(
             "bodyBytes", .bodyLimit, default: Int(ClientLimits.standard.bodyBytes),
-            "Maximum size of a request body. Larger requests get 413. Bodies are streamed, not buffered."),
+            "Maximum size of a request body. Larger requests get 413. Bodies are streamed by default."),
         .optional(
             "connectionsPerAddress", .integer(1...1_000_000),
             "Maximum open connections per node from one client address (IPv6: from one /64). Default: no limit."),

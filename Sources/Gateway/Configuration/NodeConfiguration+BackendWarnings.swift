@@ -5,7 +5,7 @@ import Posix
 extension NodeConfiguration {
     /// Returns warnings about backends that this node refuses, or that expose its admin API. Each is formatted as
     /// `path: problem; hint`.
-    package func backendWarnings(for gateway: GatewayConfiguration) -> [String] {
+    func backendWarnings(for gateway: GatewayConfiguration) -> [String] {
         refusedSocketWarnings(gateway) + adminRouteWarnings(gateway)
     }
 

@@ -12,11 +12,21 @@ extension NodeLimits {
     /// clients then cannot lock out backends or operators. Clients get more than half if the limit on backend
     /// connections is lower.
     package func fitting(_ descriptors: Int, workers: Int) -> NodeLimits {
-        let desiredReserve = Self.reservedDescriptors + workers * Self.descriptorsPerWorker
-        let free = descriptors - min(desiredReserve, descriptors / 2)
+        let free = descriptors - Self.reserve(of: descriptors, workers: workers)
         var limits = self
         limits.connections = min(connections, max(free / 2, free - backendConnections, 1))
         limits.backendConnections = min(backendConnections, max(free - limits.connections, 1))
         return limits
+    }
+
+    /// Returns the number of temporary files that buffered bodies may have. They get the descriptors that these limits
+    /// leave unused, and a quarter of the reserve.
+    package func bufferFiles(among descriptors: Int, workers: Int) -> Int {
+        let reserve = Self.reserve(of: descriptors, workers: workers)
+        return max(descriptors - reserve - connections - backendConnections, 0) + reserve / 4
+    }
+
+    private static func reserve(of descriptors: Int, workers: Int) -> Int {
+        min(reservedDescriptors + workers * descriptorsPerWorker, descriptors / 2)
     }
 }

@@ -12,6 +12,24 @@ extension NodeConfiguration {
         return ["peers: \(peers.count) voters tolerate no more failures than \(peers.count - 1); use 1, 3, 5 or 7"]
     }
 
+    /// Returns warnings about settings of this node that do not suit a gateway configuration, formatted like `warnings`.
+    package func warnings(about gateway: GatewayConfiguration) -> [String] {
+        backendWarnings(for: gateway) + bufferingWarnings(for: gateway)
+    }
+
+    private func bufferingWarnings(for gateway: GatewayConfiguration) -> [String] {
+        let limits = gateway.routes.lazy.filter(\.behavior.buffering.requests).map {
+            (route: $0, bytes: $0.behavior.bufferedBodyBytes(gatewayLimit: gateway.clients.limits.bodyBytes))
+        }
+        guard let largest = limits.max(by: { $0.bytes < $1.bytes }), largest.bytes > buffering.diskBytes else {
+            return []
+        }
+        return [
+            "buffering.diskBytes: route \(largest.route.label) buffers requests of up to \(largest.bytes) bytes, "
+                + "which do not fit and get 503; raise it, or lower the route's limits.bodyBytes"
+        ]
+    }
+
     /// Returns the conflicts between this node's settings and a gateway configuration, each formatted as `path:
     /// problem; hint`.
     package func conflicts(with gateway: GatewayConfiguration) -> [String] {

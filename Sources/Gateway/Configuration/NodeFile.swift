@@ -16,6 +16,7 @@ extension NodeConfiguration {
         configuration.encryptionKey = configuration.encryptionKey.map { resolve($0, relativeTo: file) }
         configuration.gatewayFile = configuration.gatewayFile.map { resolve($0, relativeTo: file) }
         configuration.adminToken = configuration.adminToken.map { resolve($0, relativeTo: file) }
+        configuration.buffering.directory = resolve(configuration.buffering.directory, relativeTo: file)
         if case .exec(var hook) = configuration.virtualAddress {
             hook.command = resolve(hook.command, relativeTo: file)
             configuration.virtualAddress = .exec(hook)
@@ -96,6 +97,7 @@ extension NodeConfiguration {
             "engine", .choice, default: IOEngineKind.auto,
             "I/O engine. \"auto\" uses io_uring if the kernel allows it, otherwise epoll."),
         .optional("limits", .nodeLimits, default: .standard, "Connection and cache memory limits of this node."),
+        bufferingField,
         .optional("accessLog", .accessLog, default: nil, "Access log: one line for each request."),
         scalingHookField, nameServersField, socketRootsField,
         .optional("logLevel", .choice, default: LogLevelKeyword.info, "Minimum level of log messages."),
@@ -145,6 +147,9 @@ extension NodeConfiguration {
     private static let adminSocketField: SchemaField<AdminSocketPermissions?> = .optional(
         "adminSocket", .adminSocket, "Permissions of the admin API's Unix socket.")
 
+    private static let bufferingField: SchemaField<NodeBufferingSettings> = .optional(
+        "buffering", .nodeBuffering, default: .standard, "Memory and disk space for the bodies that routes buffer.")
+
     private static let scalingHookField: SchemaField<ScalingHook?> = .optional(
         "scalingHook", .scalingHook,
         "Program that starts or stops backends for autoscaling. The leader runs it with the upstream name, the "
@@ -193,7 +198,8 @@ extension NodeConfiguration {
         virtualAddress: VirtualIPProviderSettings,
         timing: FailoverTimingProfile, moveTimeout: Nanoseconds, upgradeTimeout: Nanoseconds, movesConnections: Bool,
         rebuildsConnections: Bool,
-        gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits, accessLog: AccessLogOptions?,
+        gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits,
+        buffering: NodeBufferingSettings, accessLog: AccessLogOptions?,
         scalingHook: ScalingHook?, nameServers: [SocketAddress], socketRoots: [String]?, logLevel: LogLevelKeyword,
         logFormat: LogFormat
     ) -> NodeConfiguration {
@@ -206,7 +212,8 @@ extension NodeConfiguration {
             moveTimeout: moveTimeout,
             upgradeTimeout: upgradeTimeout, movesConnections: movesConnections,
             rebuildsConnections: rebuildsConnections, gatewayFile: gatewayFile,
-            workers: workers, engine: engine, limits: limits, accessLog: accessLog, scalingHook: scalingHook,
+            workers: workers, engine: engine, limits: limits, buffering: buffering, accessLog: accessLog,
+            scalingHook: scalingHook,
             nameServers: nameServers, socketRoots: socketRoots, logLevel: logLevel.level,
             logFormat: logFormat)
     }

@@ -26,6 +26,7 @@ package struct DataPlaneOptions: Sendable {
     package var limiter: RateLimiter
     package var cache: ResponseCache
     package var disk = DiskThreadPool()
+    package var bufferStorage = BufferStorage()
     /// The TLS server that authenticates other nodes when they fetch from this node's cache. If nil, there is no peer
     /// cache worker.
     package var peerCacheServer: TLSServerContext?

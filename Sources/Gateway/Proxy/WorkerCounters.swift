@@ -40,6 +40,8 @@ struct WorkerCounters: ~Copyable {
     let cacheRevalidations = Atomic<UInt64>(0)
     let peerFetchesSucceeded = Atomic<UInt64>(0)
     let peerFetchesFailed = Atomic<UInt64>(0)
+    let responseBuffersFilled = Atomic<UInt64>(0)
+    let mirrorsSkipped = Atomic<UInt64>(0)
 
     func add(to total: inout ProxyStatistics) {
         total.requests += requests.load(ordering: .relaxed)
@@ -82,6 +84,8 @@ struct WorkerCounters: ~Copyable {
         total.cacheRevalidations += cacheRevalidations.load(ordering: .relaxed)
         total.peerFetchesSucceeded += peerFetchesSucceeded.load(ordering: .relaxed)
         total.peerFetchesFailed += peerFetchesFailed.load(ordering: .relaxed)
+        total.responseBuffersFilled += responseBuffersFilled.load(ordering: .relaxed)
+        total.mirrorsSkipped += mirrorsSkipped.load(ordering: .relaxed)
         total.activeRequests += activeRequests.load(ordering: .relaxed)
         total.clientConnections += clientConnections.load(ordering: .relaxed)
         total.backendConnections += backendConnections.load(ordering: .relaxed)

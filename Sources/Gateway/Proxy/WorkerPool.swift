@@ -34,6 +34,7 @@ package final class WorkerPool: Sendable {
     package let rebuilds = ConnectionRebuildStats()
     package let limiter: RateLimiter
     package let cache: ResponseCache
+    package let bufferStorage: BufferStorage
     private let connectionPublisher: ConnectionRebuildPublisher?
     private let passwords: PasswordChecker
     package let tokenKeys: JWKSFetcher
@@ -53,6 +54,7 @@ package final class WorkerPool: Sendable {
         passwords = try PasswordChecker()
         tokenKeys = try JWKSFetcher()
         cache = options.cache
+        bufferStorage = options.bufferStorage
         if let log = options.accessLog {
             accessLog = try AccessLogWriter(log, workers: options.workers)
         } else {
@@ -253,6 +255,7 @@ package final class WorkerPool: Sendable {
         total.rebuilt = rebuiltConnectionCounts
         total.cachedResponses = cache.responseCount
         total.cachedBytes = cache.byteCount
+        total.buffering = bufferStorage.statistics
         return total
     }
 

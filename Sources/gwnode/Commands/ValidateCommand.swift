@@ -74,9 +74,7 @@ package enum ValidateCommand {
         guard let file = node.gatewayFile, let bytes = try? readGatewayFile(file) else { return ([], []) }
         let gateway = try GatewayConfiguration.read(bytes, file: file)
         let findings = gateway.certificateDiagnostics()
-        return (
-            node.conflicts(with: gateway) + findings.problems, findings.warnings + node.backendWarnings(for: gateway)
-        )
+        return (node.conflicts(with: gateway) + findings.problems, node.warnings(about: gateway) + findings.warnings)
     }
 
     private static func count(_ elements: [some Any], _ noun: String) -> String {

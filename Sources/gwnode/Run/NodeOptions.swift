@@ -29,6 +29,8 @@ extension DataPlaneOptions {
             accessLog: configuration.accessLog, descriptorStore: migrationSetup.descriptorStore,
             connectionPublisher: migrationSetup.sharing,
             limiter: limiter, cache: ResponseCache(memoryLimit: configuration.limits.cacheBytes))
+        bufferStorage = BufferStorage(
+            configuration.buffering, maxFiles: limits.bufferFiles(among: openFileLimit(), workers: workers))
     }
 }
 

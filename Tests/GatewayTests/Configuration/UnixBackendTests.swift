@@ -98,7 +98,7 @@ import Testing
         let gateway = try load(Self.file("{ path: '/', upstream: 'app' }", backends: backends)).value
         let start = "backends: gw1 sends no requests to unix:"
         #expect(
-            node.backendWarnings(for: gateway) == [
+            node.warnings(about: gateway) == [
                 "\(start)\(directory["run/admin"]): \(UnixConnectFailure.adminSocket)",
                 "\(start)\(directory["runner"]): \(UnixConnectFailure.outsideRoots)",
             ])
@@ -111,7 +111,7 @@ import Testing
     ])
     func warnsAboutOpenRoutesToTheAdminPort(keys: String, isOpen: Bool) throws {
         let gateway = try load(Self.file("{ path: '/', \(keys) }", backends: "'127.0.0.1:8091'")).value
-        #expect(try node("workers: 1").backendWarnings(for: gateway).count == (isOpen ? 1 : 0))
-        #expect(try node("adminToken: 'token'").backendWarnings(for: gateway).isEmpty)
+        #expect(try node("workers: 1").warnings(about: gateway).count == (isOpen ? 1 : 0))
+        #expect(try node("adminToken: 'token'").warnings(about: gateway).isEmpty)
     }
 }

@@ -60,6 +60,24 @@ extension NodeMetrics {
         page.gauge("gwnode_cache_bytes", "Memory used by the cache, in bytes.", proxy.cachedBytes)
     }
 
+    func write(buffering page: inout PrometheusTextWriter) {
+        page.family(
+            "gwnode_buffering_bytes", .gauge, "Space taken by buffered bodies, by medium: memory or disk.",
+            [
+                .init(Double(proxy.buffering.memoryBytes), ("medium", "memory")),
+                .init(Double(proxy.buffering.diskBytes), ("medium", "disk")),
+            ])
+        page.gauge("gwnode_buffering_files", "Temporary files of buffered bodies.", proxy.buffering.files)
+        page.counter(
+            "gwnode_buffering_responses_throttled_total",
+            "Buffered responses whose backend had to wait for the client, for lack of disk space.",
+            proxy.responseBuffersFilled)
+        page.counter(
+            "gwnode_mirrors_skipped_total",
+            "Requests not mirrored because they were too large or too many mirrors were in flight.",
+            proxy.mirrorsSkipped)
+    }
+
     /// Writes the metrics for TLS handshakes, PROXY headers and certificates.
     func write(handshakes page: inout PrometheusTextWriter) {
         page.family(

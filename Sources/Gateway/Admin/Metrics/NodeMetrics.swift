@@ -52,6 +52,7 @@ package struct NodeMetrics: Sendable {
             "gwnode_info", .gauge, "The cluster, name and version of this node, as labels.",
             [.init(1, ("cluster", status.cluster), ("node", name), ("version", version))])
         write(requests: &page)
+        write(buffering: &page)
         write(handshakes: &page)
         write(movedConnections: &page)
         write(connections: &page)

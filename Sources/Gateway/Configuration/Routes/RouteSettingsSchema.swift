@@ -9,22 +9,22 @@ struct InheritableRouteSettings: Sendable {
 
     static let group = SchemaFieldGroup(
         timeouts, retries, retryPolicy, rewrite, requestHeaders, responseHeaders, securityHeaders, allow, deny, cors,
-        errors, limits, accessLog, mirror, rateLimits, auth, consumers, compression, cache, pathReadings,
+        errors, limits, accessLog, mirror, rateLimits, auth, consumers, compression, cache, buffering, pathReadings,
         make: {
             timeouts, retries, retry, rewrite, request, response, security, allow, deny, cors, errors, bodyBytes, log,
-            mirror, rateLimits, auth, consumers, compression, cache, pathReadings in
+            mirror, rateLimits, auth, consumers, compression, cache, buffering, pathReadings in
             InheritableRouteSettings(
                 policy: RouteUpstreamOverrides(timeouts: timeouts, retries: retries, retry: retry),
                 behavior: RouteBehavior(
                     rewrite: rewrite, requestHeaders: request, responseHeaders: response, securityHeaders: security,
                     allow: allow, deny: deny, cors: cors, errors: errors, bodyBytes: bodyBytes, accessLog: log,
                     mirror: mirror, rateLimits: rateLimits, auth: auth, consumers: consumers,
-                    compression: compression, cache: cache, pathReadings: pathReadings))
+                    compression: compression, cache: cache, buffering: buffering, pathReadings: pathReadings))
         })
 
     /// The route keys that only apply to requests that are proxied to a backend.
     static let backendOnlyKeys: Set = [
-        "timeouts", "retries", "retryPolicy", "rewrite", "requestHeaders", "mirror", "pathReadings",
+        "timeouts", "retries", "retryPolicy", "rewrite", "requestHeaders", "mirror", "buffering", "pathReadings",
     ]
 
     static let policySchema = Schema.object(
@@ -172,6 +172,14 @@ extension InheritableRouteSettings {
             "cache", .cache, default: nil,
             "Cache responses that allow it. true: bodies of up to 1 MiB, for as long as Cache-Control permits."
         ).since(.second).example("true")
+    }
+
+    private static var buffering: SchemaField<BufferingPolicy> {
+        .optional(
+            "buffering", .buffering, default: .none,
+            "Buffer bodies, so that slow clients do not occupy backends. true: requests and responses. Buffered "
+                + "requests are limited to 100 MiB, unless the route sets limits.bodyBytes."
+        ).since(.third).example("true")
     }
 
     private static var rateLimits: SchemaField<[String]> {

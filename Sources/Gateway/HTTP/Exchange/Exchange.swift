@@ -23,6 +23,8 @@ public struct Exchange: Sendable {
         case responding
         /// The protocol was switched, and bytes are relayed in both directions.
         case tunnel
+        /// The backend has been released, and the buffered rest of its response is being sent to the client.
+        case flushing
         case finished
     }
 
@@ -51,7 +53,8 @@ public struct Exchange: Sendable {
     /// of the latest attempt.
     public internal(set) var localResponse = LocalResponse.noBackend
 
-    /// The reason why the client gets no complete response from a backend. It is nil until the exchange has finished.
+    /// The reason why the client gets no complete response from a backend. It is nil until the exchange is flushing or has
+    /// finished.
     public internal(set) var failure: LocalResponse?
 
     /// Starts an exchange in the `connecting` phase, for a request that still needs a backend.
@@ -90,6 +93,7 @@ public struct Exchange: Sendable {
         case .awaitingResponse: whenAwaitingResponse(event)
         case .responding: whenResponding(event)
         case .tunnel: whenTunnel(event)
+        case .flushing: whenFlushing(event)
         case .finished: whenFinished(event)
         }
     }
@@ -98,13 +102,15 @@ public struct Exchange: Sendable {
     /// check it after each event.
     public var brokenInvariant: StaticString? {
         if resends > Self.maxResends { return "too many resends" }
-        if failure != nil, phase != .finished { return "still running after a failure" }
+        if failure != nil, phase != .finished, phase != .flushing { return "still running after a failure" }
         switch phase {
         case .connecting where hasResponseStarted: return "connecting after a response has started"
-        case .responding where !hasResponseStarted, .tunnel where !hasResponseStarted:
+        case .responding where !hasResponseStarted, .tunnel where !hasResponseStarted,
+            .flushing where !hasResponseStarted:
             return "responding without a response"
         case .tunnel: return requestEnded ? nil : "tunnel before the end of the request"
-        case .connecting, .awaitingResponse, .responding: return backendEnded ? "half-closed outside a tunnel" : nil
+        case .connecting, .awaitingResponse, .responding, .flushing:
+            return backendEnded ? "half-closed outside a tunnel" : nil
         case .finished: return nil
         }
     }

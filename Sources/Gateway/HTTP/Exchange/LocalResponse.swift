@@ -32,6 +32,8 @@ public enum LocalResponse: Equatable, Sendable {
     case queueFull
     /// The request timed out while it was queued for capacity at its upstream.
     case queueTimeout
+    /// A body that the route buffers cannot be written to disk or read back.
+    case bufferUnavailable
     case backendUnreachable
     case backendLost
     case malformedResponse(HTTPError)
@@ -61,7 +63,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .unauthenticated: 401
         case .addressRefused, .originRefused, .consumerRefused: 403
         case .tooManyConnections, .rateLimited: 429
-        case .noBackend, .queueFull, .queueTimeout, .authUnavailable: 503
+        case .noBackend, .queueFull, .queueTimeout, .authUnavailable, .bufferUnavailable: 503
         case .backendUnreachable, .backendLost, .malformedResponse: 502
         case .backendRefused(let status): status
         case .connectTimeout, .responseTimeout, .totalTimeout: 504
@@ -72,7 +74,7 @@ public enum LocalResponse: Equatable, Sendable {
 
     public var retryAfterSeconds: Int? {
         switch self {
-        case .queueFull, .queueTimeout, .authUnavailable: 1
+        case .queueFull, .queueTimeout, .authUnavailable, .bufferUnavailable: 1
         case .malformedRequest, .incompleteRequest, .requestTimeout, .noRoute, .maxForwardsReached, .tooManyConnections,
             .noBackend,
             .backendUnreachable, .backendLost, .malformedResponse, .backendRefused, .connectTimeout, .responseTimeout,
@@ -109,6 +111,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .noBackend: "no backend is available"
         case .queueFull: "too many requests wait already"
         case .queueTimeout: "too many requests are under way, and none ended in time"
+        case .bufferUnavailable: "there is no space to buffer the request"
         case .backendUnreachable: "the backend cannot be reached"
         case .backendLost: "the backend closed the connection without a response"
         case .backendRefused: "the backend failed, and no other one took the request"

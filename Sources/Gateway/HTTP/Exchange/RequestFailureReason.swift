@@ -10,6 +10,7 @@ public enum RequestFailureReason: Int, Hashable, Sendable, CaseIterable {
     case unauthenticated, consumerRefused
     case unverifiable
     case ambiguousRequest
+    case bufferUnavailable
 
     public var name: StaticString {
         switch self {
@@ -38,6 +39,7 @@ public enum RequestFailureReason: Int, Hashable, Sendable, CaseIterable {
         case .consumerRefused: "consumer-refused"
         case .unverifiable: "unverifiable"
         case .ambiguousRequest: "ambiguous-request"
+        case .bufferUnavailable: "buffer-unavailable"
         }
     }
 
@@ -65,6 +67,7 @@ extension LocalResponse {
         case .consumerRefused: .consumerRefused
         case .authUnavailable: .unverifiable
         case .ambiguousRequest: .ambiguousRequest
+        case .bufferUnavailable: .bufferUnavailable
         case .noBackend: .noBackend
         case .queueFull: .tooManyWaiting
         case .queueTimeout: .waitedTooLong
@@ -88,7 +91,7 @@ extension LocalResponse {
             .redirected,
             .directResponse, .preflight, .errorPage, .addressRefused, .originRefused, .rateLimited, .unauthenticated,
             .consumerRefused, .authUnavailable, .ambiguousRequest, .noBackend, .queueFull,
-            .queueTimeout,
+            .queueTimeout, .bufferUnavailable,
             .backendUnreachable, .backendLost, .backendRefused, .connectTimeout, .responseTimeout, .totalTimeout,
             .responseCutShort, .clientGone, .clientTooSlow:
             nil

@@ -54,6 +54,8 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var workers: Int?
     package var engine: IOEngineKind
     package var limits: NodeLimits
+    /// The space for buffered bodies. The directory is resolved like `dataDirectory`.
+    package var buffering: NodeBufferingSettings
     /// The access log settings, or nil if requests are not logged. A file path is resolved like `dataDirectory`.
     package var accessLog: AccessLogOptions?
     /// The program that the leader runs once for each autoscaling decision, if any.
@@ -101,6 +103,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         upgradeTimeout: Nanoseconds = Self.defaultUpgradeTimeout, movesConnections: Bool = true,
         rebuildsConnections: Bool = true, gatewayFile: String? = nil,
         workers: Int? = nil, engine: IOEngineKind = .auto, limits: NodeLimits = .standard,
+        buffering: NodeBufferingSettings = .standard,
         accessLog: AccessLogOptions? = nil, scalingHook: ScalingHook? = nil, nameServers: [SocketAddress] = [],
         socketRoots: [String]? = nil, logLevel: Log.Level = .info,
         logFormat: LogFormat = .text
@@ -127,6 +130,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.workers = workers
         self.engine = engine
         self.limits = limits
+        self.buffering = buffering
         self.accessLog = accessLog
         self.scalingHook = scalingHook
         self.nameServers = nameServers

@@ -53,6 +53,11 @@ package struct ProxyStatistics: Sendable {
     package var peerFetchesFailed: UInt64 = 0
     package var cachedResponses: Int = 0
     package var cachedBytes: Int = 0
+    package var buffering = BufferingStatistics()
+    /// The number of buffered responses whose backend had to wait for the client, for lack of disk space.
+    package var responseBuffersFilled: UInt64 = 0
+    /// The number of requests that were chosen for mirroring but not mirrored.
+    package var mirrorsSkipped: UInt64 = 0
     package var moved = MigratedConnectionCounts()
     package var rebuilt = RebuiltConnectionCounts()
 

@@ -53,6 +53,8 @@ struct PooledBuffer: BitwiseCopyable {
         count -= UInt32(removed)
     }
 
+    mutating func removeLast(_ removed: Int) { count -= UInt32(removed) }
+
     var mutableBytes: UnsafeMutableRawBufferPointer {
         UnsafeMutableRawBufferPointer(start: base.map { $0 + start }, count: Int(count))
     }

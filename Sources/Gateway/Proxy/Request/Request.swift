@@ -16,7 +16,7 @@ package struct RequestSlot: SlabIndex {
 struct Request {
     /// The kind of timeout that is currently armed on a request.
     enum Timer {
-        case none, requestBody, backoff, queue, hedge, flush, cacheLock, tunnel
+        case none, requestBody, backoff, queue, hedge, flush, cacheLock, tunnel, disk
     }
 
     /// The progress of reading the request body from the client.
@@ -31,6 +31,10 @@ struct Request {
         /// The number of request body bytes received since the body timeout was armed, to enforce a minimum rate. For a
         /// gRPC call, response bytes count too.
         var bytesSinceCheck = 0
+        /// The body of a buffered request. A small one moves into `replayBuffer` once it is complete.
+        var buffer: UnsafeMutablePointer<BodyBuffer>?
+        /// The time at which a buffered request was complete, and so began to wait for a backend.
+        var bufferedAt = Instant.zero
     }
 
     /// The progress of sending the response to the client.
@@ -46,9 +50,13 @@ struct Request {
         /// Whether the end of the response has been handed to the I/O engine for sending. This is never true before
         /// `status` is set.
         var isEnded = false
+        /// Whether the backend of a buffered response has had to wait for the client.
+        var isThrottled = false
         var compression = ResponseCompressionDecision.none
         /// The filter that compresses or caches the body. Most responses have none.
         var filter: UnsafeMutablePointer<BodyFilter>?
+        /// The part of a buffered response that the client is not ready for.
+        var buffer: UnsafeMutablePointer<BodyBuffer>?
     }
 
     var slot = RequestSlot.none
@@ -160,7 +168,8 @@ struct Request {
     @inline(__always)
     var attemptOwner: AttemptRequestInfo {
         AttemptRequestInfo(
-            slot: slot, clientAddress: clientAddress, startedAt: startedAt, isReplayable: replayBuffer.base != nil,
+            slot: slot, clientAddress: clientAddress, startedAt: max(startedAt, body.bufferedAt),
+            isReplayable: replayBuffer.base != nil,
             isRetried: exchange.isRetried, mayQueue: !isMirror)
     }
 }

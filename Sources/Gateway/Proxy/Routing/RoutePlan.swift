@@ -31,7 +31,9 @@ struct RoutePlan {
         static let cache = Features(rawValue: 1 << 15)
         /// The route is served even on a listener that redirects all other requests; see `Route.precedesRedirects`.
         static let bypassesListenerRedirect = Features(rawValue: 1 << 16)
-        static let splitCookie = Features(rawValue: 1 << 24)
+        static let splitCookie = Features(rawValue: 1 << 17)
+        static let bufferedRequests = Features(rawValue: 1 << 18)
+        static let bufferedResponses = Features(rawValue: 1 << 19)
 
         /// The route features that affect the request that is sent to the backend.
         static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache]
@@ -68,6 +70,7 @@ struct RoutePlan {
     let access: UnsafePointer<RouteAuthRules>?
     let compression: UnsafePointer<CompiledCompressionPolicy>?
     let cache: UnsafePointer<CompiledCachePolicy>?
+    let maxBufferedBodyBytes: UInt64
 
     /// Compiles the policies of one path of a route.
     ///
@@ -177,6 +180,9 @@ struct RoutePlan {
         captures =
             (features.contains(.variables) ? RequestCaptures(route, path: pattern, signIn: signIn, in: arena) : nil)
             .map { arena.copy($0) }
+        if behavior.buffering.requests { features.insert(.bufferedRequests) }
+        if behavior.buffering.responses { features.insert(.bufferedResponses) }
+        maxBufferedBodyBytes = behavior.bufferedBodyBytes(gatewayLimit: clients.maxBodyBytes)
         self.features = features
         target = targets.upstreams.first ?? -1
         maxBodyBytes = behavior.bodyBytes ?? clients.maxBodyBytes

@@ -34,7 +34,11 @@ extension Worker where E: ~Copyable {
             if request.pointee.cacheStatus == .stale, serveStaleOnError(request) { return }
             sendLocalResponse(request)
         }
-        if !actions.isDisjoint(with: .terminalActions) { finishExchange(request, with: actions) }
+        if actions.isDisjoint(with: .terminalActions) { return }
+        if let buffer = request.pointee.response.buffer, !actions.contains(.abandon) {
+            return flushBufferedResponse(request, buffer)
+        }
+        finishExchange(request, with: actions)
     }
 
     /// Ends the request, and then keeps the client connection alive, closes it or resets it.
@@ -70,6 +74,7 @@ extension Worker where E: ~Copyable {
         assertInvariant(
             request.pointee.backendConnection == .none && request.pointee.attempts.hedged.connection == .none,
             "backend connections must be released before their request")
+        if request.pointee.body.buffer != nil || request.pointee.response.buffer != nil { releaseBodyBuffers(request) }
         releaseReplayBuffer(request)
         scheduler.cancelWaiting(&request.pointee.attempts)
         if let filter = request.pointee.response.filter {

@@ -24,6 +24,7 @@ extension Worker where E: ~Copyable {
             case .transferToNewProcess(let departing, let deadline): transferToNewProcess(departing, until: deadline)
             case .dropConnections(let addresses): dropConnections(addresses)
             case .drain(let deadline): drainClients(until: deadline)
+            case .finishBufferJob(let job): finishBufferJob(job)
             case .wakeQueued(let waiter, let upstream): handleWakeup(waiter, upstream)
             case .resume(let request, let result): resume(request, result)
             }

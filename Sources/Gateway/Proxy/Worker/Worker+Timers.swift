@@ -63,6 +63,7 @@ extension Worker where E: ~Copyable {
         case .queue: handleQueueTimer(request)
         case .hedge: handleHedgeTimer(request)
         case .flush: flushBodyFilter(request)
+        case .disk: handleDiskTimeout(request)
         case .cacheLock: handleCacheLockTimeout(request)
         case .tunnel: handleEvent(.timeout(.tunnel), request)
         }

@@ -87,6 +87,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     /// The pool for bytes that outlive an event loop iteration, such as requests that are kept for retries and
     /// oversized heads.
     var buffers: BufferPool
+    var bodyBuffers: BodyBufferPool
     var scratch = HeadScratchBuffers()
     let fields = HeaderFieldTable()
     var filterOutput = BodyFilterOutputBuffer()
@@ -148,6 +149,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         http2Pool.grow(to: table.runtimeIDBound)
 
         buffers = BufferPool(options.memory)
+        bodyBuffers = BodyBufferPool(capacity: requestSlots + clientSlots, options, worker: handle)
         engine = try HTTP2Layer<E>(
             capacity: connectionSlots, clients: clientSlots, wake: handle.mailbox.descriptor, memory: options.memory,
             counters: counters)
@@ -199,6 +201,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     private mutating func trimBuffers() {
         engine.trim()
         buffers.trim()
+        bodyBuffers.trim()
         scratch.trim()
         filterOutput.trim()
     }

@@ -21,6 +21,8 @@ enum WorkerCommand: Sendable {
     /// Resumes a suspended request of this worker with the result that it was waiting for, such as a password check or
     /// a rate limit decision.
     case resume(SuspendedRequestHandle, RequestResumeValue)
+    /// Delivers the result of writing or reading the temporary file of a buffered body.
+    case finishBufferJob(BufferDiskJob)
     /// Serves a connection from a peer that claims to be a cluster node and wants to fetch from this node's cache.
     /// `listener` is the name hash of the listener for whose clients it fetches.
     case servePeer(Int32, listener: UInt64)

@@ -54,6 +54,7 @@ final class DataPlaneController {
     private let listenerTLS: ListenerTLSController
     private let upstreamTLS = UpstreamTLSController()
     private var certificates: CertificateMonitor
+    private var buffering: BufferingMonitor
     private let encryption: EncryptionKeyController
     private var managed: ACMECertificateStore
     private var openListeners: [ListenAddressSet.Endpoint: ListenerID] = [:]
@@ -90,6 +91,7 @@ final class DataPlaneController {
             dataPlane.withState { $0.settings = plan }
         }
         certificates = CertificateMonitor(node, dataPlane)
+        buffering = BufferingMonitor(workers.bufferStorage, dataPlane.reportExtension)
         lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
     }
 
@@ -148,6 +150,7 @@ final class DataPlaneController {
         purge(view.state.cachePurges)
         refreshCertificates()
         retryListeners()
+        buffering.update()
         let cachePeersChanged = adopt(cachePeers.nodes(in: view))
         if cachePeersChanged
             || tableInputs.map({ $0 != (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum) }) ?? true
@@ -233,9 +236,11 @@ final class DataPlaneController {
     }
 
     private func adopt(_ configuration: GatewayConfiguration, _ revision: ConfigurationRevision?) {
-        for conflict in node.conflicts(with: configuration) { Log.warning("config: \(conflict)") }
-        for warning in node.backendWarnings(for: configuration) { Log.warning("config: \(warning)") }
+        for finding in node.conflicts(with: configuration) + node.warnings(about: configuration) {
+            Log.warning("config: \(finding)")
+        }
         base = configuration
+        buffering.adopt(configuration)
         upstreamTLS.adopt(configuration)
         names.adopt(configuration, revision)
         names.update(view.current)

@@ -69,7 +69,7 @@ extension NodeAdminServices {
                 + paths.new.map(\.description),
             warnings: certificates.warnings + configuration.unreachableRouteWarnings
                 + configuration.strippedRateLimitHeaderWarnings
-                + paths.known.map(\.description) + node.backendWarnings(for: configuration))
+                + paths.known.map(\.description) + node.warnings(about: configuration))
     }
 
     /// Returns the route paths that probably do not mean what the author intended, split into new ones and those

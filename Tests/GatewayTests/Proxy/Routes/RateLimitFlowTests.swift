@@ -39,7 +39,7 @@ import Waiting
         #expect(try client.get("/b", fields: forwardedFor("10.0.0.1")).status == 200)
         for path in ["/", "/b"] {
             let refused = try client.get(path, fields: forwardedFor("10.0.0.1"))
-            #expect(refused.status == 429 && refused.text == "429 Too Many Requests: too many requests\n")
+            #expect(refused.status == 429 && refused.text.hasPrefix("429 Too Many Requests: too many requests"))
             let seconds = try #require(refused["Retry-After"].flatMap { Int($0) })
             #expect(1750...1800 ~= seconds)
             #expect(refused["RateLimit-Policy"] == "\"hourly\";q=2;w=3600")

@@ -58,6 +58,8 @@ import Testing
             value: "['other']", request: "GET /r/a.txt HTTP/1.1\r\nX-API-Key: \(key.text)", common: ["auth": "['key']"]),
         "compression": Sample(value: "true", request: "GET /r/a.txt HTTP/1.1\r\nAccept-Encoding: gzip"),
         "cache": Sample(value: "true"),
+        "buffering": Sample(
+            value: "true", request: "POST /r/a.txt HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n"),
         "pathReadings": Sample(value: "[]", request: "GET /r/SECRET HTTP/1.1"),
     ]
 

@@ -32,6 +32,7 @@ package struct RouteBehavior: Hashable, Sendable {
     package var compression: CompressionPolicy?
     /// The cache settings, or nil if the route caches nothing.
     package var cache: CachePolicy?
+    package var buffering: BufferingPolicy
     /// The ways in which backends might interpret a path differently from the gateway, such as decoding `%2F`. A
     /// request is rejected if, interpreted in one of these ways, it would match a route with access rules that this
     /// route lacks.
@@ -42,7 +43,7 @@ package struct RouteBehavior: Hashable, Sendable {
         securityHeaders: Bool = false, allow: [IPNetwork] = [], deny: [IPNetwork] = [], cors: CORSPolicy? = nil,
         errors: [ErrorPage] = [], bodyBytes: UInt64? = nil, accessLog: Bool = true, mirror: RouteMirror? = nil,
         rateLimits: [String] = [], auth: [AuthMethod] = [], consumers: [String] = [],
-        compression: CompressionPolicy? = nil, cache: CachePolicy? = nil,
+        compression: CompressionPolicy? = nil, cache: CachePolicy? = nil, buffering: BufferingPolicy = .none,
         pathReadings: [PathInterpretationKind] = PathInterpretationKind.allCases
     ) {
         self.rewrite = rewrite
@@ -61,6 +62,7 @@ package struct RouteBehavior: Hashable, Sendable {
         self.consumers = consumers
         self.compression = compression
         self.cache = cache
+        self.buffering = buffering
         self.pathReadings = pathReadings
     }
 

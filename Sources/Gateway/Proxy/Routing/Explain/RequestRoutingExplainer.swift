@@ -120,6 +120,7 @@ struct RequestRoutingExplainer {
             let method = request.head.traits.method
             record("cache", method == .get || method == .head ? "a fresh response is used" : "not used for this method")
         }
+        recordBuffering(by: plan)
         let backends = usableBackends(upstream)
         document.upstream = upstream
         document.backends = backends
@@ -225,6 +226,15 @@ struct RequestRoutingExplainer {
             let address = Self.text { location.writeURL(variables, to: &$0) }
             record("redirect", "\(status) to \(address)")
             document.status = Int(status)
+        }
+    }
+
+    private mutating func recordBuffering(by plan: RoutePlan) {
+        if plan.features.contains(.bufferedRequests) {
+            record("buffering", "a request body of up to \(plan.maxBufferedBodyBytes) bytes is read completely first")
+        }
+        if plan.features.contains(.bufferedResponses) {
+            record("buffering", "the response is stored if the client is slower than the backend")
         }
     }
 

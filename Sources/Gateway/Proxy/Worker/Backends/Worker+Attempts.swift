@@ -44,9 +44,9 @@ extension Worker where E: ~Copyable {
         if moveToCurrentTable(request) { connectToBackend(request) } else { handleEvent(.unavailable, request) }
     }
 
-    /// Moves a request that was queued to the current routing table, because backends may have been added or removed
+    /// Moves a request that was queued or buffered to the current routing table, because backends may have changed
     /// meanwhile. Returns false if its upstream no longer exists or no longer suits it.
-    private mutating func moveToCurrentTable(_ request: UnsafeMutablePointer<Request>) -> Bool {
+    mutating func moveToCurrentTable(_ request: UnsafeMutablePointer<Request>) -> Bool {
         guard let previous = request.pointee.table, previous != tables.current else { return true }
         let proxyProtocol = request.pointee.upstream?.pointee.proxyProtocol
         guard request.pointee.attempts.move(to: tables.current) else { return false }

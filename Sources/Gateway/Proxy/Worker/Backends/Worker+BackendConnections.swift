@@ -63,6 +63,7 @@ extension Worker where E: ~Copyable {
             return
         }
         updateResponseTimer(slot, connection, request)
+        if let buffer = request.pointee.body.buffer { return sendBufferedBody(request, buffer) }
         continueRequestBody(request)
     }
 
@@ -75,6 +76,8 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func poolBackendConnection(of request: UnsafeMutablePointer<Request>) {
+        // The backend has responded without the rest of a buffered body, and would take the next request for it.
+        if request.pointee.body.buffer != nil { return discardBackendConnection(of: request) }
         let slot = request.pointee.backendConnection
         let keepAlive = request.pointee.upstream?.pointee.timeouts.keepAlive ?? PeerCacheFetch.keepAlive
         scheduler.endAttempt(&request.pointee.attempts)

@@ -15,6 +15,9 @@ extension Worker where E: ~Copyable {
             // of it is consumed until the connection is known to be usable.
             engine.flushSends(request.pointee.backendConnection)
             continueRequestBody(request)
+        } else if let buffer = request.pointee.body.buffer {
+            bodyBuffers.rewind(buffer)
+            sendBufferedBody(request, buffer)
         }
         armHedge(request)
     }
@@ -41,6 +44,7 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func readRequestBody(_ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer) {
+        if let buffer = request.pointee.body.buffer { return bufferRequestBody(request, buffer, bytes) }
         request.pointee.body.bytesSinceCheck += bytes.count
         guard isServing(request.pointee.backendConnection) else {
             let actions = bufferEarlyBody(request, bytes, [])
@@ -91,7 +95,7 @@ extension Worker where E: ~Copyable {
     private mutating func decodeRequestBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer
     ) throws(HTTPError) -> (UnsafeRawBufferPointer, partialTrailerBytes: Int) {
-        var progress = try request.pointee.body.decoder.decode(bytes)
+        var progress = try consumeRequestBody(request, bytes, limit: maxBodyBytes(request))
         if !progress.trailer.isEmpty, let plan = request.pointee.plan {
             // Fields that the route strips from the head must not be smuggled in as trailers.
             if let access = plan.pointee.access {
@@ -101,17 +105,26 @@ extension Worker where E: ~Copyable {
                 progress.trailer = headers.pointee.droppedNames.drop(fromLines: progress.trailer, of: bytes)
             }
         }
-        request.pointee.body.isRead = progress.isComplete
-        engine.unread(request.pointee.client, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...]))
         let isChunked = request.pointee.exchange.request.framing == .chunked
-        if isChunked {
-            request.pointee.body.decodedBytes += UInt64(progress.data.count)
-            if request.pointee.body.decodedBytes > maxBodyBytes(request) { throw .bodyTooLarge }
-        }
         return (
             InPlaceChunkFraming.frame(bytes, progress, isChunked: isChunked),
             progress.isComplete ? 0 : bytes.count - progress.consumed
         )
+    }
+
+    /// Decodes request body bytes in place, and puts back those that were not consumed. Throws if a chunked body exceeds
+    /// `limit`.
+    mutating func consumeRequestBody(
+        _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer, limit: UInt64
+    ) throws(HTTPError) -> BodyDecodeResult {
+        let progress = try request.pointee.body.decoder.decode(bytes)
+        request.pointee.body.isRead = progress.isComplete
+        engine.unread(request.pointee.client, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...]))
+        if request.pointee.exchange.request.framing == .chunked {
+            request.pointee.body.decodedBytes += UInt64(progress.data.count)
+            if request.pointee.body.decodedBytes > limit { throw .bodyTooLarge }
+        }
+        return progress
     }
 
     /// The request body limit of the request's route, or the global limit if it has no route.
@@ -120,7 +133,7 @@ extension Worker where E: ~Copyable {
         request.pointee.plan?.pointee.maxBodyBytes ?? tables.current.pointee.clients.maxBodyBytes
     }
 
-    private func fitsInReplayBuffer(_ count: Int, _ request: UnsafeMutablePointer<Request>) -> Bool {
+    func fitsInReplayBuffer(_ count: Int, _ request: UnsafeMutablePointer<Request>) -> Bool {
         let freeSpace = BufferPool.smallCapacity - Int(request.pointee.replayBuffer.count)
         return request.pointee.replayBuffer.base != nil && count + InPlaceChunkFraming.maximumGrowth <= freeSpace
     }
@@ -177,19 +190,19 @@ extension Worker where E: ~Copyable {
         request.pointee.isGRPC ? request.pointee.upstream?.pointee.timeouts.idle : nil
     }
 
-    private func canSendBody(to slot: ConnectionSlot) -> Bool {
+    func canSendBody(to slot: ConnectionSlot) -> Bool {
         !backendConnections[slot].pointee.isSendBroken && engine.unsentBytes(slot) == 0 && !engine.isTainted(slot)
     }
 
     /// The receive limit for the request body: as large as possible, while any pipelined bytes after the body still fit
     /// into the engine's unread buffer.
-    private func bodyReceiveLimit(_ request: UnsafeMutablePointer<Request>) -> Int {
+    func bodyReceiveLimit(_ request: UnsafeMutablePointer<Request>) -> Int {
         guard let remaining = request.pointee.body.decoder.remaining else { return ReceiveBufferLayout.unreadCapacity }
         return Int(min(remaining, UInt64(ReceiveBufferLayout.capacity - ReceiveBufferLayout.headCapacity)))
             + ReceiveBufferLayout.headCapacity
     }
 
-    private mutating func send(_ bytes: UnsafeRawBufferPointer, toBackendOf request: UnsafeMutablePointer<Request>) {
+    mutating func send(_ bytes: UnsafeRawBufferPointer, toBackendOf request: UnsafeMutablePointer<Request>) {
         let slot = request.pointee.backendConnection
         let connection = backendConnections[slot]
         if connection.pointee.isSendBroken { return }

@@ -165,7 +165,7 @@ extension Worker where E: ~Copyable {
         case .malformedRequest, .incompleteRequest, .requestTimeout, .noRoute, .maxForwardsReached, .tooManyConnections,
             .httpsRedirect, .redirected, .directResponse, .preflight, .errorPage, .addressRefused, .originRefused,
             .rateLimited, .unauthenticated, .authUnavailable, .consumerRefused, .ambiguousRequest, .responseCutShort,
-            .clientGone,
+            .clientGone, .bufferUnavailable,
             .clientTooSlow:
             return ""
         }

@@ -137,6 +137,9 @@ extension Worker where E: ~Copyable {
         guard let upstream = request.pointee.upstream else {
             return respondWithoutBackend(.unroutable, parsed, request)
         }
+        if !request.pointee.body.isRead, isBuffered(.bufferedRequests, request) {
+            return startBufferingRequest(parsed, request, for: upstream, rest: rest)
+        }
         var actions = ExchangeActions.connect
         if !buildBackendRequest(parsed, request, plan, for: upstream) {
             actions = request.pointee.exchange.handle(.invalidRequest(.headTooLarge))
@@ -206,7 +209,7 @@ extension Worker where E: ~Copyable {
 
     /// Writes the request head for backends into `replayBuffer`, where it stays until a response arrives. Returns false
     /// if the head is too long.
-    private mutating func buildBackendRequest(
+    mutating func buildBackendRequest(
         _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>?,
         for upstream: UnsafePointer<CompiledUpstream>
     ) -> Bool {
@@ -233,5 +236,6 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     mutating func releaseReplayBuffer(_ request: UnsafeMutablePointer<Request>) {
         buffers.release(&request.pointee.replayBuffer)
+        if request.pointee.body.buffer != nil { releaseBufferedBodyIfSent(request) }
     }
 }

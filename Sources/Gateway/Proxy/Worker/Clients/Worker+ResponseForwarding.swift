@@ -164,6 +164,7 @@ extension Worker where E: ~Copyable {
         let isTrailerIncomplete = progress.consumed < bytes.count
         if isTrailerIncomplete { engine.unread(slot, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...])) }
         switch outcome {
+        case .pending where isBuffered(.bufferedResponses, request): continueBufferedResponse(request, connection)
         case .pending: pauseResponse(request, connection)
         case .done, .failed: continueResponseBody(slot, connection, request, needsMore: isTrailerIncomplete)
         }
@@ -181,13 +182,13 @@ extension Worker where E: ~Copyable {
     }
 
     /// Receives more of the response body, or starts a splice if the remainder is long and is forwarded unchanged.
-    private mutating func continueResponseBody(
+    mutating func continueResponseBody(
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ request: UnsafeMutablePointer<Request>, needsMore: Bool = false
     ) {
         if let rest = connection.pointee.body.remaining, rest >= Worker.spliceThreshold,
             request.pointee.response.framing != .chunked, request.pointee.response.filter == nil,
-            engine.splice(slot, to: request.pointee.client, count: rest)
+            !isBuffered(.bufferedResponses, request), engine.splice(slot, to: request.pointee.client, count: rest)
         {
             connection.pointee.spliceLength = rest
             return armSpliceTimer(slot, connection)
@@ -196,7 +197,8 @@ extension Worker where E: ~Copyable {
             setTimer(.responseBody, backend: slot, upstream.pointee.timeouts.idle)
         }
         if let filter = request.pointee.response.filter { armFlushTimer(request, filter) }
-        if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: ReceiveBufferLayout.capacity) }
+        let limit = request.pointee.response.buffer.map { bodyBuffers.receiveLimit($0) } ?? ReceiveBufferLayout.capacity
+        if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: limit) }
     }
 
     /// Arms the timer that checks whether a splice is making enough progress.
@@ -236,6 +238,14 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func send(_ bytes: UnsafeRawBufferPointer, to request: UnsafeMutablePointer<Request>) -> SendOutcome {
+        if let buffer = request.pointee.response.buffer { return appendToBufferedResponse(bytes, request, buffer) }
+        return sendAtOnce(bytes, to: request)
+    }
+
+    /// Sends to the client even if the response has a buffer.
+    @inline(__always)
+    mutating func sendAtOnce(_ bytes: UnsafeRawBufferPointer, to request: UnsafeMutablePointer<Request>) -> SendOutcome
+    {
         counters.pointee.bytesSent.increase(by: UInt64(bytes.count))
         request.pointee.sentBytes += UInt64(bytes.count)
         return engine.send(request.pointee.client, bytes)
@@ -260,6 +270,10 @@ extension Worker where E: ~Copyable {
     /// Continues the response after backpressure, now that the client has accepted the pending output.
     private mutating func resumeResponse(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.cacheStatus == .hit { return continueCachedResponse(request) }
+        if let buffer = request.pointee.response.buffer {
+            buffer.pointee.isClientBlocked = false
+            return advanceBufferedResponse(request, buffer)
+        }
         let slot = request.pointee.backendConnection
         guard slot != .none else { return }
         let connection = backendConnections[slot]

@@ -8,6 +8,8 @@ extension Worker where E: ~Copyable {
     mutating func startTunnel(
         _ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) {
+        // The new protocol cannot start in the middle of a buffered request body.
+        if request.pointee.body.buffer != nil { return handleEvent(.backendLost(.possiblyReceived), request) }
         backendConnections[backendSlot].pointee.timer = .none
         request.pointee.deadline = .distantFuture
         request.pointee.logEntry?.pointee.isComplete = true

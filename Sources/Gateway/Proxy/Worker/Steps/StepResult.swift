@@ -21,7 +21,7 @@ enum StepResult {
 
 /// A parsed request head, as the route's policy steps get it. Its header fields are in the worker's `HeaderFieldTable`.
 struct ParsedRequest {
-    let head: RequestHead
+    var head: RequestHead
     /// The received bytes to which the offsets in `head` refer.
     var bytes: UnsafeRawBufferPointer
     /// The header field, such as `X-Forwarded-For`, from which the client's address is taken, or nil if the connection

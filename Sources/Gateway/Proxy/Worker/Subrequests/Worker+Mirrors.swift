@@ -9,20 +9,28 @@ extension Worker where E: ~Copyable {
     /// slow mirror cannot take memory or connections from real traffic.
     private static var maxMirrors: Int { 64 }
 
-    /// Mirrors the request if it has been received completely. A request that is too large for the replay buffer is not
-    /// mirrored.
+    /// Mirrors the request if it has been received completely. A request that is too large for the replay buffer is
+    /// mirrored only if its route buffers it.
     @inline(never)
     mutating func startMirror(_ request: UnsafeMutablePointer<Request>) {
         // A rejected body can count as read although it is not in the replay buffer.
-        guard request.pointee.body.isRead, !request.pointee.exchange.isFinished else { return }
-        request.pointee.isMirrorPending = false
-        guard let mirror = request.pointee.plan?.pointee.mirror?.pointee, request.pointee.replayBuffer.base != nil,
-            let table = request.pointee.planTable ?? request.pointee.table,
-            subrequests.mirrorCount < min(Self.maxMirrors, options.limits.backendConnections / 8),
-            random.below(100) < mirror.percent
+        guard request.pointee.body.isRead || request.pointee.replayBuffer.isEmpty, !request.pointee.exchange.isFinished
         else { return }
-        guard let copy = makeMirrorRequest(from: request.pointee.replayBuffer.bytes) else { return }
-        _ = startSubrequest(
+        request.pointee.isMirrorPending = false
+        guard let mirror = request.pointee.plan?.pointee.mirror?.pointee, random.below(100) < mirror.percent else {
+            return
+        }
+        if !sendCopy(of: request, to: mirror) { counters.pointee.mirrorsSkipped.increase() }
+    }
+
+    private mutating func sendCopy(of request: UnsafeMutablePointer<Request>, to mirror: CompiledRouteMirror) -> Bool {
+        // A slow mirror must not hold on to disk space that real requests need.
+        guard request.pointee.body.buffer?.pointee.file == nil || bodyBuffers.storage.hasOptionalSpace,
+            subrequests.mirrorCount < min(Self.maxMirrors, options.limits.backendConnections / 8),
+            let table = request.pointee.planTable ?? request.pointee.table,
+            let copy = makeMirrorRequest(from: request.pointee.replayBuffer.bytes)
+        else { return false }
+        return startSubrequest(
             .mirror, copy, traits: request.pointee.exchange.request, to: .upstream(mirror.target, of: table),
             timeout: UpstreamTimeouts.standard.response, for: request)
     }

@@ -21,6 +21,9 @@ extension Worker where E: ~Copyable {
         request.pointee.subrequest = subrequest
         request.pointee.startedAt = now
         request.pointee.replayBuffer = buffers.acquire(copying: message)
+        if request.pointee.isMirror, let body = parent.pointee.body.buffer {
+            request.pointee.body.buffer = bodyBuffers.acquire(copying: body, for: request.pointee.slot)
+        }
         let preamble: UnsafeRawBufferPointer
         switch destination {
         case .upstream(let index, let table):

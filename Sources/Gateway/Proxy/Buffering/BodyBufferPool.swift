@@ -1,0 +1,170 @@
+import HTTP
+import Model
+
+/// The buffered bodies of one worker. It moves their bytes between memory and disk, and knows nothing of sockets.
+struct BodyBufferPool: ~Copyable {
+    typealias Buffer = UnsafeMutablePointer<BodyBuffer>
+
+    /// Replaces `BodyBuffer.partBytes` while the node is short of memory. Two such parts fit into a small buffer.
+    private static let smallPartBytes = ReceiveBufferLayout.headCapacity
+
+    private var slab: Slab<BodyBuffer, RequestSlot>
+    private var memory: BufferPool
+    /// The part of `memory.bytesInUse` that has been added to the node's total.
+    private var reportedBytes = 0
+    let storage: BufferStorage
+    private let worker: WorkerHandle
+
+    init(capacity: Int, _ options: DataPlaneOptions, worker: WorkerHandle) {
+        slab = Slab(firstIndex: 0, capacity: capacity)
+        memory = BufferPool(options.memory)
+        storage = options.bufferStorage
+        self.worker = worker
+    }
+
+    deinit {
+        for index in slab.touchedSlots {
+            let buffer = slab[RequestSlot(index)].pointee
+            buffer.memory.base?.deallocate()
+            buffer.loaded.base?.deallocate()
+            buffer.ending.base?.deallocate()
+            buffer.file?.release()
+        }
+    }
+
+    mutating func trim() { memory.trim() }
+
+    mutating func acquire(_ kind: BodyBuffer.Kind, for request: RequestSlot) -> Buffer {
+        guard let slot = slab.insert(BodyBuffer(kind, for: request)) else {
+            preconditionFailure("the slab must have a slot for every request and response")
+        }
+        slab[slot].pointee.slot = slot
+        return slab[slot]
+    }
+
+    /// Returns a buffer with the same complete request body as `original`. The two share their file.
+    mutating func acquire(copying original: Buffer, for request: RequestSlot) -> Buffer {
+        let copy = acquire(.request, for: request)
+        copy.pointee.file = original.pointee.file?.retain()
+        copy.pointee.fileEnd = original.pointee.fileEnd
+        append(original.pointee.memory.bytes, to: copy)
+        return copy
+    }
+
+    mutating func release(_ reference: inout Buffer?) {
+        guard let buffer = reference.take() else { return }
+        buffer.pointee.job.take()?.takeUnretainedValue().buffer = nil
+        buffer.pointee.file.take()?.release()
+        memory.release(&buffer.pointee.memory)
+        memory.release(&buffer.pointee.loaded)
+        memory.release(&buffer.pointee.ending)
+        slab.remove(buffer.pointee.slot)
+        reportMemory()
+    }
+
+    private var partBytes: Int { storage.isShortOfMemory ? Self.smallPartBytes : BodyBuffer.partBytes }
+
+    private mutating func reportMemory() {
+        if memory.bytesInUse == reportedBytes { return }
+        storage.changeMemory(by: memory.bytesInUse - reportedBytes)
+        reportedBytes = memory.bytesInUse
+    }
+
+    // MARK: - Filling
+
+    /// Whether the buffer's memory has to be written to disk or sent before more is received.
+    func isFull(_ buffer: Buffer) -> Bool { buffer.pointee.memory.count >= partBytes }
+
+    /// The number of bytes to receive next, so that the buffer's memory does not outgrow its size class.
+    func receiveLimit(_ buffer: Buffer) -> Int {
+        max(partBytes - Int(buffer.pointee.memory.count), Self.smallPartBytes)
+    }
+
+    mutating func append(_ bytes: UnsafeRawBufferPointer, to buffer: Buffer) {
+        memory.append(bytes, to: &buffer.pointee.memory)
+        reportMemory()
+    }
+
+    mutating func setEnding(_ bytes: UnsafeRawBufferPointer, of buffer: Buffer) {
+        memory.append(bytes, to: &buffer.pointee.ending)
+        reportMemory()
+    }
+
+    /// Starts writing the buffer's memory to its file if it is full and no job is running. Throws if a limit is in the
+    /// way, and leaves the bytes in memory.
+    mutating func spillIfFull(_ buffer: Buffer) throws(BufferFailure) {
+        guard isFull(buffer), buffer.pointee.job == nil, !buffer.pointee.hasWriteFailed else { return }
+        let isResponse = buffer.pointee.kind == .response
+        let (capacity, end) = (isResponse ? storage.settings.responseBytes : .max, buffer.pointee.end)
+        guard end - buffer.pointee.position <= capacity else { throw .diskLimit }
+        if buffer.pointee.file == nil {
+            buffer.pointee.file = .passRetained(try BufferFile(in: storage, capacity: capacity, isOptional: isResponse))
+        }
+        try buffer.pointee.file?.takeUnretainedValue().reserve(upTo: end)
+        let data = buffer.pointee.memory
+        buffer.pointee.memory = .none
+        start(.write, data, at: buffer.pointee.fileEnd, buffer)
+    }
+
+    // MARK: - Emptying
+
+    /// Starts reading the next part from the file.
+    mutating func load(_ buffer: Buffer) {
+        let count = min(buffer.pointee.fileEnd - buffer.pointee.position, partBytes)
+        var data = PooledBuffer.none
+        _ = memory.reserve(count, after: &data)
+        data.grow(by: count)
+        reportMemory()
+        start(.read, data, at: buffer.pointee.position, buffer)
+    }
+
+    /// Moves past the `count` bytes that `BodyBuffer.nextPart` has returned.
+    mutating func advance(_ buffer: Buffer, by count: Int) {
+        memory.release(&buffer.pointee.loaded)
+        buffer.pointee.position += count
+        if buffer.pointee.kind == .response, buffer.pointee.position >= buffer.pointee.fileEnd {
+            memory.removeFirst(buffer.pointee.position - buffer.pointee.fileEnd, of: &buffer.pointee.memory)
+            buffer.pointee.file.take()?.release()
+            (buffer.pointee.position, buffer.pointee.fileEnd) = (0, 0)
+        }
+        reportMemory()
+    }
+
+    mutating func rewind(_ buffer: Buffer) {
+        memory.release(&buffer.pointee.loaded)
+        buffer.pointee.position = 0
+        reportMemory()
+    }
+
+    // MARK: - Disk jobs
+
+    private func start(_ operation: BufferDiskJob.Operation, _ data: PooledBuffer, at position: Int, _ buffer: Buffer) {
+        guard let file = buffer.pointee.file else { preconditionFailure("a disk job needs a file") }
+        let job = BufferDiskJob(operation, data, at: position, of: file.takeUnretainedValue())
+        job.buffer = buffer
+        buffer.pointee.job = .passUnretained(job)
+        job.start(for: worker)
+    }
+
+    /// Applies the result of a disk job. Returns its buffer, or nil if that has been released meanwhile.
+    mutating func finish(_ job: BufferDiskJob) -> Buffer? {
+        defer {
+            memory.release(&job.data)
+            reportMemory()
+        }
+        guard let buffer = job.buffer else { return nil }
+        buffer.pointee.job = nil
+        switch job.operation {
+        case .write where job.hasFailed:
+            // The bytes return to memory, ahead of those that have arrived since, so that a response loses nothing.
+            memory.append(buffer.pointee.memory.bytes, to: &job.data)
+            swap(&buffer.pointee.memory, &job.data)
+            buffer.pointee.hasWriteFailed = true
+        case .write: buffer.pointee.fileEnd += Int(job.data.count)
+        case .read:
+            // A retry may have rewound the buffer.
+            if !job.hasFailed, job.position == buffer.pointee.position { swap(&buffer.pointee.loaded, &job.data) }
+        }
+        return buffer
+    }
+}

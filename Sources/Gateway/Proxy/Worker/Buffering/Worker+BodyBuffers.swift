@@ -1,0 +1,53 @@
+import HTTP
+import Model
+import Posix
+
+/// What the buffering of requests and of responses have in common: waiting for the disk, failing and releasing.
+extension Worker where E: ~Copyable {
+    /// How long a request waits for one write or read before it fails.
+    private static var diskTimeout: Nanoseconds { .seconds(30) }
+
+    /// Whether the request's route buffers the given direction. A gRPC call is exempt, because either side may stream
+    /// and wait for the other. That takes HTTP/2, so clients cannot evade buffering for HTTP/1 backends.
+    @inline(__always)
+    func isBuffered(_ direction: RoutePlan.Features, _ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard request.pointee.plan?.pointee.features.contains(direction) == true else { return false }
+        return !request.pointee.isGRPC || request.pointee.upstream?.pointee.backends.first?.version == .http1
+    }
+
+    mutating func awaitDisk(_ request: UnsafeMutablePointer<Request>) {
+        if request.pointee.timer != .disk { setTimer(.disk, request, Self.diskTimeout) }
+    }
+
+    mutating func handleDiskTimeout(_ request: UnsafeMutablePointer<Request>) {
+        bodyBuffers.storage.record(.unresponsive)
+        failBuffering(request)
+    }
+
+    mutating func finishBufferJob(_ job: BufferDiskJob) {
+        guard let buffer = bodyBuffers.finish(job) else { return }
+        let request = requests[buffer.pointee.request]
+        if request.pointee.timer == .disk { request.pointee.timer = .none }
+        switch (buffer.pointee.kind, job.operation) {
+        case (.response, .write): advanceBufferedResponse(request, buffer)
+        case _ where job.hasFailed: failBuffering(request)
+        case (.response, .read): advanceBufferedResponse(request, buffer)
+        case (.request, .write): advanceBufferedRequest(request, buffer)
+        case (.request, .read): sendBufferedBody(request, buffer)
+        }
+    }
+
+    mutating func failBuffering(_ request: UnsafeMutablePointer<Request>) {
+        releaseBodyBuffers(request)
+        perform(request.pointee.exchange.failBuffering(), request)
+    }
+
+    @inline(never)
+    mutating func releaseBodyBuffers(_ request: UnsafeMutablePointer<Request>) {
+        if let buffer = request.pointee.response.buffer {
+            request.pointee.logEntry?.pointee.bodyBytes -= UInt64(buffer.pointee.end - buffer.pointee.position)
+        }
+        bodyBuffers.release(&request.pointee.body.buffer)
+        bodyBuffers.release(&request.pointee.response.buffer)
+    }
+}

@@ -1,0 +1,140 @@
+import HTTP
+import Model
+import Posix
+
+/// Buffered requests, which are read completely before a backend is chosen.
+extension Worker where E: ~Copyable {
+    /// Starts reading the body of a request that has passed its route's steps.
+    ///
+    /// - Parameter rest: The bytes that arrived after the head.
+    @inline(never)
+    mutating func startBufferingRequest(
+        _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>,
+        for upstream: UnsafePointer<CompiledUpstream>,
+        rest: UnsafeMutableRawBufferPointer
+    ) {
+        request.pointee.response.errorFormat = .negotiate(inHead: parsed.bytes)
+        // The backend's head is written without framing or `Expect`. It gets its length once that is known.
+        var bodiless = parsed
+        (bodiless.head.traits.framing, bodiless.head.traits.expectsContinue) = (.none, false)
+        guard buildBackendRequest(bodiless, request, request.pointee.plan, for: upstream) else {
+            return handleEvent(.invalidRequest(.headTooLarge), request)
+        }
+        if request.pointee.replayBuffer.isEmpty { return handleEvent(.unavailable, request) }
+        if request.pointee.body.decoder.remaining ?? 0 > maxBufferedBodyBytes(request) {
+            return handleEvent(.invalidRequest(.bodyTooLarge), request)
+        }
+        let buffer = bodyBuffers.acquire(.request, for: request.pointee.slot)
+        request.pointee.body.buffer = buffer
+        request.pointee.body.isExpected = true
+        guard rest.isEmpty else { return bufferRequestBody(request, buffer, rest) }
+        if parsed.head.traits.expectsContinue, engine.unsentBytes(request.pointee.client) == 0 {
+            let head: StaticString = "HTTP/1.1 100 Continue\r\n\r\n"
+            let bytes = UnsafeRawBufferPointer(start: head.utf8Start, count: head.utf8CodeUnitCount)
+            if case .failed = send(bytes, to: request) { return handleEvent(.clientLost, request) }
+        }
+        advanceBufferedRequest(request, buffer)
+    }
+
+    private func maxBufferedBodyBytes(_ request: UnsafeMutablePointer<Request>) -> UInt64 {
+        request.pointee.plan?.pointee.maxBufferedBodyBytes ?? 0
+    }
+
+    /// Stores received body bytes. Trailers are dropped, because a body with a length cannot carry them.
+    @inline(never)
+    mutating func bufferRequestBody(
+        _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>,
+        _ bytes: UnsafeMutableRawBufferPointer
+    ) {
+        let progress: BodyDecodeResult
+        do throws(HTTPError) {
+            progress = try consumeRequestBody(request, bytes, limit: maxBufferedBodyBytes(request))
+        } catch {
+            return handleEvent(.invalidRequest(error), request)
+        }
+        request.pointee.body.bytesSinceCheck += progress.consumed
+        bodyBuffers.append(UnsafeRawBufferPointer(rebasing: bytes[progress.data]), to: buffer)
+        buffer.pointee.isSourcePaused = true
+        advanceBufferedRequest(request, buffer, needsMore: progress.consumed < bytes.count)
+    }
+
+    /// Takes the next step in reading a request: writes to disk, receives more, or forwards the complete request.
+    ///
+    /// - Parameter needsMore: Whether an incomplete trailer section has just been put back.
+    mutating func advanceBufferedRequest(
+        _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>, needsMore: Bool = false
+    ) {
+        if request.pointee.body.isRead {
+            return buffer.pointee.job == nil ? forwardBufferedRequest(request, buffer) : awaitDisk(request)
+        }
+        do throws(BufferFailure) {
+            try bodyBuffers.spillIfFull(buffer)
+        } catch {
+            bodyBuffers.storage.record(error)
+            return failBuffering(request)
+        }
+        guard buffer.pointee.isSourcePaused else { return }
+        if buffer.pointee.job != nil, bodyBuffers.isFull(buffer) { return awaitDisk(request) }
+        buffer.pointee.isSourcePaused = false
+        if needsMore {
+            engine.receiveMore(request.pointee.client)
+        } else {
+            engine.receive(
+                request.pointee.client, limit: min(bodyReceiveLimit(request), bodyBuffers.receiveLimit(buffer)))
+        }
+        if request.pointee.timer != .requestBody { armRequestBodyTimer(request) }
+    }
+
+    private mutating func forwardBufferedRequest(
+        _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>
+    ) {
+        request.pointee.timer = .none
+        request.pointee.body.bufferedAt = now
+        var output = HeadWriter(scratch.lines)
+        HopFieldWriter.writeFraming(.length(UInt64(buffer.pointee.end)), to: &output)
+        output.write("\r\n")
+        // The length takes the place of the empty line that ends the head.
+        request.pointee.replayBuffer.removeLast(2)
+        buffers.append(
+            UnsafeRawBufferPointer(rebasing: scratch.lines[..<(output.count ?? 0)]), to: &request.pointee.replayBuffer)
+        if buffer.pointee.file == nil, fitsInReplayBuffer(buffer.pointee.end, request) {
+            // A small body leaves in one send with its head.
+            buffers.append(buffer.pointee.memory.bytes, to: &request.pointee.replayBuffer)
+            bodyBuffers.release(&request.pointee.body.buffer)
+        }
+        handleEvent(.requestEnd, request)
+        // Backends may have failed, come or gone during the upload.
+        guard moveToCurrentTable(request) else { return handleEvent(.unavailable, request) }
+        if request.pointee.plan?.pointee.mirror != nil, !request.pointee.exchange.request.wantsUpgrade {
+            startMirror(request)
+        }
+        connectToBackend(request)
+    }
+
+    /// Sends as much of the buffered body as the backend accepts and the disk has delivered.
+    @inline(never)
+    mutating func sendBufferedBody(_ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>)
+    {
+        while isServing(request.pointee.backendConnection), canSendBody(to: request.pointee.backendConnection) {
+            switch buffer.pointee.nextPart {
+            case .bytes(let part):
+                send(part, toBackendOf: request)
+                bodyBuffers.advance(buffer, by: part.count)
+                if request.pointee.replayBuffer.isEmpty, releaseBufferedBodyIfSent(request) { return }
+            case .onDisk: return bodyBuffers.load(buffer)
+            case .awaitingDisk, .end: return
+            }
+        }
+    }
+
+    /// Releases the buffered body of a request that can no longer be retried, unless a part is still to be sent. From
+    /// then on, having a buffer thus means that the backend lacks a part of the request.
+    @inline(never) @discardableResult
+    mutating func releaseBufferedBodyIfSent(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard let buffer = request.pointee.body.buffer, buffer.pointee.position == buffer.pointee.end else {
+            return false
+        }
+        bodyBuffers.release(&request.pointee.body.buffer)
+        return true
+    }
+}

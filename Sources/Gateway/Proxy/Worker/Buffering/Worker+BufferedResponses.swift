@@ -1,0 +1,145 @@
+import HTTP
+import Model
+import Posix
+
+/// Buffered responses, which are read from the backend even while the client is not ready for them.
+///
+/// A response has a buffer only while its client is behind. So long as it has one, it waits for the client or the disk,
+/// and `advanceBufferedResponse` runs when that wait ends.
+extension Worker where E: ~Copyable {
+    /// Continues a response after a part that the client has not accepted yet.
+    @inline(never)
+    mutating func continueBufferedResponse(
+        _ request: UnsafeMutablePointer<Request>, _ connection: UnsafeMutablePointer<BackendConnection>
+    ) {
+        connection.pointee.timer = .none
+        let buffer = request.pointee.response.buffer ?? bodyBuffers.acquire(.response, for: request.pointee.slot)
+        if request.pointee.response.buffer == nil {
+            request.pointee.response.buffer = buffer
+            awaitClient(request, buffer)
+        }
+        buffer.pointee.isSourcePaused = true
+        advanceBufferedResponse(request, buffer)
+    }
+
+    /// Stores a part of the response that is framed for the client. Chunks lose their framing, because the buffer is
+    /// read in parts of other sizes, and `HTTP2Layer` takes only whole chunks.
+    @inline(never)
+    mutating func appendToBufferedResponse(
+        _ message: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>,
+        _ buffer: UnsafeMutablePointer<BodyBuffer>
+    ) -> SendOutcome {
+        var rest = message
+        guard request.pointee.response.framing == .chunked else {
+            bodyBuffers.append(message, to: buffer)
+            return .pending
+        }
+        while let chunk = TrustedBodyChunk(rest) {
+            if chunk.isLast {
+                bodyBuffers.setEnding(rest, of: buffer)
+            } else {
+                bodyBuffers.append(UnsafeRawBufferPointer(rebasing: rest[chunk.content]), to: buffer)
+            }
+            rest = UnsafeRawBufferPointer(rebasing: rest[chunk.byteCount...])
+        }
+        assertInvariant(rest.isEmpty, "a chunked response must be sent in whole chunks")
+        return .pending
+    }
+
+    /// Keeps a request whose backend has been released until the client has the rest of the response.
+    @inline(never)
+    mutating func flushBufferedResponse(
+        _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>
+    ) {
+        request.pointee.exchange.startFlushing()
+        // The total timeout limits the backend's time. Only the client's write timeout applies from here on.
+        request.pointee.deadline = .distantFuture
+        request.pointee.timer = .none
+        setResponseComplete(false, request)
+        bodyBuffers.release(&request.pointee.body.buffer)
+        advanceBufferedResponse(request, buffer)
+    }
+
+    /// Sends what the client accepts, writes to disk what it does not, and receives more if there is room for it.
+    @inline(never)
+    mutating func advanceBufferedResponse(
+        _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>
+    ) {
+        while !buffer.pointee.isClientBlocked, buffer.pointee.job == nil {
+            switch buffer.pointee.nextPart {
+            case .bytes(let part):
+                let outcome = sendBufferedPart(part, to: request)
+                if case .failed = outcome { return handleEvent(.clientLost, request) }
+                bodyBuffers.advance(buffer, by: part.count)
+                if case .pending = outcome { awaitClient(request, buffer) }
+            case .onDisk: bodyBuffers.load(buffer)
+            case .awaitingDisk: break
+            case .end: return endBufferingResponse(request, buffer)
+            }
+        }
+        if request.pointee.exchange.phase != .flushing {
+            // If there is no disk space, the bytes stay in memory and the backend waits for the client.
+            try? bodyBuffers.spillIfFull(buffer)
+            guard buffer.pointee.isSourcePaused else { return }
+            guard bodyBuffers.isFull(buffer) else {
+                buffer.pointee.isSourcePaused = false
+                return resumeBackend(request)
+            }
+            if buffer.pointee.job == nil, !request.pointee.response.isThrottled {
+                request.pointee.response.isThrottled = true
+                counters.pointee.responseBuffersFilled.increase()
+            }
+        }
+        if buffer.pointee.job != nil { awaitDisk(request) } else { request.pointee.timer = .none }
+    }
+
+    private mutating func awaitClient(
+        _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>
+    ) {
+        let client = clients[request.pointee.client]
+        buffer.pointee.isClientBlocked = true
+        client.pointee.afterSend.insert(.resumeResponse)
+        armWriteTimer(request.pointee.client, client)
+    }
+
+    private mutating func resumeBackend(_ request: UnsafeMutablePointer<Request>) {
+        if request.pointee.timer == .disk { request.pointee.timer = .none }
+        let slot = request.pointee.backendConnection
+        continueResponseBody(slot, backendConnections[slot], request)
+    }
+
+    private mutating func sendBufferedPart(_ part: UnsafeRawBufferPointer, to request: UnsafeMutablePointer<Request>)
+        -> SendOutcome
+    {
+        guard request.pointee.response.framing == .chunked else { return sendAtOnce(part, to: request) }
+        var copy = PooledBuffer.none
+        defer { buffers.release(&copy) }
+        let start = buffers.reserve(part.count + InPlaceChunkFraming.maximumGrowth, after: &copy)
+        let data = UnsafeMutableRawBufferPointer(start: start + ChunkFraming.maxSizeLineBytes, count: part.count)
+        data.copyMemory(from: part)
+        let progress = BodyDecodeResult(consumed: part.count, data: 0..<part.count, isComplete: false)
+        return sendAtOnce(InPlaceChunkFraming.frame(data, progress, isChunked: true), to: request)
+    }
+
+    /// Releases the buffer once the client has caught up. The response then ends, or continues without a buffer.
+    private mutating func endBufferingResponse(
+        _ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>
+    ) {
+        if !buffer.pointee.ending.isEmpty, case .failed = sendAtOnce(buffer.pointee.ending.bytes, to: request) {
+            return handleEvent(.clientLost, request)
+        }
+        let isSourcePaused = buffer.pointee.isSourcePaused
+        bodyBuffers.release(&request.pointee.response.buffer)
+        if request.pointee.exchange.phase == .flushing {
+            setResponseComplete(request.pointee.exchange.failure == nil, request)
+            perform(request.pointee.exchange.finishFlushing(), request)
+        } else if isSourcePaused {
+            resumeBackend(request)
+        }
+    }
+
+    private func setResponseComplete(_ isComplete: Bool, _ request: UnsafeMutablePointer<Request>) {
+        request.pointee.response.isEnded = isComplete
+        request.pointee.logEntry?.pointee.isComplete = isComplete
+    }
+}

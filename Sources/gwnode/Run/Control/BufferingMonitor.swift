@@ -1,0 +1,39 @@
+import Admin
+import Model
+import Posix
+import Proxy
+
+/// Reports a problem while buffered bodies cannot be written to disk. Confined to the control thread.
+struct BufferingMonitor {
+    private let storage: BufferStorage
+    private let reportExtension: LocalNodeReportExtension
+    private var isInUse = false
+    private var nextCheck = Instant.zero
+    private var reportedSummary: String?
+
+    init(_ storage: BufferStorage, _ reportExtension: LocalNodeReportExtension) {
+        self.storage = storage
+        self.reportExtension = reportExtension
+    }
+
+    mutating func adopt(_ configuration: GatewayConfiguration) {
+        isInUse = configuration.routes.contains { $0.behavior.buffering != .none }
+    }
+
+    mutating func update() {
+        let now = Instant.now()
+        if isInUse, now >= nextCheck {
+            storage.check()
+            nextCheck = now + BufferStorage.checkInterval
+        }
+        let problem = storage.problem(at: now)
+        guard problem?.summary != reportedSummary else { return }
+        reportedSummary = problem?.summary
+        if let problem {
+            Log.warning("buffering: \(problem.summary)")
+            reportExtension.update { $0.problems.record(problem) }
+        } else {
+            reportExtension.resolveProblem(ClusterProblem.bufferingSubject)
+        }
+    }
+}

@@ -12,7 +12,8 @@ extension NodeConfiguration {
         return ["peers: \(peers.count) voters tolerate no more failures than \(peers.count - 1); use 1, 3, 5 or 7"]
     }
 
-    /// Returns warnings about settings of this node that do not suit a gateway configuration, formatted like `warnings`.
+    /// Returns warnings about settings of this node that do not suit a gateway configuration, formatted like
+    /// `warnings`.
     package func warnings(about gateway: GatewayConfiguration) -> [String] {
         backendWarnings(for: gateway) + bufferingWarnings(for: gateway)
     }

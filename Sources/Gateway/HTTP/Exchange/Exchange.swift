@@ -53,8 +53,8 @@ public struct Exchange: Sendable {
     /// of the latest attempt.
     public internal(set) var localResponse = LocalResponse.noBackend
 
-    /// The reason why the client gets no complete response from a backend. It is nil until the exchange is flushing or has
-    /// finished.
+    /// The reason why the client gets no complete response from a backend. It is nil until the exchange is flushing or
+    /// has finished.
     public internal(set) var failure: LocalResponse?
 
     /// Starts an exchange in the `connecting` phase, for a request that still needs a backend.

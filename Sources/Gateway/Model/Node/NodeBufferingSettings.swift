@@ -1,7 +1,7 @@
 /// Where a node keeps the bodies that routes buffer, and how much space they may take.
 package struct NodeBufferingSettings: Equatable, Sendable {
-    /// The directory for temporary files. The default is apart from the Raft log's, is on a disk, and is writable in the
-    /// packaged systemd unit and container.
+    /// The directory for temporary files. The default is apart from the Raft log's, is on a disk, and is writable in
+    /// the packaged systemd unit and container.
     package var directory: String
     /// The amount of memory above which even small bodies go to disk.
     package var memoryBytes: Int

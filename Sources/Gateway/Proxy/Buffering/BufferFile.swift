@@ -2,10 +2,11 @@ import Glibc
 import Model
 import Posix
 
-/// The temporary file of a buffered body. It has no name, so the kernel frees its space when the process ends in any way.
+/// The temporary file of a buffered body. It has no name, so the kernel frees its space when the process ends in any
+/// way.
 ///
-/// The file is a ring: the byte at a position is stored at that position modulo `capacity`. A worker reserves space, and
-/// disk threads write and read. A write never runs at the same time as anything else.
+/// The file is a ring: the byte at a position is stored at that position modulo `capacity`. A worker reserves space,
+/// and disk threads write and read. A write never runs at the same time as anything else.
 final class BufferFile: @unchecked Sendable {
     let storage: BufferStorage
     private let capacity: Int

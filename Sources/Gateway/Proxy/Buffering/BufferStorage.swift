@@ -18,8 +18,8 @@ package final class BufferStorage: Sendable {
     }
 
     let settings: NodeBufferingSettings
-    /// These threads serve no other purpose, so that a hung file system elsewhere cannot stop uploads. `maxFiles` bounds
-    /// their queue, because each job holds a file.
+    /// These threads serve no other purpose, so that a hung file system elsewhere cannot stop uploads. `maxFiles`
+    /// bounds their queue, because each job holds a file.
     let threads = DiskThreadPool(maxThreads: 8, maxQueuedJobs: .max)
     private let maxFiles: Int
     private let memoryBytes = Atomic(0)

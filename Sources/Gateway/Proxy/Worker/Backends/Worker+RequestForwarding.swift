@@ -112,8 +112,8 @@ extension Worker where E: ~Copyable {
         )
     }
 
-    /// Decodes request body bytes in place, and puts back those that were not consumed. Throws if a chunked body exceeds
-    /// `limit`.
+    /// Decodes request body bytes in place, and puts back those that were not consumed. Throws if a chunked body
+    /// exceeds `limit`.
     mutating func consumeRequestBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer, limit: UInt64
     ) throws(HTTPError) -> BodyDecodeResult {

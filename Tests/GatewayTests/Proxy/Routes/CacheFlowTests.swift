@@ -73,7 +73,7 @@ import Testing
         let harness = try RouteHarness(
             path: "/shop", RouteBehavior(rewrite: RouteRewrite(prefix: Template("/")), cache: CachePolicy()),
             status: 301,
-            responding: "Cache-Control: max-age=60\r\nLocation: http://127.0.0.1:8080/a/\r\nContent-Length: 0\r\n\r\n")
+            responding: "Cache-Control: max-age=60\r\nLocation: http://127.0.0.1/a/\r\nContent-Length: 0\r\n\r\n")
         for _ in 0..<2 { #expect(try harness.request("/shop/a")["Location"] == "/shop/a/") }
     }
 

@@ -39,8 +39,8 @@ import Testing
         "timeouts": Sample(
             value: "{ total: '10ms' }", request: "GET /r/hang HTTP/1.1",
             common: ["timeouts": "{ response: '10ms' }", "retries": "0"]),
-        "retries": Sample(value: "0", request: "GET /r/fail HTTP/1.1", common: ["retryPolicy": "{ statuses: [503] }"]),
-        "retryPolicy": Sample(value: "{ statuses: [503] }", request: "GET /r/fail HTTP/1.1"),
+        "retries": Sample(value: "0", request: "GET /r/fail HTTP/1.1"),
+        "retryPolicy": Sample(value: "{ statuses: [] }", request: "GET /r/fail HTTP/1.1"),
         "rewrite": Sample(value: "'/'"),
         "requestHeaders": Sample(value: "{ set: { A: '1' } }"),
         "responseHeaders": Sample(value: "{ set: { 'Content-Language': 'de' } }"),

@@ -12,6 +12,39 @@ import Testing
         try body(directory)
     }
 
+    /// Resolving one component at a time must give what the kernel gives.
+    @Test func directoryIsNeverLeftWithOrWithoutOpenat2() throws {
+        try withDirectory { top in
+            try makeDirectories("\(top)/root/d/d")
+            for name in ["f", "root/f", "root/d/f"] { try replaceFile("\(top)/\(name)", with: []) }
+            let links = [
+                "up": "..", "d/up": "..", "in": "d/d/../f", "d/in": "d/", "out": "../root/f", "abs": "\(top)/f",
+                "loop": "loop",
+            ]
+            for (name, target) in links { try #require(symlink(target, "\(top)/root/\(name)") == 0) }
+            func resolve(_ path: String, usesOpenat2: Bool) -> Result<ino_t, SystemError> {
+                Result { () throws(SystemError) in
+                    let file = try Directory("\(top)/root", usesOpenat2: usesOpenat2).open(Array(path.utf8))
+                    var status = stat()
+                    fstat(file.raw, &status)
+                    withExtendedLifetime(file) {}
+                    return status.st_ino
+                }
+            }
+            for path in ["../f", "up/f", "d/up/up/f", "out", "abs", "\(top)/f"] {
+                #expect(resolve(path, usesOpenat2: false) == .failure(SystemError("open", path, code: EXDEV)))
+            }
+            #expect(try resolve("in", usesOpenat2: false).get() == resolve("d/f", usesOpenat2: false).get())
+            let names = ["d", "d", "f", ".", "..", "", "up", "in", "out", "abs", "loop", "none"]
+            var random = RandomSource(seed: 1)
+            for _ in 0..<3000 {
+                let path = (0...random.below(4)).map { _ in names.randomElement(using: &random)! }.joined(
+                    separator: "/")
+                #expect(resolve(path, usesOpenat2: false) == resolve(path, usesOpenat2: true), "\(path)")
+            }
+        }
+    }
+
     @Test func replacedFileIsReadBackCompletely() throws {
         try withDirectory { directory in
             let path = "\(directory)/a"

@@ -57,6 +57,12 @@ ssize_t clinux_receive(int socket, void *bytes, size_t count);
 int clinux_pipe(int descriptors[2]);
 /// Calls splice(2) with SPLICE_F_MOVE and SPLICE_F_NONBLOCK, and without offsets.
 ssize_t clinux_splice(int from, int to, size_t length);
+/// Calls tee(2) with SPLICE_F_NONBLOCK.
+ssize_t clinux_tee(int from, int to, size_t length);
+/// Calls openat2(2) with RESOLVE_BENEATH and RESOLVE_NO_MAGICLINKS.
+int clinux_open_beneath(int directory, const char *path, int flags);
+/// O_PATH, which glibc declares only with _GNU_SOURCE.
+extern const int clinux_o_path;
 /// Returns the number of payload bytes that the TCP peer has acknowledged (tcpi_bytes_acked minus the SYN). Returns
 /// UINT64_MAX if the number is unknown; the caller must then assume that all bytes were delivered.
 uint64_t clinux_acknowledged_bytes(int socket);

@@ -60,6 +60,11 @@ static inline void gw_sha256(const void *bytes, size_t count, void *digest) {
     SHA256_Update(&context, bytes, count);
     SHA256_Final(digest, &context);
 }
+static inline void gw_sha256_start(SHA256_CTX *context) { SHA256_Init(context); }
+static inline void gw_sha256_update(SHA256_CTX *context, const void *bytes, size_t count) {
+    SHA256_Update(context, bytes, count);
+}
+static inline void gw_sha256_finish(SHA256_CTX *context, unsigned char *digest) { SHA256_Final(digest, context); }
 #pragma GCC diagnostic pop
 
 /* Calls `body` with each URI in the certificate's subjectAltName extension. */

@@ -36,6 +36,13 @@ extension NodeConfiguration {
     package func conflicts(with gateway: GatewayConfiguration) -> [String] {
         unknownListeners(of: gateway) + unusableVirtualAddresses(of: gateway)
             + gateway.listeners.flatMap { conflicts(of: $0, with: gateway.virtualAddresses) }
+            + forbiddenFileRoots(of: gateway)
+    }
+
+    private func forbiddenFileRoots(of gateway: GatewayConfiguration) -> [String] {
+        Set(gateway.routes.compactMap { $0.files?.root }).filter { !fileRootPolicy.allows($0) }.sorted().map { root in
+            "fileRoots: a route serves files from \(root), which this node does not allow; add the directory here"
+        }
     }
 
     private func unknownListeners(of gateway: GatewayConfiguration) -> [String] {

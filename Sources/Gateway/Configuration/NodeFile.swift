@@ -101,7 +101,7 @@ extension NodeConfiguration {
         .optional("accessLog", .accessLog, default: nil, "Access log: one line for each request."),
         scalingHookField, nameServersField, socketRootsField,
         .optional("logLevel", .choice, default: LogLevelKeyword.info, "Minimum level of log messages."),
-        logFormatField,
+        logFormatField, fileRootsField,
         make: NodeConfiguration.assemble
     )
 
@@ -184,6 +184,10 @@ extension NodeConfiguration {
         "logFormat", .choice, default: LogFormat.text,
         "Format of log messages. \"logfmt\" and \"json\" are machine-readable.")
 
+    private static let fileRootsField: SchemaField<[String]> = .optional(
+        "fileRoots", .array(of: .absoluteDirectory.distinct(), count: 0...32), default: FileRootPolicy.defaultAllowed,
+        "Directories in or below which routes may serve files. [] forbids serving files.")
+
     private static let defaultAdminAddress = AdminAddress.tcp(HostPort(host: "127.0.0.1", port: 8091))
 
     private static func resolve(_ path: String, relativeTo file: String) -> String {
@@ -201,7 +205,7 @@ extension NodeConfiguration {
         gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits,
         buffering: NodeBufferingSettings, accessLog: AccessLogOptions?,
         scalingHook: ScalingHook?, nameServers: [SocketAddress], socketRoots: [String]?, logLevel: LogLevelKeyword,
-        logFormat: LogFormat
+        logFormat: LogFormat, fileRoots: [String]
     ) -> NodeConfiguration {
         NodeConfiguration(
             cluster: cluster, node: node, dataDirectory: dataDirectory, listen: listen, admin: admin,
@@ -215,7 +219,7 @@ extension NodeConfiguration {
             workers: workers, engine: engine, limits: limits, buffering: buffering, accessLog: accessLog,
             scalingHook: scalingHook,
             nameServers: nameServers, socketRoots: socketRoots, logLevel: logLevel.level,
-            logFormat: logFormat)
+            logFormat: logFormat, fileRoots: fileRoots)
     }
 }
 

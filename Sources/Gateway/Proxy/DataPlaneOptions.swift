@@ -27,6 +27,7 @@ package struct DataPlaneOptions: Sendable {
     package var cache: ResponseCache
     package var disk = DiskThreadPool()
     package var bufferStorage = BufferStorage()
+    package var files: FileStore
     /// The TLS server that authenticates other nodes when they fetch from this node's cache. If nil, there is no peer
     /// cache worker.
     package var peerCacheServer: TLSServerContext?
@@ -53,6 +54,7 @@ package struct DataPlaneOptions: Sendable {
         self.connectionPublisher = connectionPublisher
         self.limiter = limiter
         self.cache = cache
+        files = FileStore(disk: disk)
         self.peerCacheServer = peerCacheServer
     }
 

@@ -35,6 +35,8 @@ package final class WorkerPool: Sendable {
     package let limiter: RateLimiter
     package let cache: ResponseCache
     package let bufferStorage: BufferStorage
+    package let files: FileStore
+    package let disk: DiskThreadPool
     private let connectionPublisher: ConnectionRebuildPublisher?
     private let passwords: PasswordChecker
     package let tokenKeys: JWKSFetcher
@@ -55,6 +57,8 @@ package final class WorkerPool: Sendable {
         tokenKeys = try JWKSFetcher()
         cache = options.cache
         bufferStorage = options.bufferStorage
+        files = options.files
+        disk = options.disk
         if let log = options.accessLog {
             accessLog = try AccessLogWriter(log, workers: options.workers)
         } else {

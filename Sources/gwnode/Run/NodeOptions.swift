@@ -31,6 +31,7 @@ extension DataPlaneOptions {
             limiter: limiter, cache: ResponseCache(memoryLimit: configuration.limits.cacheBytes))
         bufferStorage = BufferStorage(
             configuration.buffering, maxFiles: limits.bufferFiles(among: openFileLimit(), workers: workers))
+        files = FileStore(configuration.fileRootPolicy, disk: disk)
     }
 }
 

@@ -81,6 +81,15 @@ import Testing
         try expectNoAllocation(TestGateway(configuration, options: options))
     }
 
+    @Test(
+        .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
+        arguments: EngineHarness.engines)
+    func cachedFilesDoNotAllocate(engine: IOEngineKind) throws {
+        let site = try FileSite(["index.html": "one"])
+        site.limits.lifetime = .seconds(600)
+        try withExtendedLifetime(site) { try expectNoAllocation(site.gateway(engine: engine, threadName: "counted")) }
+    }
+
     private func expectNoAllocation(_ gateway: TestGateway, target: String = "/") throws {
         let client = try gateway.connect()
         for _ in 0..<100 { #expect(try client.get(target).text == "one") }

@@ -88,7 +88,7 @@ package struct NodeMetrics: Sendable {
             "gwnode_upstream_failures_total", .counter,
             "Requests that got no complete response from a backend, by the reason shown in the access log.",
             upstreams.flatMap { upstream in
-                RequestFailureReason.allCases.filter { $0 != .noRoute }.map { reason in
+                RequestFailureReason.allCases.filter { $0 != .noRoute && $0 != .fileUnavailable }.map { reason in
                     .init(
                         Double(upstream.stats.failures[reason.rawValue]), ("upstream", upstream.name),
                         ("reason", "\(reason.name)"))

@@ -37,7 +37,7 @@ extension Route {
             warnings.append(("rewrite", "cookies has no effect, because nothing is rewritten", "remove cookies"))
         }
         switch action {
-        case .upstream, .split: return warnings
+        case .upstream, .split, .files: return warnings
         case .respond: return warnings + uncompressedWarning
         case .redirect:
             let content = behavior.responseHeaders.lines.filter(\.describesContent).prefix(1).map { line -> Warning in

@@ -3,8 +3,8 @@ import Model
 import Posix
 import TLS
 
-/// The schema of a route's action, which exactly one of the keys `upstream`, `split`, `redirect` and `respond`
-/// specifies.
+/// The schema of a route's action, which exactly one of the keys `upstream`, `split`, `redirect`, `respond` and
+/// `files` specifies.
 enum RouteActionSchema {
     static let upstream = SchemaField<String?>.optional(
         "upstream", Schema<String>.upstreamName,
@@ -24,8 +24,12 @@ enum RouteActionSchema {
         "respond", Schema<FixedRouteResponse>.respond, "Respond directly, without a backend."
     ).since(.second).example("{ status: 503, body: \"Back at noon.\" }")
 
+    static let files = SchemaField<RouteFiles?>.optional(
+        "files", Schema<RouteFiles>.files, "Serve the files of a directory. A string is short for its root."
+    ).since(.third).example("{ root: \"/srv/app\", fallback: \"/index.html\" }")
+
     static let group = {
-        let group = SchemaFieldGroup(upstream, split, redirect, respond, make: action)
+        let group = SchemaFieldGroup(upstream, split, redirect, respond, files, make: action)
         let keys = group.fields.map(\.key)
         return SchemaFieldGroup<RouteAction>(group.fields) { members, reader in
             let action = group.read(members, &reader)
@@ -41,17 +45,33 @@ enum RouteActionSchema {
                 return nil
             }
             if key == redirect.key || key == respond.key { rejectBackendOnlyKeys(members, &reader) }
+            if key == files.key { rejectKeysUnusedByFiles(members, &reader) }
             return action ?? nil
         }
     }()
 
     @Sendable private static func action(
-        _ upstream: String?, _ split: [WeightedUpstream]?, _ redirect: RouteRedirect?, _ respond: FixedRouteResponse?
+        _ upstream: String?, _ split: [WeightedUpstream]?, _ redirect: RouteRedirect?, _ respond: FixedRouteResponse?,
+        _ files: RouteFiles?
     ) -> RouteAction? {
         if let upstream { return .upstream(upstream) }
         if let split { return .split(split) }
         if let redirect { return .redirect(redirect) }
+        if let files { return .files(files) }
         return respond.map { .respond($0) }
+    }
+
+    private static func rejectKeysUnusedByFiles(_ members: [String: JSON5Value], _ reader: inout SchemaReadingContext) {
+        for key in InheritableRouteSettings.keysUnusedByFiles.sorted() {
+            guard let value = members[key] else { continue }
+            let hint =
+                switch key {
+                case "cache": "remove it: small files are kept in memory anyway, and responseHeaders sets Cache-Control"
+                case "rewrite": "remove it: what follows the route's path is looked up in files.root"
+                default: "remove it"
+                }
+            reader.inside(key: key) { $0.report(at: value.offset, "the route serves files and has no backend", hint) }
+        }
     }
 
     private static func rejectBackendOnlyKeys(_ members: [String: JSON5Value], _ reader: inout SchemaReadingContext) {

@@ -60,6 +60,9 @@ struct RouteInheritance {
         inherited = Self.merged(inherited, over: defaults)
         let hasBackends = !routeMembers.contains { $0.key == "redirect" || $0.key == "respond" }
         if !hasBackends { inherited.removeAll { InheritableRouteSettings.backendOnlyKeys.contains($0.key) } }
+        if route.member("files") != nil {
+            inherited.removeAll { InheritableRouteSettings.keysUnusedByFiles.contains($0.key) }
+        }
         if inherited.isEmpty { return route }
         return JSON5Value(
             content: .object(Self.merged(routeMembers, over: inherited)), offset: route.offset, end: route.end)

@@ -65,7 +65,7 @@ extension Schema where Value == [ErrorPage] {
 }
 
 extension Schema where Value == String {
-    fileprivate static var contentType: Schema {
+    static var contentType: Schema {
         let expected = "a content type such as \"text/html\""
         return text(expected) { text throws(SchemaValueError) in
             let parts = text.prefix { $0 != ";" }.split(separator: "/", omittingEmptySubsequences: false)

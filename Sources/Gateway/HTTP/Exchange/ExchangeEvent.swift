@@ -21,7 +21,7 @@ public enum ExchangeEvent: Sendable {
 
     case unroutable
     case respondedLocally(LocalResponse)
-    /// The client is served a cached response. Report `responseEnd` once all of it has been sent.
+    /// The client is served a cached response or a file. Report `responseEnd` once all of it has been sent.
     case servedFromCache
     /// No backend can take the request, or the request has used up its attempts or its time.
     case unavailable

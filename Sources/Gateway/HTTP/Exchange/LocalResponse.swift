@@ -12,6 +12,7 @@ public enum LocalResponse: Equatable, Sendable {
     case redirected(UInt16)
     /// The route is configured with a fixed response that has this status.
     case directResponse(UInt16)
+    case file(FileRefusal)
     case preflight
     /// The route's error page replaces a backend response that had this status.
     case errorPage(UInt16)
@@ -59,6 +60,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .maxForwardsReached: 200
         case .httpsRedirect: 308
         case .redirected(let status), .directResponse(let status), .errorPage(let status): status
+        case .file(let refusal): refusal.status
         case .preflight: 204
         case .unauthenticated: 401
         case .addressRefused, .originRefused, .consumerRefused: 403
@@ -74,6 +76,7 @@ public enum LocalResponse: Equatable, Sendable {
 
     public var retryAfterSeconds: Int? {
         switch self {
+        case .file(let refusal): refusal == .unavailable ? 1 : nil
         case .queueFull, .queueTimeout, .authUnavailable, .bufferUnavailable: 1
         case .malformedRequest, .incompleteRequest, .requestTimeout, .noRoute, .maxForwardsReached, .tooManyConnections,
             .noBackend,
@@ -98,6 +101,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .httpsRedirect: "this is served by HTTPS alone"
         case .redirected: "this is at another address"
         case .directResponse: "the gateway answers this itself"
+        case .file(let refusal): refusal.reason
         case .preflight: "pages of this origin may ask"
         case .errorPage: "the backend failed"
         case .addressRefused: "this client address may not ask for this"

@@ -7,6 +7,7 @@ public enum RequestFailureReason: Int, Hashable, Sendable, CaseIterable {
     case clientGone, clientTooSlow
     case addressRefused, originRefused
     case rateLimited
+    case fileUnavailable
     case unauthenticated, consumerRefused
     case unverifiable
     case ambiguousRequest
@@ -35,6 +36,7 @@ public enum RequestFailureReason: Int, Hashable, Sendable, CaseIterable {
         case .addressRefused: "address-refused"
         case .originRefused: "origin-refused"
         case .rateLimited: "rate-limited"
+        case .fileUnavailable: "file-unavailable"
         case .unauthenticated: "unauthenticated"
         case .consumerRefused: "consumer-refused"
         case .unverifiable: "unverifiable"
@@ -63,6 +65,7 @@ extension LocalResponse {
         case .addressRefused: .addressRefused
         case .originRefused: .originRefused
         case .rateLimited: .rateLimited
+        case .file(let refusal): refusal == .unavailable ? .fileUnavailable : nil
         case .unauthenticated: .unauthenticated
         case .consumerRefused: .consumerRefused
         case .authUnavailable: .unverifiable
@@ -86,6 +89,7 @@ extension LocalResponse {
 
     public var httpError: HTTPError? {
         switch self {
+        case .file: nil
         case .malformedRequest(let httpError), .malformedResponse(let httpError): httpError
         case .incompleteRequest, .requestTimeout, .noRoute, .tooManyConnections, .maxForwardsReached, .httpsRedirect,
             .redirected,

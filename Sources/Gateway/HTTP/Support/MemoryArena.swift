@@ -10,6 +10,7 @@ public final class MemoryArena {
     private var internedStrings: [String: UnsafeRawBufferPointer] = [:]
     private var recentlyShared: [ObjectIdentifier: [(settings: Any, copy: UnsafeRawPointer)]] = [:]
     private let blockSize: Int
+    private var objects: [AnyObject] = []
 
     /// Creates an empty arena.
     ///
@@ -53,6 +54,12 @@ public final class MemoryArena {
         let value = copy(make())
         recentlyShared[ObjectIdentifier(Value.self)] = [(settings, UnsafeRawPointer(value))] + recent.prefix(7)
         return value
+    }
+
+    /// Keeps `object` alive for as long as the arena.
+    public func keep<Object: AnyObject>(_ object: Object) -> Unmanaged<Object> {
+        objects.append(object)
+        return .passUnretained(object)
     }
 
     private func allocate(_ size: Int) -> UnsafeMutableRawPointer {

@@ -71,7 +71,7 @@ public struct HeadWriter {
         end &+= 1
     }
 
-    mutating func write(_ date: HTTPDate) {
+    public mutating func write(_ date: HTTPDate) {
         withUnsafeBytes(of: date) { write($0) }
     }
 

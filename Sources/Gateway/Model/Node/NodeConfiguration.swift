@@ -66,6 +66,8 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var socketRoots: [String]?
     package var logLevel: Log.Level
     package var logFormat: LogFormat
+    /// The directories in or below which routes may serve files.
+    package var fileRoots: [String]
 
     package struct Identity: Equatable, Sendable {
         package var id: NodeID
@@ -106,7 +108,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         buffering: NodeBufferingSettings = .standard,
         accessLog: AccessLogOptions? = nil, scalingHook: ScalingHook? = nil, nameServers: [SocketAddress] = [],
         socketRoots: [String]? = nil, logLevel: Log.Level = .info,
-        logFormat: LogFormat = .text
+        logFormat: LogFormat = .text, fileRoots: [String] = FileRootPolicy.defaultAllowed
     ) {
         self.cluster = cluster
         self.node = node
@@ -137,6 +139,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.socketRoots = socketRoots
         self.logLevel = logLevel
         self.logFormat = logFormat
+        self.fileRoots = fileRoots
     }
 
     /// The maximum number of voters. More voters would slow every write and hardly improve availability.

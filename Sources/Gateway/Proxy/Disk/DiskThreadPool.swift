@@ -54,7 +54,7 @@ package final class DiskThreadPool: @unchecked Sendable {
             if state.idleThreads > 0 {
                 state.idleThreads -= 1
                 wakesThread = true
-            } else if state.threads < maxThreads, let thread = try? Thread(name: "disk", { [self] in run() }) {
+            } else if state.threads < maxThreads, let thread = try? Thread(name: "file-io", { [self] in run() }) {
                 thread.detach()
                 state.threads += 1
             }

@@ -78,7 +78,7 @@ struct SpliceTable: ~Copyable {
     /// an unprivileged user.
     private static let maxSplices = 128
     private static let maxSparePipes = 16
-    private static let pipeCapacity = 512 << 10
+    static let pipeCapacity = 512 << 10
     /// The number of bytes that one splice may move before it yields to other connections.
     private static let bytesPerTurn = 1 << 20
 
@@ -157,10 +157,10 @@ struct SpliceTable: ~Copyable {
         }
     }
 
-    private static func open() -> KernelPipe? {
+    static func open(capacity wanted: Int = pipeCapacity) -> KernelPipe? {
         var ends: [Int32] = [-1, -1]
         guard clinux_pipe(&ends) == 0 else { return nil }
-        let capacity = clinux_set_pipe_capacity(ends[1], Int32(pipeCapacity))
+        let capacity = clinux_set_pipe_capacity(ends[1], Int32(wanted))
         let pipe = KernelPipe(readEnd: ends[0], writeEnd: ends[1], capacity: Int(capacity))
         if capacity > 0 { return pipe }
         // The pipe cannot be enlarged because the user's pipe quota is exhausted. Copying is faster than splicing
@@ -169,7 +169,7 @@ struct SpliceTable: ~Copyable {
         return nil
     }
 
-    private static func close(_ pipe: KernelPipe) {
+    static func close(_ pipe: KernelPipe) {
         _ = Glibc.close(pipe.readEnd)
         _ = Glibc.close(pipe.writeEnd)
     }

@@ -16,7 +16,7 @@ package struct RequestSlot: SlabIndex {
 struct Request {
     /// The kind of timeout that is currently armed on a request.
     enum Timer {
-        case none, requestBody, backoff, queue, hedge, flush, cacheLock, tunnel, disk
+        case none, requestBody, backoff, queue, hedge, flush, cacheLock, tunnel, disk, fileJob
     }
 
     /// The progress of reading the request body from the client.

@@ -22,6 +22,8 @@ package enum RequestResumeValue: Sendable {
     case forwardAuth(ForwardAuthVerdict)
     /// Another request's cache fill has ended, or the wait for it has timed out.
     case cacheFill
+    /// The request's `FileContext` has the result of a lookup.
+    case fileLookup
 }
 
 /// The reason why a forward-auth server did not admit a request.

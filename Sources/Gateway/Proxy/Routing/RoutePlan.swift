@@ -118,7 +118,7 @@ struct RoutePlan {
         cors = behavior.cors.flatMap { cors in
             share(.cors, for: cors, if: true, needsVariables: { _ in true }) { CompiledCORSPolicy(cors, in: arena) }
         }
-        responseSource = ResponseSource(route.action, in: arena).map { arena.copy($0) }
+        responseSource = ResponseSource(route, in: arena).map { arena.copy($0) }
         if responseSource != nil { features.formUnion([.responseSource, .variables]) }
         split = route.action.shares.flatMap { shares in
             compile(.split, if: shares.count > 1) {
@@ -232,7 +232,7 @@ extension RouteAction {
     fileprivate var shares: [WeightedUpstream]? {
         switch self {
         case .split(let shares): shares
-        case .upstream, .redirect, .respond: nil
+        case .upstream, .redirect, .respond, .files: nil
         }
     }
 }

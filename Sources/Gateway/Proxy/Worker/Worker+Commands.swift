@@ -25,6 +25,7 @@ extension Worker where E: ~Copyable {
             case .dropConnections(let addresses): dropConnections(addresses)
             case .drain(let deadline): drainClients(until: deadline)
             case .finishBufferJob(let job): finishBufferJob(job)
+            case .fileJobFinished(let request, let result): finishFileJob(request, result)
             case .wakeQueued(let waiter, let upstream): handleWakeup(waiter, upstream)
             case .resume(let request, let result): resume(request, result)
             }

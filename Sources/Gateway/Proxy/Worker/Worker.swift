@@ -70,6 +70,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     /// The rate limit buckets of `options.limiter`, which all workers share.
     let rateLimitStore: RateLimitStore
     let cacheContexts: CacheContexts
+    var files: WorkerFiles
     var bodyFilters: BodyFilterPool
     var accessLog: WorkerAccessLogger
     var random: RandomSource
@@ -134,6 +135,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         authenticators = Authenticators(passwords: passwords, tokenKeys: tokenKeys)
         rateLimitStore = options.limiter.store
         cacheContexts = CacheContexts(capacity: requestSlots)
+        files = WorkerFiles(options, capacity: requestSlots)
         bodyFilters = BodyFilterPool(limit: options.memory.maxCompressors)
         self.accessLog = WorkerAccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
         random = RandomSource(seed: ~seed)
@@ -166,6 +168,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             request.pointee.steps.variablesBuffer.base?.deallocate()
             request.pointee.steps.authentication.token?.release()
             request.pointee.logEntry?.deallocate()
+            if request.pointee.steps.hasFileContext { files.releaseContext(of: request) }
             if let filter = request.pointee.response.filter { BodyFilterPool.free(filter) }
             if request.pointee.cacheStatus.hasContext { cacheContexts[request].pointee.release() }
         }
@@ -204,6 +207,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         bodyBuffers.trim()
         scratch.trim()
         filterOutput.trim()
+        files.pinnedBodies.trim()
     }
 
     private var isFinished: Bool { drain.isActive && (clients.count == 0 || now >= drain.deadline) }

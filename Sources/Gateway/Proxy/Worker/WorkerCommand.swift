@@ -23,6 +23,7 @@ enum WorkerCommand: Sendable {
     case resume(SuspendedRequestHandle, RequestResumeValue)
     /// Delivers the result of writing or reading the temporary file of a buffered body.
     case finishBufferJob(BufferDiskJob)
+    case fileJobFinished(SuspendedRequestHandle, FileJobResult)
     /// Serves a connection from a peer that claims to be a cluster node and wants to fetch from this node's cache.
     /// `listener` is the name hash of the listener for whose clients it fetches.
     case servePeer(Int32, listener: UInt64)

@@ -55,6 +55,7 @@ final class DataPlaneController {
     private let upstreamTLS = UpstreamTLSController()
     private var certificates: CertificateMonitor
     private var buffering: BufferingMonitor
+    private let fileRoots: FileRootMonitor
     private let encryption: EncryptionKeyController
     private var managed: ACMECertificateStore
     private var openListeners: [ListenAddressSet.Endpoint: ListenerID] = [:]
@@ -92,6 +93,7 @@ final class DataPlaneController {
         }
         certificates = CertificateMonitor(node, dataPlane)
         buffering = BufferingMonitor(workers.bufferStorage, dataPlane.reportExtension)
+        fileRoots = FileRootMonitor(workers, dataPlane.reportExtension)
         lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
     }
 
@@ -149,6 +151,7 @@ final class DataPlaneController {
         if hasChanges, let base { serve(base) }
         purge(view.state.cachePurges)
         refreshCertificates()
+        fileRoots.update()
         retryListeners()
         buffering.update()
         let cachePeersChanged = adopt(cachePeers.nodes(in: view))
@@ -242,6 +245,7 @@ final class DataPlaneController {
         base = configuration
         buffering.adopt(configuration)
         upstreamTLS.adopt(configuration)
+        fileRoots.adopt(configuration)
         names.adopt(configuration, revision)
         names.update(view.current)
         serve(configuration)

@@ -16,6 +16,7 @@ import Testing
               cors: { origins: ["https://shop.org"] }, requestHeaders: { set: { "X-Path": "{path}" }, remove: ["X-Debug"] } },
             { host: "api.org", path: "/old", redirect: { to: "/v1{rest}{query}" } },
             { host: "api.org", path: "/down", respond: { status: 503 } },
+            { host: "app.org", path: "/ui", files: { root: "/srv/app", fallback: "/200.html" } },
             { host: "api.org", path: "/new", split: [{ upstream: "a", weight: 0 }, { upstream: "b" }], mirror: { upstream: "a" },
               compression: true },
             { host: "api.org", path: "/v1/admin", upstream: "a", auth: ["key"] },
@@ -44,6 +45,17 @@ import Testing
             decisions(document).last == "readings: a backend that decodes slashes and ignores letter case reads "
                 + "/v1/admin/users, which belongs to the route \"api.org /v1/admin\" with other access rules; if your "
                 + "backends do not, remove \"slashes\" or \"case\" from this route's pathReadings")
+    }
+
+    @Test(
+        arguments: [
+            ("/ui/a%20b/", "/srv/app/a b/index.html, or else the fallback /srv/app/200.html, or else 404", nil),
+            ("/ui/a.js", "/srv/app/a.js, or else 404 (the fallback is only for pages)", nil),
+            ("/ui", "/srv/app is a directory", 301), ("/ui/.env", "never served", 404),
+        ] as [(String, String, Int?)])
+    func namesTheFile(path: String, decision: String, status: Int?) throws {
+        let document = try explain("http://app.org\(path)")
+        #expect(decisions(document).last?.hasPrefix("files: \(decision)") == true && document.status == status)
     }
 
     @Test func showsForwardedHead() throws {

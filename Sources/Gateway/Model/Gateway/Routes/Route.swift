@@ -65,7 +65,7 @@ package struct Route: Hashable, Sendable {
         switch action {
         case .upstream(let name): [name]
         case .split(let shares): shares.map(\.upstream)
-        case .redirect, .respond: []
+        case .redirect, .respond, .files: []
         }
     }
 

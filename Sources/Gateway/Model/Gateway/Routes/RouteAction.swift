@@ -1,4 +1,4 @@
-/// How a route serves its requests: by proxying, redirecting or responding locally.
+/// How a route serves its requests: by proxying, redirecting, responding locally or serving files.
 package enum RouteAction: Hashable, Sendable {
     /// Proxies the request to the upstream with this name.
     case upstream(String)
@@ -7,6 +7,7 @@ package enum RouteAction: Hashable, Sendable {
     case split([WeightedUpstream])
     case redirect(RouteRedirect)
     case respond(FixedRouteResponse)
+    case files(RouteFiles)
 }
 
 package struct WeightedUpstream: Hashable, Sendable {

@@ -140,7 +140,7 @@ extension Route {
             switch action {
             case .redirect(let redirect): [redirect.to]
             case .respond(let response): [response.body]
-            case .upstream, .split: []
+            case .upstream, .split, .files: []
             }
         let lines = behavior.requestHeaders.lines + behavior.responseHeaders.allLines
         let templates = own.compactMap(\.self) + lines.map(\.value) + behavior.errors.map(\.body)

@@ -28,7 +28,7 @@ extension CachedResponse {
             fields[result.fieldCount] = field
             result.fieldCount += 1
         }
-        if let field = writeContentRange(of: part, to: &output) {
+        if let field = part.writeContentRange(ofLength: body.bytes.count, to: &output) {
             fields[result.fieldCount] = field
             result.fieldCount += 1
         }
@@ -65,8 +65,11 @@ extension CachedResponse {
         }
     }
 
-    private func writeContentRange(of part: CachedResponseSelection, to output: inout HeadWriter) -> HeaderField? {
-        switch part {
+}
+
+extension CachedResponseSelection {
+    func writeContentRange(ofLength length: Int, to output: inout HeadWriter) -> HeaderField? {
+        switch self {
         case .full, .notModified: nil
         case .range(let range):
             output.writeField("Content-Range") { output in
@@ -75,12 +78,12 @@ extension CachedResponse {
                 output.write("-")
                 output.write(decimal: UInt64(range.upperBound - 1))
                 output.write("/")
-                output.write(decimal: UInt64(body.bytes.count))
+                output.write(decimal: UInt64(length))
             }
         case .unsatisfiableRange:
             output.writeField("Content-Range") { output in
                 output.write("bytes */")
-                output.write(decimal: UInt64(body.bytes.count))
+                output.write(decimal: UInt64(length))
             }
         }
     }
@@ -88,7 +91,7 @@ extension CachedResponse {
 
 extension HeadWriter {
     @inline(__always)
-    fileprivate mutating func writeField(_ name: StaticString, _ value: (inout HeadWriter) -> Void) -> HeaderField {
+    mutating func writeField(_ name: StaticString, _ value: (inout HeadWriter) -> Void) -> HeaderField {
         let nameSlice = HeadByteRange(offset: end, count: name.utf8CodeUnitCount)
         write(name)
         write(": ")

@@ -9,6 +9,20 @@ struct AcceptEncodingPreferences {
     private var identity = -1
     private var wildcard = -1
 
+    /// Returns the one of `codings` that a request prefers, or nil if it prefers none or asks for a range.
+    static func negotiate(
+        _ codings: UnsafeBufferPointer<ContentCoding>, for head: RequestHead, of source: UnsafeRawBufferPointer,
+        _ fields: borrowing HeaderFieldTable
+    ) -> ContentCoding? {
+        var preferences = AcceptEncodingPreferences()
+        for index in 0..<head.fieldCount {
+            let field = fields[index]
+            if source.equalsIgnoringCase(field.name, "accept-encoding") { preferences.parse(field.value, of: source) }
+            if source.equalsIgnoringCase(field.name, "range") { return nil }
+        }
+        return preferences.best(of: codings)
+    }
+
     /// Adds the preferences in one `Accept-Encoding` field value.
     mutating func parse(_ list: HeadByteRange, of source: UnsafeRawBufferPointer) {
         let bytes = source.bytes

@@ -48,13 +48,7 @@ struct CompiledCompressionPolicy {
     func coding(
         for head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
     ) -> ContentCoding? {
-        var preferences = AcceptEncodingPreferences()
-        for index in 0..<head.fieldCount {
-            let field = fields[index]
-            if source.equalsIgnoringCase(field.name, "accept-encoding") { preferences.parse(field.value, of: source) }
-            if source.equalsIgnoringCase(field.name, "range") { return nil }
-        }
-        return preferences.best(of: codings)
+        AcceptEncodingPreferences.negotiate(codings, for: head, of: source, fields)
     }
 
     /// Decides how compression affects a response.

@@ -1,17 +1,19 @@
 import HTTP
 import Model
 
-/// The source of the response on a route that has no backend: a redirect or a fixed response.
+/// The source of the response on a route that has no backend: a redirect, a fixed response or a file.
 enum ResponseSource {
     case redirect(UInt16, CompiledTemplate)
     /// A configured status and body. If the body is nil, an error status gets the built-in error body and any other
     /// status gets none.
     case fixed(UInt16, ResponseBodyTemplate?)
+    case files(Unmanaged<FileSource>)
 
     /// Returns nil if the route forwards its requests to an upstream.
-    init?(_ action: RouteAction, in arena: MemoryArena) {
-        switch action {
+    init?(_ route: Route, in arena: MemoryArena) {
+        switch route.action {
         case .upstream, .split: return nil
+        case .files(let files): self = .files(arena.keep(FileSource(files, pathType: route.pathType)))
         case .redirect(let redirect):
             self = .redirect(UInt16(redirect.status), CompiledTemplate(redirect.to, in: arena))
         case .respond(let response):
@@ -20,10 +22,4 @@ enum ResponseSource {
         }
     }
 
-    var localResponse: LocalResponse {
-        switch self {
-        case .redirect(let status, _): .redirected(status)
-        case .fixed(let status, _): .directResponse(status)
-        }
-    }
 }

@@ -106,7 +106,7 @@ struct RequestRoutingExplainer {
             variables.consumer = consumer.pointee.name
         }
         for limit in limits where limit.keySource != .address { record(limit) }
-        if let response = plan.responseSource { return record(response.pointee, variables) }
+        if let response = plan.responseSource { return record(response.pointee, request, plan, variables) }
         let upstream = plan.split.map { explainSplit($0.pointee, request, route) } ?? route.upstreams[0]
         if let mirror = route.behavior.mirror {
             record("mirror", "\(mirror.percent) % of the requests are copied to \(mirror.upstream)")
@@ -217,8 +217,14 @@ struct RequestRoutingExplainer {
         return true
     }
 
-    private mutating func record(_ response: ResponseSource, _ variables: RequestVariables) {
+    private mutating func record(
+        _ response: ResponseSource, _ request: SyntheticRequest, _ plan: RoutePlan, _ variables: RequestVariables
+    ) {
         switch response {
+        case .files(let source):
+            let (decision, status) = source.takeUnretainedValue().explain(request, after: plan.segmentCount)
+            record("files", decision)
+            document.status = status
         case .fixed(let status, _):
             record("respond", "the gateway responds with \(status)")
             document.status = Int(status)

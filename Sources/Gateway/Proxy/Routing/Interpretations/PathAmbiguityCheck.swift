@@ -46,7 +46,7 @@ struct PathAmbiguityCheck {
             [], []
         )
         for (route, source) in zip(routes, sources) {
-            let kinds = route.upstreams.isEmpty ? [] : route.behavior.pathReadings
+            let kinds = route.upstreams.isEmpty && route.files == nil ? [] : route.behavior.pathReadings
             let access = RouteAccess(
                 requirements: compiler.compile(source),
                 transformations: BackendPathInterpretation(kinds.map { BackendPathInterpretation($0) }))

@@ -59,7 +59,7 @@ extension RouteAccessRequirements {
         init(_ route: Route, dryRuns: Set<String>) {
             switch route.action {
             case .respond(let response): deniesAll = response.status >= 400
-            case .upstream, .split, .redirect: deniesAll = false
+            case .upstream, .split, .redirect, .files: deniesAll = false
             }
             let behavior = route.behavior
             (auth, consumers, allow, deny) = (behavior.auth, behavior.consumers, behavior.allow, behavior.deny)

@@ -155,6 +155,7 @@ extension Worker where E: ~Copyable {
         let name = request.pointee.attempts.upstreamName
         if name.utf8.contains(.colon) { return "" }
         switch localResponse {
+        case .file: return ""
         case .noBackend:
             let total = upstream.pointee.backends.count
             return "upstream \(name): \(total - upstream.pointee.usableCount) of \(total) backends down or disabled"
@@ -190,6 +191,7 @@ extension LocalResponse {
     fileprivate var hasExtraFields: Bool {
         switch self {
         case .httpsRedirect, .redirected, .preflight, .rateLimited, .unauthenticated, .errorPage: true
+        case .file(.methodNotAllowed), .file(.rangeNotSatisfiable): true
         default: false
         }
     }

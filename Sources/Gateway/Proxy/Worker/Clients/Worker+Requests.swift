@@ -113,6 +113,7 @@ extension Worker where E: ~Copyable {
         switch runSteps(parsed, request, plan) {
         case .next: sendToUpstream(parsed, request, plan, rest: rest)
         case .suspend(let suspension): suspend(request, as: suspension, parsed, rest: UnsafeRawBufferPointer(rest))
+        case .sendFile: sendFile(request)
         case .respond(.servedFromCache): respondFromCache(request)
         case .respond(let event): respondWithoutBackend(event, parsed, request)
         }

@@ -274,6 +274,7 @@ extension Worker where E: ~Copyable {
             buffer.pointee.isClientBlocked = false
             return advanceBufferedResponse(request, buffer)
         }
+        if request.pointee.steps.hasFileContext { return continueFile(request) }
         let slot = request.pointee.backendConnection
         guard slot != .none else { return }
         let connection = backendConnections[slot]

@@ -9,6 +9,8 @@ enum StepResult {
     case suspend(SuspendedRequestHandle)
     /// The gateway responds itself instead of forwarding the request. The event determines the response.
     case respond(ExchangeEvent)
+    /// The client gets the file that the request's `FileContext` describes.
+    case sendFile
 
     @inline(__always)
     var isNext: Bool {
@@ -50,4 +52,5 @@ struct StepState {
     var newSplitID: UInt64?
     var authentication = AuthenticationState()
     var rateLimits = RateLimits()
+    var hasFileContext = false
 }

@@ -4,13 +4,13 @@ import Posix
 
 /// Responding on routes that have a redirect or a fixed response instead of a backend.
 extension Worker where E: ~Copyable {
-    /// Starts the redirect or fixed response of a route that has no backend. A new kind of `ResponseSource` adds its
-    /// case here.
+    /// Starts the response of a route that has no backend. A new kind of `ResponseSource` adds its case here.
     @inline(never)
-    mutating func respond(from source: UnsafePointer<ResponseSource>, _ request: UnsafeMutablePointer<Request>)
-        -> StepResult
-    {
+    mutating func respond(
+        from source: UnsafePointer<ResponseSource>, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
         switch source.pointee {
+        case .files(let source): source._withUnsafeGuaranteedRef { findFile(in: $0, parsed, request) }
         case .fixed(let status, _): .respond(with: .directResponse(status))
         case .redirect(let status, let location): redirect(to: location, status: status, request)
         }

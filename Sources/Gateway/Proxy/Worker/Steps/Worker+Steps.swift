@@ -26,7 +26,9 @@ extension Worker where E: ~Copyable {
             if result.isNext, let limits = plan.pointee.limits {
                 result = applyRateLimits(limits.pointee, upTo: limits.pointee.rules.count, parsed, request)
             }
-            if result.isNext, let source = plan.pointee.responseSource { result = respond(from: source, request) }
+            if result.isNext, let source = plan.pointee.responseSource {
+                result = respond(from: source, parsed, request)
+            }
             if result.isNext, let cache = plan.pointee.cache { result = lookUpCache(cache.pointee, parsed, request) }
         }
         if result.isNext { result = limitRequestsPerAddress(request) }
@@ -70,6 +72,7 @@ extension Worker where E: ~Copyable {
         buffers.release(&request.pointee.steps.variablesBuffer)
         request.pointee.steps.authentication.token.take()?.release()
         if request.pointee.cacheStatus != .none { endCacheContext(request) }
+        if request.pointee.steps.hasFileContext { files.end(request) }
         let key = request.pointee.steps.rateLimits.concurrencyKey
         if key != 0 { rateLimitStore.releaseConcurrent(key) }
     }

@@ -60,7 +60,7 @@ extension Worker where E: ~Copyable {
         case .rateLimit(let decision): request.pointee.steps.rateLimits.decision = decision
         case .credential(let verdict): request.pointee.steps.authentication.record(verdict)
         case .forwardAuth(let verdict): request.pointee.steps.authentication.forwardAuthVerdict = verdict
-        case .cacheFill: break
+        case .cacheFill, .fileLookup: break
         }
         var buffer = request.pointee.replayBuffer
         request.pointee.replayBuffer = .none

@@ -1,0 +1,99 @@
+import HTTP
+import Model
+import Posix
+
+/// What a path below a route's root named at one time. It is immutable, and all workers share it.
+final class FileLookup: @unchecked Sendable {
+    enum Outcome {
+        case file, directory, missing, forbidden
+    }
+
+    /// A file or one of its precompressed forms. Its buffers belong to the lookup.
+    struct Variant: Representation {
+        let coding: ContentCoding?
+        let size: Int
+        /// Nil until a large file has been hashed.
+        let etag: UnsafeRawBufferPointer?
+        let lastModified: UnsafeRawBufferPointer?
+        /// The content, or nil if it has to be read from the disk for each response.
+        let content: UnsafeRawBufferPointer?
+        /// Identifies `content` within this process.
+        let contentID: UInt64
+    }
+
+    /// Reproducible builds and container images give all files one date before this, the start of 2000. It validates
+    /// nothing, and browsers would conclude from it that a file stays fresh for years.
+    private static let earliestRealDate = 946_684_800
+
+    let sourceID: UInt64
+    let path: UnsafeRawBufferPointer
+    /// A time at or before which the file system was read.
+    let time: Instant
+    let outcome: Outcome
+    let contentType: UnsafeRawBufferPointer
+    /// Whether the file is the route's fallback, under whatever path it was requested.
+    let isFallback: Bool
+    /// The file itself, followed by its precompressed forms in order of preference. Empty unless `outcome` is `file`.
+    let variants: UnsafeBufferPointer<Variant>
+    /// The codings of the precompressed forms.
+    let codings: UnsafeBufferPointer<ContentCoding>
+    /// The owners of the variants' content.
+    let contents: [FileContent]
+    private let arena = MemoryArena(blockSize: 512)
+
+    /// - Parameter name: The path of the file that `path` names, which differs for the index of a directory.
+    init(
+        _ source: FileSource, path: [UInt8], at time: Instant, _ outcome: Outcome, name: [UInt8] = [],
+        files: [LoadedFile] = []
+    ) {
+        let arena = arena
+        sourceID = source.id
+        self.path = UnsafeRawBufferPointer(arena.copy(path))
+        self.time = time
+        self.outcome = outcome
+        contentType = files.isEmpty ? .empty : arena.copy(MediaTypes.type(ofFile: name, custom: source.settings.types))
+        isFallback = name.elementsEqual(source.fallback)
+        codings = arena.copy(files.compactMap(\.coding))
+        contents = files.compactMap(\.content)
+        variants = arena.copy(
+            files.map { file in
+                Variant(
+                    coding: file.coding, size: file.version.size,
+                    etag: file.tag.map { arena.copy($0) },
+                    lastModified: Self.lastModified(file.version).map { arena.copy($0) },
+                    content: file.content.map { UnsafeRawBufferPointer($0.bytes.buffer) },
+                    contentID: file.content?.id ?? 0)
+            })
+    }
+
+    /// Whether every response can be made without the disk.
+    var isComplete: Bool { contents.count == variants.count }
+
+    private static func lastModified(_ version: FileVersion) -> String? {
+        let seconds = version.modifiedSeconds
+        guard seconds >= earliestRealDate, seconds <= WallTime.now().millisecondsSince1970 / 1000 else { return nil }
+        return String(unsafeUninitializedCapacity: 64) { buffer in
+            var output = HeadWriter(UnsafeMutableRawBufferPointer(buffer))
+            output.write(HTTPDate(WallTime(secondsSince1970: seconds)))
+            return output.end
+        }
+    }
+}
+
+/// The whole content of a file. Later lookups share it for as long as the file stays the same.
+struct FileContent: Sendable {
+    let id: UInt64
+    let bytes: FileBytes
+    let tag: String
+    /// The version that has this content, or nil if the file was too new for its version to show further changes.
+    let version: FileVersion?
+}
+
+/// A file as a disk thread found it: either in memory or open.
+struct LoadedFile: Sendable {
+    let coding: ContentCoding?
+    let version: FileVersion
+    let tag: String?
+    var content: FileContent?
+    var openFile: OpenFile?
+}

@@ -1,0 +1,99 @@
+import Glibc
+import Model
+import Posix
+import Synchronization
+
+/// The reason why a node cannot serve files from a route's root.
+package enum FileRootError: Error, Equatable, CustomStringConvertible {
+    case notAllowed
+    /// The root is a symbolic link, or lies below one, to this path.
+    case leadsOutside(String)
+    case exposes(secret: String)
+    case inaccessible(code: Int32)
+
+    package var description: String {
+        switch self {
+        case .notAllowed: "it lies outside fileRoots; add it to fileRoots in the node file, and restart the node"
+        case .leadsOutside(let path):
+            "it leads to \(path), outside fileRoots; add that to fileRoots in the node file, and restart the node"
+        case .exposes(let secret): "that would publish this node's \(secret); keep the two in separate directories"
+        case .inaccessible(let code): "\(SystemError.message(for: code)); \(SystemError("open", code: code).hint)"
+        }
+    }
+}
+
+package enum FileRootProblem: Equatable, Sendable {
+    case root(FileRootError)
+    case fallback(String, reason: String)
+}
+
+/// Opens the roots of routes as far as the node's `FileRootPolicy` allows. Only disk threads use it.
+final class FileRoots: Sendable {
+    /// The place to which the symbolic links in a root led at one time.
+    private struct Resolution {
+        let allowedDirectory: String
+        let pathBelow: [UInt8]
+        let time: Instant
+    }
+
+    private static let maxRemembered = 1024
+
+    private let policy: FileRootPolicy
+    private let maxAge: Nanoseconds
+    private let resolutions = Lock<[String: Resolution]>([:])
+
+    /// - Parameter maxAge: How long a root's links are not read again, which takes more system calls than a lookup.
+    init(_ policy: FileRootPolicy, maxAge: Nanoseconds) {
+        self.policy = policy
+        self.maxAge = maxAge
+    }
+
+    /// - Parameter time: Set back to the time at which the root's links were read, if that was earlier.
+    func open(_ root: String, asOf time: inout Instant) throws(FileRootError) -> Directory {
+        if let known = resolutions.withLock({ $0[root] }), time < known.time + maxAge, let directory = try? open(known)
+        {
+            time = min(time, known.time)
+            return directory
+        }
+        let resolution = try resolve(root, at: time)
+        resolutions.withLock { resolutions in
+            if resolutions.count >= Self.maxRemembered { resolutions.removeAll() }
+            resolutions[root] = resolution
+        }
+        do {
+            return try open(resolution)
+        } catch {
+            throw .inaccessible(code: error.code)
+        }
+    }
+
+    /// Opens the root from its allowed directory, so that a link which has appeared since cannot lead out of that.
+    private func open(_ resolution: Resolution) throws(SystemError) -> Directory {
+        // The final dot makes the kernel check the permission to enter the root.
+        let path = resolution.pathBelow.isEmpty ? [] : resolution.pathBelow + "/.".utf8
+        return try Directory(resolution.allowedDirectory).subdirectory(path)
+    }
+
+    private func resolve(_ root: String, at time: Instant) throws(FileRootError) -> Resolution {
+        guard policy.allows(root) else { throw .notAllowed }
+        let real = try Self.realPath(root)
+        for path in policy.secrets {
+            guard let secret = try? Self.realPath(path) else { continue }
+            if FileRootPolicy.path(secret, relativeTo: real) ?? FileRootPolicy.path(real, relativeTo: secret) != nil {
+                throw .exposes(secret: secret)
+            }
+        }
+        for path in policy.allowed {
+            guard let allowed = try? Self.realPath(path), let below = FileRootPolicy.path(real, relativeTo: allowed)
+            else { continue }
+            return Resolution(allowedDirectory: allowed, pathBelow: below, time: time)
+        }
+        throw .leadsOutside(real)
+    }
+
+    private static func realPath(_ path: String) throws(FileRootError) -> String {
+        guard let resolved = realpath(path, nil) else { throw .inaccessible(code: errno) }
+        defer { free(resolved) }
+        return String(cString: resolved)
+    }
+}

@@ -1,0 +1,32 @@
+import HTTP
+import Model
+
+extension FileSource {
+    /// Describes for `gwnode explain` which file a request gets. The status is nil if it depends on the disk, which
+    /// may differ between nodes and is not read.
+    func explain(_ request: SyntheticRequest, after segments: Int) -> (decision: String, status: Int?) {
+        let (head, source) = (request.head, request.bytes)
+        guard head.traits.method == .get || head.traits.method == .head else {
+            return ("\(FileRefusal.methodNotAllowed.reason)", Int(FileRefusal.methodNotAllowed.status))
+        }
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: FileTarget.maxBytes, alignment: 1)
+        defer { buffer.deallocate() }
+        switch target(of: head.normalizedPath(of: source, request.fields), after: segments, into: buffer) {
+        case .refused:
+            return (
+                "never served: a name starts with a dot, is too long, or has an encoded slash or control character",
+                Int(FileRefusal.notFound.status)
+            )
+        case .root:
+            return (
+                "\(settings.root) is a directory: redirect to the path with a slash", Int(FileTarget.redirectStatus)
+            )
+        case .path(let name):
+            var candidates = names(for: Array(name)).map { path(of: $0) }
+            let isPage = FileRequestFields.wantsPage(head, of: source, request.fields, path: name)
+            if !fallback.isEmpty, isPage { candidates.append("the fallback \(path(of: fallback))") }
+            let note = fallback.isEmpty || isPage ? "" : " (the fallback is only for pages)"
+            return ((candidates + ["404"]).joined(separator: ", or else ") + note, nil)
+        }
+    }
+}

@@ -1,0 +1,211 @@
+import Glibc
+import HTTP
+import Model
+import Posix
+import Synchronization
+
+/// A node's access to the files that its routes serve. Workers only ask it for recent lookups, and disk threads do the
+/// rest.
+package final class FileStore: Sendable {
+    package struct Limits: Sendable {
+        /// The memory for the content of files, including evicted content that slow clients still receive.
+        package var memoryBytes = 64 << 20
+        /// The size of the largest file that is kept in memory.
+        package var residentFileBytes = 2 << 20
+        /// The size of the largest file whose first request waits for its entity tag.
+        package var hashedAtOnceBytes = 16 << 20
+        /// Downloads use descriptors that are otherwise meant for backend connections, and must leave some to those.
+        package var openFiles = openFileLimit() / 4
+        /// How long a lookup is used, which is how long a change may go unnoticed.
+        package var lifetime = Nanoseconds.seconds(1)
+        /// How long a request waits for one disk job.
+        package var diskTimeout = Nanoseconds.seconds(30)
+
+        package init() {}
+    }
+
+    /// The result of looking up a path for one request.
+    struct Reply: Sendable {
+        let lookup: FileLookup
+        /// The variants that are not in memory, at their indices in `FileLookup.variants`.
+        var openFiles: [OpenFile?] = []
+    }
+
+    private static let suffixes: KeyValuePairs<ContentCoding, String> = [.br: ".br", .zstd: ".zst", .gzip: ".gz"]
+    /// The errors that only mean that a path names no file.
+    private static let missingCodes = [ENOENT, ENOTDIR, ENAMETOOLONG, ENXIO, ENODEV, EINVAL, EILSEQ]
+
+    let limits: Limits
+    private let disk: DiskThreadPool
+    private let roots: FileRoots
+    private let tags: FileTags
+    private let cache = FileLookupCache()
+    private let memory: SharedQuota
+    private let descriptors: SharedQuota
+    private let lastContentID = Atomic<UInt64>(0)
+    private let logThrottle = Lock(LogThrottle())
+
+    package init(_ policy: FileRootPolicy = FileRootPolicy(), limits: Limits = Limits(), disk: DiskThreadPool) {
+        self.limits = limits
+        self.disk = disk
+        roots = FileRoots(policy, maxAge: limits.lifetime / 10)
+        tags = FileTags(jobBytes: limits.hashedAtOnceBytes, disk: disk)
+        memory = SharedQuota(limit: limits.memoryBytes)
+        descriptors = SharedQuota(limit: limits.openFiles)
+    }
+
+    /// Returns a lookup of `path` that is still valid, without any system call. Shortly before one expires it is
+    /// repeated in the background, so that requests for a busy file never wait.
+    func recentLookup(of path: UnsafeRawBufferPointer, in source: FileSource, at now: Instant) -> FileLookup? {
+        let refreshAges = limits.lifetime - limits.lifetime / 4..<limits.lifetime
+        guard let (lookup, needsRefresh) = cache.find(path, of: source.id, at: now, refreshAges: refreshAges),
+            now < lookup.time + limits.lifetime
+        else { return nil }
+        if needsRefresh { refresh(lookup, in: source) }
+        return lookup
+    }
+
+    @inline(never)
+    private func refresh(_ lookup: FileLookup, in source: FileSource) {
+        _ = disk.submit { [self] in _ = load(Array(lookup.path), in: source, after: lookup) }
+    }
+
+    // MARK: - On disk threads
+
+    /// Looks up a path for a request. Returns nil if the root or the file is unavailable.
+    func lookUp(_ path: [UInt8], in source: FileSource) -> Reply? {
+        let now = Instant.now()
+        let previous = path.withUnsafeBytes { cache.find($0, of: source.id, at: now, refreshAges: nil) }?.lookup
+        // Of many requests that missed the cache together, only the first few read the file.
+        if let previous, previous.isComplete, now < previous.time + limits.lifetime { return Reply(lookup: previous) }
+        return load(path, in: source, after: previous)
+    }
+
+    /// Says why the node cannot serve a route's root or its fallback, or returns nil if it can.
+    package func problem(withRoot path: String, fallbacks: [String]) -> FileRootProblem? {
+        var now = Instant.now()
+        do throws(FileRootError) {
+            let root = try roots.open(path, asOf: &now)
+            for fallback in fallbacks {
+                do throws(SystemError) {
+                    let status = try Self.status(of: root.open(Array(fallback.utf8)))
+                    if !status.isRegularFile { throw SystemError("open", code: SystemError.notRegularFile) }
+                } catch {
+                    return .fallback(fallback, reason: Self.explain(error))
+                }
+            }
+            return nil
+        } catch {
+            return .root(error)
+        }
+    }
+
+    private func load(_ path: [UInt8], in source: FileSource, after previous: FileLookup?) -> Reply? {
+        var time = Instant.now()
+        // `problem(withRoot:fallbacks:)` reports a root that cannot be opened.
+        guard let root = try? roots.open(source.settings.root, asOf: &time) else { return nil }
+        var reply = Reply(lookup: FileLookup(source, path: path, at: time, .missing))
+        for name in source.names(for: path) {
+            do {
+                let (outcome, files) = try loadVariants(of: name, in: root, source, reusing: previous?.contents ?? [])
+                if outcome == .missing || outcome == .directory && name != path { continue }
+                let lookup = FileLookup(source, path: path, at: time, outcome, name: name, files: files)
+                reply = Reply(lookup: lookup, openFiles: files.map(\.openFile))
+                break
+            } catch {
+                report(error, source.path(of: name))
+                return nil
+            }
+        }
+        cache.store(reply.lookup)
+        return reply
+    }
+
+    private func loadVariants(
+        of name: [UInt8], in root: borrowing Directory, _ source: FileSource, reusing known: [FileContent]
+    ) throws(SystemError) -> (FileLookup.Outcome, [LoadedFile]) {
+        var files: [LoadedFile] = []
+        func addVariant(_ name: [UInt8], _ coding: ContentCoding?) throws(SystemError) -> FileLookup.Outcome {
+            do throws(SystemError) {
+                let file = try root.open(name)
+                let status = try Self.status(of: file)
+                guard status.isRegularFile else { return status.st_mode & S_IFMT == S_IFDIR ? .directory : .missing }
+                files.append(try load(file, FileVersion(status), coding, path: source.path(of: name), reusing: known))
+                return .file
+            } catch {
+                if Self.missingCodes.contains(error.code) { return .missing }
+                guard [EACCES, EPERM, EXDEV, ELOOP].contains(error.code) else { throw error }
+                report(error, source.path(of: name))
+                return error.code == EXDEV || error.code == ELOOP ? .missing : .forbidden
+            }
+        }
+        let outcome = try addVariant(name, nil)
+        if outcome == .file, source.settings.servesPrecompressed {
+            for (coding, suffix) in Self.suffixes { _ = try addVariant(name + suffix.utf8, coding) }
+        }
+        return (outcome, files)
+    }
+
+    private func load(
+        _ file: consuming FileDescriptor, _ version: FileVersion, _ coding: ContentCoding?, path: String,
+        reusing known: [FileContent]
+    ) throws(SystemError) -> LoadedFile {
+        var content = known.first { $0.version == version }
+        if content == nil { content = try readWhole(file, version) }
+        if let content {
+            return LoadedFile(coding: coding, version: version, tag: content.tag, content: content)
+        }
+        let openFile = try OpenFile(file, version, path: path, quota: descriptors, disk: disk)
+        return LoadedFile(coding: coding, version: version, tag: try tags.tag(of: openFile), openFile: openFile)
+    }
+
+    /// Returns nil if the file is too large, or if slow clients hold all the memory.
+    private func readWhole(_ file: borrowing FileDescriptor, _ version: FileVersion) throws(SystemError) -> FileContent?
+    {
+        guard version.size <= min(limits.residentFileBytes, limits.memoryBytes) else { return nil }
+        while !memory.reserve(version.size) {
+            guard cache.evictContent() else { return nil }
+        }
+        let (bytes, isSettled) = (FileBytes(count: version.size, reservedIn: memory), version.isSettled)
+        try version.read(file.raw, into: bytes.buffer, at: 0)
+        return FileContent(
+            id: lastContentID.add(1, ordering: .relaxed).newValue, bytes: bytes,
+            tag: FileTags.tag(of: UnsafeRawBufferPointer(bytes.buffer)), version: isSettled ? version : nil)
+    }
+
+    /// Reads a part of a file that is not in memory. Returns nil if that fails.
+    func read(_ range: Range<Int>, of file: OpenFile) -> FileBytes? {
+        let bytes = FileBytes(count: range.count)
+        do {
+            try file.read(into: bytes.buffer, at: range.lowerBound)
+            return bytes
+        } catch {
+            report(error, file.path)
+            return nil
+        }
+    }
+
+    private static func status(of file: borrowing FileDescriptor) throws(SystemError) -> stat {
+        var status = stat()
+        guard fstat(file.raw, &status) == 0 else { throw SystemError("stat") }
+        return status
+    }
+
+    private func report(_ error: SystemError, _ path: String) {
+        guard let suffix = logThrottle.withLock({ $0.next(at: .now()) }) else { return }
+        Log.warning("files: cannot serve \(quoted(path)): \(Self.explain(error))\(suffix)")
+    }
+
+    private static func explain(_ error: SystemError) -> String {
+        switch error.code {
+        case EXDEV: "a symbolic link is absolute or leads out of the root; use a relative link within it, or a copy"
+        case ELOOP: "symbolic links form a loop; correct them"
+        case ESTALE: "the file changed while it was read; write a new file and rename it instead"
+        default: "\(SystemError.message(for: error.code)); \(error.hint)"
+        }
+    }
+}
+
+extension stat {
+    fileprivate var isRegularFile: Bool { st_mode & S_IFMT == S_IFREG }
+}

@@ -1,0 +1,49 @@
+import HTTP
+import Model
+
+/// What the path of a request names on a route that serves files.
+package enum FileTarget {
+    /// The decoded path below the root, without a leading slash. If it is empty or ends with a slash, it names the index
+    /// of a directory.
+    case path(UnsafeRawBufferPointer)
+    /// The route's own path without a final slash, which names the root directory.
+    case root
+    /// A name that is hidden, too long, or contains an encoded slash, backslash or control character.
+    case refused
+
+    package static let maxBytes = 1024
+    /// The status of the redirect that adds the final slash to the path of a directory.
+    static let redirectStatus: UInt16 = 301
+
+    /// - Parameters:
+    ///   - path: The normalized request path, on which access to the route was decided.
+    ///   - segments: The number of segments in the route's path.
+    ///   - buffer: Space for `maxBytes` bytes.
+    package init(_ path: UnsafeRawBufferPointer, after segments: Int, into buffer: UnsafeMutableRawBufferPointer) {
+        var position = RawPathPrefixLocator.restOffset(of: path, after: segments) + 1
+        self = position > path.count ? .root : .refused
+        if position > path.count { return }
+        var (count, nameStart) = (0, 0)
+        while position < path.count {
+            var byte = path[position]
+            position += 1
+            if byte == .slash {
+                if count == nameStart || RouteFiles.isHidden(buffer[nameStart..<count]) { return }
+                nameStart = count + 1
+            } else if byte == .percent {
+                guard position + 2 <= path.count, let high = path[position].hexadecimalValue,
+                    let low = path[position + 1].hexadecimalValue
+                else { return }
+                byte = high << 4 | low
+                position += 2
+                // The router saw one segment here, so a separator could lead into the directory of a protected route.
+                if byte == .slash || byte == .backslash { return }
+            }
+            if byte < .space || count == Self.maxBytes { return }
+            buffer[count] = byte
+            count += 1
+        }
+        if RouteFiles.isHidden(buffer[nameStart..<count]) { return }
+        self = .path(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+    }
+}

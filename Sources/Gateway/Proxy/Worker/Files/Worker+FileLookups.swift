@@ -1,0 +1,141 @@
+import HTTP
+import Model
+import Posix
+
+/// The step that finds the file for a request, and decides what the client gets of it.
+extension Worker where E: ~Copyable {
+    mutating func findFile(in source: FileSource, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>)
+        -> StepResult
+    {
+        let method = parsed.head.traits.method
+        guard method == .get || method == .head else {
+            var output = localResponseFields
+            output.write("Allow: GET, HEAD\r\n")
+            return respond(with: .file(.methodNotAllowed), adding: output, request)
+        }
+        let normalized = parsed.head.normalizedPath(of: parsed.bytes, fields)
+        let segments = request.pointee.plan?.pointee.segmentCount ?? 0
+        switch source.target(of: normalized, after: segments, into: scratch.head) {
+        case .refused: return .respond(with: .file(.notFound))
+        case .root: return redirectToDirectory(parsed, request)
+        case .path(let path): return findFile(at: path, in: source, parsed, request)
+        }
+    }
+
+    private mutating func findFile(
+        at requested: UnsafeRawBufferPointer, in source: FileSource, _ parsed: ParsedRequest,
+        _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        let context = files[request]
+        if context.pointee.hasFailed { return .respond(with: .file(.unavailable)) }
+        let usesFallback = context.pointee.usesFallback
+        let path = usesFallback ? source.fallback : requested
+        guard let lookup = context.pointee.lookup ?? files.store.recentLookup(of: path, in: source, at: now) else {
+            return startLookup(of: path, in: source, request)
+        }
+        switch lookup.outcome {
+        case .file:
+            context.pointee.lookup = lookup
+            return selectResponse(from: lookup, parsed, request) ?? startLookup(of: path, in: source, request)
+        case .forbidden: return .respond(with: .file(.forbidden))
+        case .directory where !usesFallback: return redirectToDirectory(parsed, request)
+        case .directory, .missing:
+            guard !usesFallback, !source.fallback.isEmpty,
+                FileRequestFields.wantsPage(parsed.head, of: parsed.bytes, fields, path: requested)
+            else { return .respond(with: .file(.notFound)) }
+            (context.pointee.usesFallback, context.pointee.lookup) = (true, nil)
+            return findFile(at: requested, in: source, parsed, request)
+        }
+    }
+
+    /// Chooses the variant and its part. Returns nil if a disk thread has to open the file first.
+    private mutating func selectResponse(
+        from lookup: FileLookup, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult? {
+        let (context, head, bytes) = (files[request], parsed.head, parsed.bytes)
+        let coding =
+            lookup.codings.isEmpty
+            ? nil : AcceptEncodingPreferences.negotiate(lookup.codings, for: head, of: bytes, fields)
+        let index = lookup.variants.firstIndex { $0.coding == coding } ?? 0
+        let variant = lookup.variants[index]
+        // Only a disk thread knows whether a large file has been hashed since the lookup.
+        let isOpen = !context.pointee.openFiles.isEmpty
+        if variant.etag == nil, !isOpen { return nil }
+        switch variant.meetsPreconditions(of: head, bytes, fields) {
+        case true?: break
+        case false?: return .respond(with: .file(.preconditionFailed))
+        case nil: return .respond(with: .file(.unavailable))
+        }
+        let part = variant.requestedPart(for: head, bytes, fields)
+        switch part {
+        case .notModified: break
+        case .full, .range: if variant.content == nil, !isOpen, head.traits.method == .get { return nil }
+        case .unsatisfiableRange:
+            var output = localResponseFields
+            _ = part.writeContentRange(ofLength: variant.size, to: &output)
+            return respond(with: .file(.rangeNotSatisfiable), adding: output, request)
+        }
+        (context.pointee.variant, context.pointee.part) = (index, part)
+        let admission = limitRequestsPerAddress(request)
+        return admission.isNext ? .sendFile : admission
+    }
+
+    /// Adds the final slash, without which the relative links in the directory's index would miss. The normalized path
+    /// never starts with two slashes, which would name another host.
+    private mutating func redirectToDirectory(_ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>)
+        -> StepResult
+    {
+        var output = localResponseFields
+        output.write("Location: ")
+        output.write(parsed.head.normalizedPath(of: parsed.bytes, fields))
+        output.write(parsed.head.hasQuery ? "/?" : "/")
+        if parsed.head.hasQuery { output.write(parsed.head.query, of: parsed.bytes) }
+        output.write("\r\n")
+        return respond(with: .redirected(FileTarget.redirectStatus), adding: output, request)
+    }
+
+    @inline(never)
+    private mutating func startLookup(
+        of path: UnsafeRawBufferPointer, in source: FileSource, _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        let (store, path) = (files.store, Array(path))
+        guard let suspension = startFileJob(for: request, { .lookup(store.lookUp(path, in: source)) }) else {
+            return .respond(with: .file(.unavailable))
+        }
+        return .suspend(suspension)
+    }
+
+    /// Makes the request wait for a disk thread. Returns nil if too many jobs are queued.
+    mutating func startFileJob(
+        for request: UnsafeMutablePointer<Request>, _ job: @escaping @Sendable () -> FileJobResult
+    )
+        -> SuspendedRequestHandle?
+    {
+        let suspension = makeSuspension(of: request)
+        guard submitDiskJob({ .fileJobFinished(suspension, job()) }) else { return nil }
+        request.pointee.steps.suspensionID = suspension.suspensionID
+        setTimer(.fileJob, request, files.store.limits.diskTimeout)
+        return suspension
+    }
+
+    mutating func finishFileJob(_ suspension: SuspendedRequestHandle, _ result: FileJobResult) {
+        guard let request = request(waitingAs: suspension) else { return }
+        request.pointee.timer = .none
+        switch result {
+        case .lookup(let reply):
+            let context = files[request]
+            (context.pointee.lookup, context.pointee.hasFailed) = (reply?.lookup, reply == nil)
+            context.pointee.openFiles = reply?.openFiles ?? []
+            resume(suspension, .fileLookup)
+        case .part(let bytes):
+            request.pointee.steps.suspensionID = 0
+            sendFilePart(bytes, request)
+        }
+    }
+
+    mutating func handleFileJobTimeout(_ request: UnsafeMutablePointer<Request>) {
+        let suspension = SuspendedRequestHandle(
+            worker: index, request: request.pointee.slot, suspensionID: request.pointee.steps.suspensionID)
+        finishFileJob(suspension, request.pointee.response.status == 0 ? .lookup(nil) : .part(nil))
+    }
+}

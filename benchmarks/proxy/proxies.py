@@ -64,7 +64,16 @@ def start_backend(directory, address=None):
     return backend
 
 
-def start_nginx(directory, backend, modules="", settings="", policy="", binary="nginx"):
+def make_static_files(directory):
+    """Returns a directory with the files that the proxies serve themselves, below /static."""
+    root = f"{directory}/static"
+    os.mkdir(root)
+    for name, size in [("1k", 1 << 10), ("100k", 100 << 10)]:
+        open(f"{root}/{name}", "wb").write(os.urandom(size))
+    return root
+
+
+def start_nginx(directory, backend, modules="", settings="", policy="", binary="nginx", static=None):
     """`settings` are those for all servers, and `policy` is what it does with each request before it sends it on."""
     upstream = f"upstream b {{ server 127.0.0.1:{backend}; keepalive 1024; keepalive_requests 1000000000; }}"
     body = (
@@ -72,6 +81,8 @@ def start_nginx(directory, backend, modules="", settings="", policy="", binary="
         "proxy_pass http://b; proxy_http_version 1.1; proxy_set_header Connection \"\"; "
         "proxy_set_header Host $host; proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; "
         "proxy_set_header X-Forwarded-Proto $scheme; }")
+    if static:
+        body += f" location /static/ {{ alias {static}/; open_file_cache max=1000; tcp_nopush on; }}"
     server = {"modules": modules, "upstream": f"{upstream} {settings}", "body": body}
     return nginx(directory, "nginx", free_port(), PROXY_PROCESSOR, server, free_port(), binary)
 
@@ -98,7 +109,8 @@ PLAIN_ROUTE = {"path": "/", "upstream": "app"}
 
 
 def start_gwnode(
-    parent, backend, binary, engine="auto", access_log=False, routes=(PLAIN_ROUTE,), calls=None, more=None, limits=None
+    parent, backend, binary, engine="auto", access_log=False, routes=(PLAIN_ROUTE,), calls=None, more=None, limits=None,
+    static=None
 ):
     """`calls` is the port of a backend for gRPC; without one, HTTP/2 is only there with TLS. `more` are further keys of the
     gateway file, `limits` those of the node file."""
@@ -131,6 +143,9 @@ def start_gwnode(
         gateway["listeners"].append({"name": "streams", "port": streams_port, "http2": True})
         gateway["routes"].append({"path": "/bench.Calls", "upstream": "calls"})
         gateway["upstreams"].append({"name": "calls", "backends": [f"127.0.0.1:{calls}"], "protocol": "http2"})
+    if static:
+        node["fileRoots"] = [static]
+        gateway["routes"].append({"path": "/static", "files": static})
     json.dump(node, open(f"{directory}/gw1.json5", "w"))
     json.dump(gateway, open(f"{directory}/gateway.json5", "w"))
     server = Server(

@@ -22,6 +22,8 @@ SCENARIOS = {
     "body10k": (64, "/10k", {}),
     "file10k": (64, "/file10k", {}),
     "body1m": (16, "/1m", {}),
+    "static1k": (64, "/static/1k", {}),
+    "static100k": (64, "/static/100k", {}),
     "newconn": (64, "/", {"Connection": "close"}),
     "tls": (64, "/", {}),
     "tls1m": (16, "/1m", {}),
@@ -33,6 +35,8 @@ SCENARIOS = {
 }
 # Over HTTP/2, by h2load: requests at once on each connection.
 STREAMS = {"h2": 32, "h2_1m": 4, "grpc": 32}
+# Files that the proxy serves itself.
+STATIC = ["static1k", "static100k"]
 # Memory, with connections that wait.
 IDLE = ["idle", "idle_h2"]
 # What others do meanwhile.
@@ -58,7 +62,8 @@ STREAMS_ALONE = ["keeper", "floor-calls"]
 SECURED = ["tls", "tls1m", "handshake", *STREAMS]
 # It has one call a connection to the backend, and fails some of so many.
 ONLY["nginx"] = [name for name in SCENARIOS if name != "grpc"]
-ONLY["envoy"] = ONLY["caddy"] = [name for name in SCENARIOS if name in STREAMS or name not in [*SECURED, *BESIDE]]
+ONLY["haproxy"] = [name for name in SCENARIOS if name not in STATIC]
+ONLY["envoy"] = ONLY["caddy"] = [name for name in ONLY["haproxy"] if name in STREAMS or name not in [*SECURED, *BESIDE]]
 # Threshold name: scenario, measure, peers of which the best counts. With `_epoll` before the peer: the epoll engine.
 RATIOS = {
     "cpu64_haproxy": ("cpu64", "cpu", ["haproxy"]),
@@ -71,6 +76,8 @@ RATIOS = {
     "file10k_haproxy": ("file10k", "cpu", ["haproxy"]),
     "body1m_best": ("body1m", "cpu", ["haproxy", "haproxy-pipes", "nginx", "envoy", "caddy"]),
     "body1m_haproxy": ("body1m", "cpu", ["haproxy"]),
+    "static1k_nginx": ("static1k", "cpu", ["nginx"]),
+    "static100k_nginx": ("static100k", "cpu", ["nginx"]),
     "newconn_nginx": ("newconn", "cpu", ["nginx"]),
     "tls_nginx": ("tls", "cpu", ["nginx"]),
     "tls_haproxy": ("tls", "cpu", ["haproxy"]),

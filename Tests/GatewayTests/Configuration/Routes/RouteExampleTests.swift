@@ -25,7 +25,7 @@ import Testing
     @Test(arguments: fields.map(\.key)) func eachKeyHasValidExample(key: String) throws {
         let example = try #require(Self.fields.first { $0.key == key }?.example)
         let proxying = key == "splitCookie" ? "split: [{ upstream: 'a' }, { upstream: 'beta' }]," : "upstream: 'a',"
-        let action = ["upstream", "split", "redirect", "respond"].contains(key) ? "" : proxying
+        let action = ["upstream", "split", "redirect", "respond", "files"].contains(key) ? "" : proxying
         let path = (key == "path" ? "" : "path: '/',") + (key == "consumers" ? " auth: ['key']," : "")
         let names = ["a", "stable", "beta", "shadow"].map { "{ name: '\($0)', backends: [] }" }
         let route = "{ \(path) \(action) \(key): \(example) }"

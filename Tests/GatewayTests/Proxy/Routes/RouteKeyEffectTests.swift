@@ -19,7 +19,7 @@ import Testing
 
     private static let actions = [
         "upstream": "'a'", "split": "[{ upstream: 'a' }, { upstream: 'b' }]", "redirect": "{ to: '/new' }",
-        "respond": "{ body: '\(text)' }",
+        "respond": "{ body: '\(text)' }", "files": "'ROOT'",
     ]
 
     private static let text = String(repeating: "compressible ", count: 200)
@@ -65,6 +65,10 @@ import Testing
 
     private static let key = PlaintextAPIKey.random()
 
+    private let site: FileSite
+
+    init() throws { site = try FileSite(["a.txt": Self.text]) }
+
     private static let keys: [String] = {
         guard case .object(let keys) = GatewayConfiguration.schema.shape,
             case .array(.object(let fields), _)? = keys.first(where: { $0.key == "routes" })?.shape
@@ -77,7 +81,7 @@ import Testing
         let backends = try (0..<2).map { _ in try backend() }
         var effectCount = 0
         for (action, value) in Self.actions {
-            let plain = ["path": "'/r'", action: value].merging(sample.common) { $1 }
+            let plain = ["path": "'/r'", action: value.replacing("ROOT", with: site.root)].merging(sample.common) { $1 }
             guard let changed = try? load(plain.merging([key: sample.value]) { $1 }, backends), changed.warnings.isEmpty
             else { continue }
             let before = try observe(try load(plain, backends).value, sample.request, backends)
@@ -117,7 +121,9 @@ import Testing
         -> [String]
     {
         let log = try TestLog(.json)
-        let gateway = try TestGateway(configuration, options: log.options)
+        var options = log.options
+        (options.disk, options.files) = (site.disk, site.store)
+        let gateway = try TestGateway(configuration, options: options)
         gateway.publish(
             configuration,
             consumers: APIConsumerDirectory(.after([("ann", .put(groups: [])), ("ann", .add(Self.key))])))

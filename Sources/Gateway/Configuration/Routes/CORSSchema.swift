@@ -7,7 +7,7 @@ extension Schema where Value == CORSPolicy? {
         origins, methods, headers, exposed, credentials, maximumAge,
         make: { origins, methods, headers, exposed, credentials, maximumAge in
             CORSPolicy(
-                origins: origins.contains(anyOrigin) ? .any : .only(origins.map(CORSPolicy.Origin.init)),
+                origins: origins.contains(anyOrigin) ? .any : .only(origins.flatMap(CORSPolicy.Origin.all)),
                 methods: methods, headers: headers, exposedHeaders: exposed, credentials: credentials,
                 maximumAge: maximumAge)
         }
@@ -77,7 +77,12 @@ extension CORSPolicy.Origins {
 }
 
 extension CORSPolicy.Origin {
-    fileprivate init(_ text: String) {
+    /// Returns the patterns for a configured origin. Any port includes the default one, which browsers omit.
+    fileprivate static func all(for text: String) -> [Self] {
+        [Self(text)] + (text.hasSuffix(":*") ? [.exact(String(text.dropLast(2)))] : [])
+    }
+
+    private init(_ text: String) {
         let parts = text.split(separator: "*", omittingEmptySubsequences: false).map(String.init)
         self = parts.count == 2 ? .wildcard(prefix: parts[0], suffix: parts[1]) : .exact(text)
     }

@@ -20,7 +20,7 @@ extension Schema where Value == HeaderEdits {
 
     private static var statuses: SchemaField<[StatusHeaderEdits]> {
         let entries = Schema<[(ClosedRange<Int>, HeaderEdits)]>.byStatus(
-            object(of: responseChanges).checkingNames, from: 101, "a status")
+            object(of: responseChanges).checkingNames, from: 200, "a final status")
         return .optional(
             "statuses", entries.map(write: { _ in "{}" }) { $0.map(StatusHeaderEdits.init) }, default: [],
             "Further edits, keyed by status code or range. If several match, the narrowest range wins."

@@ -27,11 +27,19 @@ extension Route {
         if upstreams.isEmpty, behavior.errors.contains(where: \.replacesBackendErrors) {
             warnings.append(("errors", "backends has no effect, because the route has no backend", "remove backends"))
         }
-        if let cors = behavior.cors,
-            let line = behavior.responseHeaders.allLines.first(where: { cors.isSoleSource(of: $0.name) })
-        {
-            warnings.append(
-                ("responseHeaders", "\(line.name) has no effect, because cors sets it", "configure it in cors"))
+        if let cors = behavior.cors {
+            let edits = behavior.responseHeaders
+            let names = edits.allLines.map(\.name) + edits.remove + edits.byStatus.flatMap(\.edits.remove)
+            if let name = names.first(where: cors.isSoleSource) {
+                warnings.append(
+                    ("responseHeaders", "\(name) has no effect, because cors sets it", "configure it in cors"))
+            }
+            if cors.credentials,
+                [cors.methods, cors.headers, cors.exposedHeaders].contains(where: { $0?.contains("*") == true })
+            {
+                let hint = "omit methods and headers to allow all, and list the exposed headers"
+                warnings.append(("cors", "with credentials, browsers do not read \"*\" as a wildcard", hint))
+            }
         }
         if behavior.rewrite.cookies == false, !behavior.rewrite.changesRequests {
             warnings.append(("rewrite", "cookies has no effect, because nothing is rewritten", "remove cookies"))

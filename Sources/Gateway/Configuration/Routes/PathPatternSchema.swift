@@ -75,6 +75,9 @@ extension PathPattern.Segment {
     }
 
     private static func check(regex: String) throws(SchemaValueError) {
+        if regex.isEmpty {
+            throw SchemaValueError(message: "an empty regex matches no segment", hint: "remove the colon, as in {id}")
+        }
         if ["int", "long", "uuid", "guid", "str", "string", "slug"].contains(regex) {
             throw SchemaValueError(
                 message: "\(quoted(regex)) is read as a regular expression, not as a type",

@@ -115,6 +115,10 @@ struct RouteInheritance {
         let overriddenNames = Set(overrides.flatMap { headerNames(in: $0.value) })
         var result = overrides
         for var member in base {
+            if member.key == "statuses", let index = result.firstIndex(where: { $0.key == member.key }) {
+                result[index].value = mergedStatuses(result[index].value, over: member.value)
+                continue
+            }
             switch member.value.content {
             case .object(let lines):
                 member.value.content = .object(lines.filter { !overriddenNames.contains($0.key.lowercased()) })
@@ -136,6 +140,21 @@ struct RouteInheritance {
             }
         }
         return result
+    }
+
+    /// Merges the header edits of each status or range that both have.
+    private static func mergedStatuses(_ overrides: JSON5Value, over base: JSON5Value) -> JSON5Value {
+        guard case .object(var members) = overrides.content, case .object(let others) = base.content else {
+            return overrides
+        }
+        for other in others {
+            if let index = members.firstIndex(where: { $0.key == other.key }) {
+                members[index].value = merged(members[index].value, over: other.value, of: "responseHeaders")
+            } else {
+                members.append(other)
+            }
+        }
+        return JSON5Value(content: .object(members), offset: overrides.offset, end: overrides.end)
     }
 
     /// Returns the lowercase header names in the value of a header edit's `set`, `add`, `remove` or `keep` key.

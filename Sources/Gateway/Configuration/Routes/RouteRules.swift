@@ -43,6 +43,15 @@ extension GatewayConfiguration {
 }
 
 extension RouteBehavior {
+    /// Whether the route caches responses to credentials that it builds from other parts of the request.
+    var cachesDerivedCredentials: Bool {
+        cache != nil
+            && requestHeaders.lines.contains { line in
+                ["authorization", "cookie"].contains(line.name.lowercased())
+                    && line.value.captures.contains { $0.source != .pathParameter }
+            }
+    }
+
     /// The settings that shape a response without restricting access or needing a backend.
     var forUnmatchedRequests: RouteBehavior {
         RouteBehavior(responseHeaders: responseHeaders, securityHeaders: securityHeaders, cors: cors, errors: errors)

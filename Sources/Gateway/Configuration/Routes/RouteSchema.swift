@@ -21,6 +21,10 @@ extension Schema where Value == Route {
         at: "splitCookie", { $0.splitCookie == nil || $0.upstreams.count > 1 },
         message: "the route has no split", hint: "add split, or use sticky in the upstream to keep clients on a backend"
     ).rule(
+        at: "requestHeaders", { !$0.behavior.cachesDerivedCredentials },
+        message: "credentials come from a placeholder, so the cache would give one user's response to the others",
+        hint: "set cache: false on this route"
+    ).rule(
         at: "everyHost", { !$0.everyHost || $0.hosts == [.any] },
         message: "the route has its own host", hint: "remove host or everyHost"
     ).rule(

@@ -25,7 +25,9 @@ import Testing
         ("path: '/', rewrite: '/a{rest}'", "rewrite: { path"),
         ("path: '/', redirect: { to: '/{header}' }", "{header}[name]"),
         ("path: '/', rewrite: { path: '/a', replacePrefix: '/b' }", "only one of them"),
-        ("path: '/', splitCookie: 'a'", "no split"),
+        ("path: '/', splitCookie: 'a'", "no split"), ("path: '/{id:}'", "empty regex"),
+        ("path: '/', responseHeaders: { statuses: { '101': {} } }", "final status"),
+        ("path: '/', cache: true, requestHeaders: { set: { Authorization: '{cookie}[a]' } }", "cache: false"),
         ("path: '/', cors: { origins: ['https://a*.org'] }", "not an origin"),
         ("path: '/', cors: { origins: ['null'], credentials: true }", "any website"),
     ])
@@ -47,6 +49,14 @@ import Testing
     func warnsAboutVariablesOfOtherGateways(keys: String, hint: String) throws {
         let loaded = try load("path: '/', \(keys)")
         #expect(loaded.warnings.map { $0.hint.contains(hint) } == [true] && loaded.levelRequirement?.level == .second)
+    }
+
+    @Test(arguments: [
+        ("cors: true, responseHeaders: { remove: ['Access-Control-Allow-Origin'] }", "cors sets it"),
+        ("cors: { origins: ['https://a.test'], credentials: true, headers: ['*'] }", "as a wildcard"),
+    ])
+    func warnsAboutIneffectiveCORSSettings(keys: String, message: String) throws {
+        #expect(try load("path: '/', \(keys)").warnings.map { $0.message.contains(message) } == [true])
     }
 
     @Test func textWithBracesAndDollarsStaysText() throws {

@@ -132,4 +132,31 @@ import Testing
         #expect(try harness.request("/", method: "POST", body: "longer").status == 200)
         #expect(try harness.request("/small", method: "POST", body: "longer").status == 413)
     }
+
+    @Test func editsOfOneStatusAreInheritedHeaderByHeader() throws {
+        let harness = try RouteHarness(
+            file: "{ path: '/', upstream: 'main', responseHeaders: { statuses: { '200': { set: { A: 'own' } } } } }",
+            "routeDefaults: { responseHeaders: { statuses: { '200': { set: { a: '1', B: '2' } } } } }")
+        let response = try harness.request("/")
+        #expect(response.all("A") == ["own"] && response["B"] == "2")
+    }
+
+    @Test func anErrorPageHasOneRequestID() throws {
+        let harness = try RouteHarness(
+            file: "{ path: '/', upstream: 'main', errors: { '404': { body: '{requestId}', backends: true } } }",
+            status: 404, responding: "x-request-id: other\r\nContent-Length: 0\r\n\r\n")
+        let response = try harness.request("/")
+        #expect(response.all("X-Request-Id") == [response.text])
+    }
+
+    @Test(arguments: [
+        ("https://pr-1.a.test", true), ("https://pr-1.users.a.test", false), ("https://x.y.b.test", true),
+        ("http://localhost", true), ("http://localhost:3000", true), ("http://localhost.a.test", false),
+    ])
+    func anAsteriskInAnOriginCoversOnlyItsPart(origin: String, isAllowed: Bool) throws {
+        let origins = "['https://pr-*.a.test', 'https://*.b.test', 'http://localhost:*']"
+        let harness = try RouteHarness(file: "{ path: '/', upstream: 'main', cors: { origins: \(origins) } }")
+        let response = try harness.request("/", fields: ["Origin: \(origin)"])
+        #expect(response["Access-Control-Allow-Origin"] == (isAllowed ? origin : nil))
+    }
 }

@@ -103,7 +103,8 @@ import Testing
         ("https://inner.test/login", "\(TestPKI.isTLSForced ? "" : "https://shop.test")/app/login"),
         ("http://127.0.0.1/x", "/app/x"), ("http://127.0.0.1:99/x", "http://127.0.0.1:99/x"),
         ("https://else.test/login", "https://else.test/login"), ("//else.test/x", "//else.test/x"), ("next", "next"),
-        ("http://inner.test//else.test", "/app/else.test"), ("mailto:a@b.test", "mailto:a@b.test"),
+        ("http://inner.test:80/x", "/app/x"), ("http://inner.test//else.test", "/app/else.test"),
+        ("mailto:a@b.test", "mailto:a@b.test"),
     ])
     func rewritesLocationOfBackendRedirects(location: String, translated: String) throws {
         let harness = try RouteHarness(
@@ -127,6 +128,9 @@ import Testing
             "path: '/p/{id}', rewrite: { path: '/i.php?id={id}' }", "/p/1&admin=1%20?b=2",
             "/i.php?id=1%26admin%3D1%20&b=2"
         ),
+        ("path: '/q', rewrite: { path: '/i.php?p={rest}' }", "/q/a&b+c%20", "/i.php?p=/a%26b%2Bc%20"),
+        ("path: '/u/{id}', rewrite: { path: '/{id}' }", "/u/%37%2B%2541", "/7%2B%2541"),
+        ("path: '/u/{id:.+}', rewrite: { path: '/{id}' }", "/u/a;b", "/a%3Bb"),
         ("path: '/API', caseSensitive: false, rewrite: '/v2'", "/aPi/Users", "/v2/Users"),
     ])
     func rewritesWithOneSlashAtEachJoint(route: String, target: String, sent: String) throws {
@@ -141,6 +145,10 @@ import Testing
         ("'/'", "Location: https://shop.test:8443/realms/x", "https://shop.test:8443/realms/x"),
         ("'/'", "Location: http://BACKEND/x", "/app/x"), ("'/'", "Location: http://shop.test:PORT/x", "/app/x"),
         ("'/'", "Content-Location: /x", "/app/x"), ("'/'", "Refresh: 5; url=/x", "5; url=/app/x"),
+        ("'/'", "Location: https://shop.test:443/login", "https://shop.test:443/app/login"),
+        ("'/'", "Refresh: 0; URL = '/x'", "0; URL = '/app/x'"), ("'/'", "Refresh: 0;/x?a=/b", "0;/app/x?a=/b"),
+        ("'/v2'", "Refresh: 0; url=\"/v2\"", "0; url=\"/app\""), ("'/'", "Refresh: 5", "5"),
+        ("'/'", "Set-Cookie: a=1; Path = / ; Secure", "a=1; Path=/app; Secure"),
         ("'/v2/'", "Location: /v2/cart", "/app/cart"), ("'/app/v2'", "Location: /app/v2/x", "/app/x"),
         ("{ path: '/v2{rest}' }", "Location: /v2/x", "/app/x"), ("{ path: '/fixed' }", "Location: /fixed", "/fixed"),
         ("{ replacePrefix: '/', locations: false }", "Location: /x", "/x"),
@@ -154,6 +162,14 @@ import Testing
                 "{ path: '/app', upstream: 'main', rewrite: \(rewrite) }, { path: '/sso', respond: {} }, { path: '/', respond: {} }",
             responding: "\(line)\r\nContent-Length: 0\r\n\r\n")
         #expect(try harness.request("/app/y").all(String(line.prefix { $0 != ":" })) == [expected])
+    }
+
+    @Test(arguments: ["/v2/\\else.test", "/v2/\t/else.test", "http://BACKEND/\\else.test", "/v2//\\/else.test"])
+    func aTranslatedPathNeverNamesAHost(location: String) throws {
+        let harness = try RouteHarness(
+            file: "{ path: '/', upstream: 'main', rewrite: '/v2' }", status: 302,
+            responding: "Location: \(location)\r\nContent-Length: 0\r\n\r\n")
+        #expect(try harness.request("/x")["Location"] == "/else.test")
     }
 
     @Test func translatesPrefixesWithParameters() throws {

@@ -46,6 +46,17 @@ import Testing
         #expect(try match(["path: '/a/b', priority: -1", "path: '/'"], "/a/b")?.route == 1)
     }
 
+    @Test(arguments: [
+        ("path: '/a'", true), ("path: '/{x}'", true), ("path: '/A', caseSensitive: false", true),
+        ("path: '/a/id'", false), ("path: '/a/{x:[a-z]+}'", false), ("path: '/a/{x}', pathType: 'exact'", false),
+        ("path: '/a', match: { methods: ['GET'] }", false), ("host: 'a.test'", false),
+    ])
+    func warnsIfAPriorityHidesARoute(keys: String, isHidden: Bool) throws {
+        let routes = "{ upstream: 'a', path: '/a/{id}' }, { upstream: 'a', priority: 1, \(keys) }"
+        let warnings = try RouteFile.read(routes, RouteFile.upstreams).unreachableRouteWarnings
+        #expect(warnings.map { $0.contains("higher priority") } == (isHidden ? [true] : []))
+    }
+
     @Test func matchesCookiesAndClients() throws {
         let routes = [
             "path: '/'", "path: '/', match: { clients: ['10.0.0.0/8'] }",

@@ -11,7 +11,7 @@ struct CompiledCORSPolicy {
         var isWildcard: Bool
 
         /// Whether `origin` matches the pattern. A wildcard matches only unreserved characters, so it cannot cover a
-        /// delimiter that ends the host.
+        /// delimiter that ends the host. It covers several labels only if it is a whole label itself.
         func matches(_ origin: UnsafeRawBufferPointer) -> Bool {
             guard isWildcard else {
                 return origin.count == suffix.count && origin.equalsIgnoringCase(0..<suffix.count, suffix)
@@ -20,7 +20,10 @@ struct CompiledCORSPolicy {
             guard suffixStart > prefix.count, origin.equalsIgnoringCase(0..<prefix.count, prefix),
                 origin.equalsIgnoringCase(suffixStart..<origin.count, suffix)
             else { return false }
-            return origin[prefix.count..<suffixStart].allSatisfy { ASCIICharacterSet.unreserved.contains($0) }
+            let isWholeLabel = prefix.last == .slash && suffix.first == .period
+            return origin[prefix.count..<suffixStart].allSatisfy {
+                ASCIICharacterSet.unreserved.contains($0) && (isWholeLabel || $0 != .period)
+            }
         }
     }
 

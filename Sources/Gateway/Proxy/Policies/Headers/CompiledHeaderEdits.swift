@@ -7,6 +7,26 @@ struct CompiledHeaderEdits {
         /// The field name, followed by a colon and a space.
         var name: UnsafeRawBufferPointer
         var value: CompiledTemplate
+        var syntax: ValueSyntax
+    }
+
+    /// What placeholders must not be able to change in a header's value.
+    private enum ValueSyntax {
+        case plain, setCookie, url
+
+        init(_ line: HeaderLine) {
+            let startsWithKnownOrigin =
+                switch line.value.parts.first {
+                case .text(let text): !text.hasPrefix("//")
+                case .variable: true
+                case .capture, nil: false
+                }
+            switch line.name.lowercased() {
+            case "set-cookie": self = .setCookie
+            case "location" where startsWithKnownOrigin: self = .url
+            default: self = .plain
+            }
+        }
     }
 
     let droppedNames: FieldNameSet
@@ -22,7 +42,11 @@ struct CompiledHeaderEdits {
         droppedNames = FieldNameSet(changes.remove + changes.set.map(\.name), in: arena)
         addedNames = FieldNameSet(changes.lines.map(\.name), in: arena)
         lines = arena.copy(
-            changes.lines.map { Line(name: arena.copy("\($0.name): "), value: CompiledTemplate($0.value, in: arena)) })
+            changes.lines.map {
+                Line(
+                    name: arena.copy("\($0.name): "), value: CompiledTemplate($0.value, in: arena),
+                    syntax: ValueSyntax($0))
+            })
         needsVariables = !lines.allSatisfy(\.value.isConstant)
         let texts = changes.lines.map { "\($0.name): \($0.value.texts.joined())\r\n" }
         constantLines = needsVariables ? .empty : arena.copy(texts.joined())
@@ -42,7 +66,11 @@ struct CompiledHeaderEdits {
         guard needsVariables else { return output.write(constantLines) }
         for line in lines {
             output.write(line.name)
-            line.value.write(variables, as: .plain, to: &output)
+            switch line.syntax {
+            case .plain: line.value.write(variables, as: .plain, to: &output)
+            case .setCookie: line.value.write(variables, as: .setCookie, to: &output)
+            case .url: if let variables { line.value.writeURL(variables, to: &output) }
+            }
             output.write("\r\n")
         }
     }

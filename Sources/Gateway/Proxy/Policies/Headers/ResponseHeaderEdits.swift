@@ -41,11 +41,20 @@ struct ResponseHeaderEdits {
     struct Variant {
         let edits: CompiledHeaderEdits
         let replacedFields: GatewayFields
+        /// The escaping that a local response's body needs because these edits change its type, or nil if they do not.
+        let bodyEscaping: EscapingContext?
 
         fileprivate init(_ edits: HeaderEdits, in arena: MemoryArena) {
             self.edits = CompiledHeaderEdits(edits, in: arena)
             let names = edits.remove + edits.set.map(\.name)
             replacedFields = GatewayFields(names.compactMap { GatewayFields.byName[$0.lowercased()] })
+            // Browsers may take a body for HTML if it has no type, or one that the request chose.
+            let type = edits.lines.last { $0.name.lowercased() == "content-type" }?.value
+            if let type, type == Template(type.texts.joined()) {
+                bodyEscaping = EscapingContext(contentType: type.texts.joined())
+            } else {
+                bodyEscaping = edits.editedNames.contains("content-type") ? .html : nil
+            }
         }
     }
 
@@ -80,6 +89,15 @@ struct ResponseHeaderEdits {
     }
 
     var needsVariables: Bool { cases.contains { $0.content.pointee.edits.needsVariables } }
+
+    /// Returns whether the lines for every status fit into `buffer`, with room to spare for those of other policies.
+    func fit(_ variables: RequestVariables, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+        cases.allSatisfy { match in
+            var output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: buffer.dropLast(4096)))
+            match.content.pointee.edits.write(variables, to: &output)
+            return output.count != nil
+        }
+    }
 
     func variant(for status: UInt16, from origin: Origin) -> UnsafePointer<Variant> {
         var match = cases.baseAddress!

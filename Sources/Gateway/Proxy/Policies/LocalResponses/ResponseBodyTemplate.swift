@@ -15,8 +15,9 @@ struct ResponseBodyTemplate {
 
     var isConstant: Bool { body.isConstant }
 
-    func write(_ variables: RequestVariables?, to output: inout HeadWriter) {
-        body.write(variables, as: escaping, to: &output)
+    /// - Parameter escaping: The escaping for the type that the response really has, if that is not `contentType`.
+    func write(_ variables: RequestVariables?, as escaping: EscapingContext?, to output: inout HeadWriter) {
+        body.write(variables, as: escaping ?? self.escaping, to: &output)
     }
 }
 

@@ -52,8 +52,11 @@ struct LocationHeaderURL {
         }
     }
 
-    /// The port, or nil if the URL has none.
-    var port: UInt16? { Self.port(of: authority) }
+    /// The port, or nil if the URL has none or that of its scheme, which means the same (RFC 3986 section 6.2.3).
+    var port: UInt16? {
+        let port = Self.port(of: authority)
+        return port == (isSecure ? 443 : 80) ? nil : port
+    }
 
     static func port(of authority: Slice<UnsafeRawBufferPointer>) -> UInt16? {
         let digits = authority[hostName(authority).endIndex...].dropFirst()

@@ -45,17 +45,18 @@ struct ReverseRewrite {
             let (name, value) = (
                 fields[index].name, UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
             )
-            let urlStart = translatesURLs ? Self.urlStart(in: fields[index], of: source) : nil
+            let url = translatesURLs ? Self.urlRange(in: fields[index], of: source) : nil
             // A value that is folded over several lines (obs-fold) is left to `ResponseHeadWriter`, which unfolds it.
-            guard urlStart != nil || translatesCookies && source.equalsIgnoringCase(name, "set-cookie"),
+            guard url != nil || translatesCookies && source.equalsIgnoringCase(name, "set-cookie"),
                 !value.contains(.lineFeed)
             else { continue }
             output.write(name, of: source)
             output.write(": ")
             withPrefixes(context.variables) { prefixes in
-                guard let urlStart else { return write(cookie: value, prefixes, &output) }
-                output.write(0..<urlStart, of: value)
-                write(url: UnsafeRawBufferPointer(rebasing: value[urlStart...]), prefixes, context, &output)
+                guard let url else { return write(cookie: value, prefixes, &output) }
+                output.write(0..<url.lowerBound, of: value)
+                write(url: UnsafeRawBufferPointer(rebasing: value[url]), prefixes, context, &output)
+                output.write(url.upperBound..<value.count, of: value)
             }
             output.write("\r\n")
             fields.drop(index)
@@ -67,24 +68,36 @@ struct ReverseRewrite {
         _ backend: SocketAddress?, in fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer
     ) -> Bool {
         for index in 0..<count {
-            guard let start = urlStart(in: fields[index], of: source),
-                let url = LocationHeaderURL(
-                    UnsafeRawBufferPointer(rebasing: source[fields[index].value.range].dropFirst(start)))
+            let value = UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
+            guard let range = urlRange(in: fields[index], of: source),
+                let url = LocationHeaderURL(UnsafeRawBufferPointer(rebasing: value[range]))
             else { continue }
             if url.hasHost(backend?.ip) || url.port != nil && url.port == backend?.port { return true }
         }
         return false
     }
 
-    /// Returns the offset of the URL in the field's value, or nil if the field has none.
-    private static func urlStart(in field: HeaderField, of source: UnsafeRawBufferPointer) -> Int? {
+    /// Returns the range of the URL in the field's value, or nil if the field has none.
+    private static func urlRange(in field: HeaderField, of source: UnsafeRawBufferPointer) -> Range<Int>? {
+        let value = UnsafeRawBufferPointer(rebasing: source[field.value.range])
         if source.equalsIgnoringCase(field.name, "location")
             || source.equalsIgnoringCase(field.name, "content-location")
         {
-            return 0
+            return value.indices
         }
-        guard source.equalsIgnoringCase(field.name, "refresh") else { return nil }
-        return source[field.value.range].firstIndex(of: UInt8(ascii: "=")).map { $0 + 1 - field.value.start }
+        return source.equalsIgnoringCase(field.name, "refresh") ? urlRange(inRefresh: value) : nil
+    }
+
+    /// The URL follows the delay, and both `url=` and quotes are optional (HTML Standard, "shared declarative refresh
+    /// steps").
+    private static func urlRange(inRefresh value: UnsafeRawBufferPointer) -> Range<Int> {
+        var url = value.drop { 0x30...0x39 ~= $0 || $0 == .period }
+            .drop { $0.isWhitespace || $0 == .semicolon || $0 == UInt8(ascii: ",") }
+        if let assigned = url.assignedValue(of: "url") { url = assigned }
+        if let quote = url.first, quote == UInt8(ascii: "'") || quote == UInt8(ascii: "\"") {
+            url = url.dropFirst().prefix { $0 != quote }
+        }
+        return url.startIndex..<url.endIndex
     }
 
     private func withPrefixes(_ variables: RequestVariables, _ body: (Prefixes) -> Void) {
@@ -143,7 +156,7 @@ struct ReverseRewrite {
     }
 
     /// Translates a backend path, which may include a query, to the public path. The result starts with exactly one
-    /// slash, since two would name a host.
+    /// slash, since two would name a host. Browsers read a backslash as a slash, and ignore tabs.
     private func write(path: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ output: inout HeadWriter) {
         var rest = path[...]
         var needsSlash = true
@@ -157,7 +170,7 @@ struct ReverseRewrite {
             needsSlash = prefixes.client.isEmpty || rest.first == .slash
         }
         if needsSlash { output.write(.slash) }
-        output.write(UnsafeRawBufferPointer(rebasing: rest.drop { $0 == .slash }))
+        output.write(UnsafeRawBufferPointer(rebasing: rest.drop { $0 == .slash || $0 == .backslash || $0 == 0x09 }))
     }
 
     // MARK: Cookies
@@ -177,19 +190,31 @@ struct ReverseRewrite {
     }
 
     private func write(attribute: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ output: inout HeadWriter) {
-        let text = UnsafeRawBufferPointer(rebasing: attribute.drop { $0.isWhitespace })
-        if text.startsIgnoringCase(with: "domain="), !host.isEmpty {
-            let domain = UnsafeRawBufferPointer(rebasing: text.dropFirst(7).drop { $0 == .period })
+        let text = attribute.drop { $0.isWhitespace }
+        if !host.isEmpty, let value = text.assignedValue(of: "domain") {
+            let domain = UnsafeRawBufferPointer(rebasing: value.drop { $0 == .period })
             if domain.isEqualIgnoringCase(to: UnsafeRawBufferPointer(rebasing: LocationHeaderURL.hostName(host[...]))) {
                 return
             }
         }
         output.write(.semicolon)
-        guard text.startsIgnoringCase(with: "path=/") else { return output.write(attribute) }
+        guard let value = text.assignedValue(of: "path"), value.first == .slash else { return output.write(attribute) }
         output.write(" Path=")
-        let path = UnsafeRawBufferPointer(rebasing: text.dropFirst(5))
+        let path = UnsafeRawBufferPointer(rebasing: value)
         // A cookie for `/app/` would not be sent for `/app` itself.
         let isRoot = path.count == 1 && prefixes.backend?.isEmpty == true && !prefixes.client.isEmpty
         if isRoot { output.write(prefixes.client) } else { write(path: path, prefixes, &output) }
+    }
+}
+
+extension Slice<UnsafeRawBufferPointer> {
+    /// Returns the value of `name = value` without surrounding whitespace, or nil if the text has another form.
+    fileprivate func assignedValue(of name: StaticString) -> Self? {
+        guard UnsafeRawBufferPointer(rebasing: self).startsIgnoringCase(with: name) else { return nil }
+        let assignment = dropFirst(name.utf8CodeUnitCount).drop { $0.isWhitespace }
+        guard assignment.first == UInt8(ascii: "=") else { return nil }
+        var value = assignment.dropFirst().drop { $0.isWhitespace }
+        while value.last?.isWhitespace == true { value = value.dropLast() }
+        return value
     }
 }

@@ -11,6 +11,10 @@ enum EscapingContext {
     case pathSegment
     /// Percent-encoded data is inserted into a URL as one component.
     case encodedComponent
+    /// A percent-encoded path is inserted into the value of a query parameter.
+    case pathInQuery
+    /// The request data is inserted into `Set-Cookie`, where a semicolon would start an attribute.
+    case setCookie
     case html
     case json
     /// The request data is inserted into the value of the `grpc-message` field.
@@ -32,6 +36,9 @@ enum EscapingContext {
         case .queryParameter: ASCIICharacterSet.unreserved.contains(byte)
         case .pathSegment: ASCIICharacterSet.urlSafe.contains(byte) && byte != .semicolon
         case .encodedComponent: ASCIICharacterSet.unreserved.contains(byte) || byte == .percent
+        case .pathInQuery:
+            ASCIICharacterSet.urlSafe.contains(byte) && byte != UInt8(ascii: "&") && byte != UInt8(ascii: "+")
+        case .setCookie: byte < 0x80 && byte != .semicolon
         case .html, .json: ASCIICharacterSet.markupSafe.contains(byte)
         case .grpcMessage: 0x20..<0x7f ~= byte && byte != .percent
         }
@@ -49,7 +56,8 @@ extension HeadWriter {
                 write(.percent, hexadecimal: byte)
             } else {
                 switch context {
-                case .plain, .url, .queryParameter, .pathSegment, .encodedComponent, .grpcMessage:
+                case .plain, .url, .queryParameter, .pathSegment, .encodedComponent, .pathInQuery, .setCookie,
+                    .grpcMessage:
                     write(.percent, hexadecimal: byte)
                 case .html:
                     write("&#")

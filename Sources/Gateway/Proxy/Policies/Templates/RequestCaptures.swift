@@ -9,6 +9,7 @@ struct RequestCaptures {
         var source: Template.Capture.Source
         var name: UnsafeRawBufferPointer
         var segment = 0
+        var regex: UnsafePointer<CompiledRegex>?
     }
 
     /// What precedes each value in a request's copy.
@@ -26,7 +27,10 @@ struct RequestCaptures {
         }
         let parameters = path.parameters.map { name, index in
             Capture(
-                key: Self.key(of: .init(.pathParameter, name)), source: .pathParameter, name: .empty, segment: index)
+                key: Self.key(of: .init(.pathParameter, name)), source: .pathParameter, name: .empty, segment: index,
+                regex: path.segments[index].regex.map { source in
+                    arena.shared(for: source) { CompiledRegex(source: source, in: arena) }
+                })
         }
         if named.isEmpty, parameters.isEmpty { return nil }
         captures = arena.copy(parameters + named)
@@ -34,7 +38,8 @@ struct RequestCaptures {
 
     static func key(of capture: Template.Capture) -> UInt64 { StableHash.hash(capture.description) }
 
-    /// Copies the values as the client wrote them. A value that the request lacks is empty.
+    /// Copies the values as the client wrote them, except that path parameters lose needless escapes, so that backends
+    /// get the value that was matched. A value that the request lacks is empty.
     func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         to output: inout HeadWriter
@@ -43,8 +48,7 @@ struct RequestCaptures {
             let value: UnsafeRawBufferPointer? =
                 switch capture.source {
                 case .pathParameter:
-                    RawPathPrefixLocator.segment(
-                        capture.segment, of: UnsafeRawBufferPointer(rebasing: source[head.path.range]))
+                    Self.value(of: capture, inPath: UnsafeRawBufferPointer(rebasing: source[head.path.range]))
                 case .header: head.value(of: capture.name, in: source, fields)
                 case .arg:
                     DecodedQueryComponent.value(
@@ -52,9 +56,21 @@ struct RequestCaptures {
                 case .cookie: head.cookie(capture.name, in: source, fields)
                 }
             guard let value else { continue }
-            withUnsafeBytes(of: RecordHeader(key: capture.key, count: value.count)) { output.write($0) }
-            output.write(value)
+            let decoded = capture.source == .pathParameter && value.contains(.percent) ? DecodedSegment(value) : nil
+            let count = decoded?.count { _ in true } ?? value.count
+            withUnsafeBytes(of: RecordHeader(key: capture.key, count: count)) { output.write($0) }
+            if let decoded { for byte in decoded { output.write(byte) } } else { output.write(value) }
         }
+    }
+
+    /// A segment such as `7;jsessionid=1` can get a route whose regex matches only the part before the semicolon; see
+    /// `PathAmbiguityCheck.shouldReroute`.
+    private static func value(of capture: Capture, inPath path: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        let segment = RawPathPrefixLocator.segment(capture.segment, of: path)
+        guard let regex = capture.regex, let end = segment.firstIndex(of: .semicolon),
+            !regex.pointee.matches(DecodedSegment(segment), ignoringCase: true)
+        else { return segment }
+        return UnsafeRawBufferPointer(rebasing: segment[..<end])
     }
 
     /// Returns the value for `key` among the bytes that `write` produced.
@@ -66,5 +82,21 @@ struct RequestCaptures {
             if header.key == key { return UnsafeRawBufferPointer(rebasing: records[offset - header.count..<offset]) }
         }
         return .empty
+    }
+}
+
+/// Lazily decodes the escapes of unreserved characters in a path segment (RFC 3986 section 6.2.2.2).
+private struct DecodedSegment: Sequence, IteratorProtocol {
+    private var rest: Slice<UnsafeRawBufferPointer>
+
+    init(_ segment: UnsafeRawBufferPointer) { rest = segment[...] }
+
+    mutating func next() -> UInt8? {
+        guard let byte = rest.popFirst() else { return nil }
+        guard byte == .percent, let high = rest.first?.hexadecimalValue,
+            let low = rest.dropFirst().first?.hexadecimalValue, ASCIICharacterSet.unreserved.contains(high << 4 | low)
+        else { return byte }
+        rest = rest.dropFirst(2)
+        return high << 4 | low
     }
 }

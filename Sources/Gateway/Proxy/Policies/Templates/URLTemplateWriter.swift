@@ -72,7 +72,10 @@ struct URLTemplateWriter {
         }
         output.write(UnsafeRawBufferPointer(rebasing: text))
         lastByte = text.last ?? lastByte
-        if text.contains(.questionMark) { section = .query }
+        // A fragment starts over, because single-page applications put a path and a query of their own there.
+        if let last = text.last(where: { $0 == .questionMark || $0 == UInt8(ascii: "#") }) {
+            section = last == .questionMark ? .query : .path
+        }
     }
 
     private mutating func write(path: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
@@ -82,7 +85,7 @@ struct URLTemplateWriter {
         case .pathStart, .path: text = joined(text)
         case .query: break
         }
-        output.write(UnsafeRawBufferPointer(rebasing: text), as: .url)
+        output.write(UnsafeRawBufferPointer(rebasing: text), as: section == .query ? .pathInQuery : .url)
         lastByte = text.last ?? lastByte
     }
 

@@ -4,26 +4,43 @@ import Model
 /// Detects routes that no request can reach. Such routes are harmless but almost certainly a mistake.
 extension GatewayConfiguration {
     package var unreachableRouteWarnings: [String] {
-        let mayCollide = routes.contains { !BackendPathInterpretation(affectingPathsOf: $0).isEmpty }
+        let mayCollide = routes.contains {
+            $0.priority != 0 || !BackendPathInterpretation(affectingPathsOf: $0).isEmpty
+        }
         let finder = mayCollide ? StandaloneRouteMatcher(routes, rateLimits: rateLimits) : nil
         return routes.enumerated().compactMap { index, route in
             let problem =
                 reasonForNoRequests(route).map { "gets no requests: \($0)" }
-                ?? finder.flatMap { rejectedPathWarning(of: index, $0) }
+                ?? finder.flatMap { priorityWarning(of: route, $0) ?? rejectedPathWarning(of: index, $0) }
             return problem.map { "routes[\(index)] (\(route.label)) \($0)" }
         }
+    }
+
+    /// Returns a warning if a route with a higher priority takes all requests for one of the route's paths, and so
+    /// escapes its access rules.
+    private func priorityWarning(of route: Route, _ finder: StandaloneRouteMatcher) -> String? {
+        for path in route.paths {
+            let pattern = PathPattern(path)
+            var sample = pattern
+            for (name, index) in pattern.parameters { sample.segments[index] = .literal(name) }
+            guard let request = try? SyntheticRequest(method: "GET", url: "http://\(route.hosts[0].sample)\(sample)"),
+                let match = finder.find(request, listener: route.listeners.first ?? "")
+            else { continue }
+            let winner = routes[match.route]
+            guard winner.priority > route.priority, winner.covers(pattern, of: route, with: match.path) else {
+                continue
+            }
+            return "gets no requests for \(path): routes[\(match.route)] (\(winner.label)) matches all of them and has "
+                + "a higher priority"
+        }
+        return nil
     }
 
     /// Returns a warning if requests for the route's own path are rejected as ambiguous. That happens to an unprotected
     /// `/Docs` next to a protected `/docs`, because a backend may ignore case.
     private func rejectedPathWarning(of index: Int, _ finder: StandaloneRouteMatcher) -> String? {
         let route = routes[index]
-        let host =
-            switch route.hosts[0] {
-            case .exact(let name): name
-            case .wildcard(let suffix): "host.\(suffix)"
-            case .any: "host.invalid"
-            }
+        let host = route.hosts[0].sample
         let (method, listener) = (route.match.methods.first ?? "GET", route.listeners.first ?? "")
         for path in route.paths where PathPattern(path).parameters.isEmpty {
             guard let request = try? SyntheticRequest(method: method, url: "http://\(host)\(path)"),
@@ -54,5 +71,30 @@ extension GatewayConfiguration {
             return "its path does not match \(source)"
         }
         return nil
+    }
+}
+
+extension HostPattern {
+    /// A host that the pattern matches.
+    fileprivate var sample: String {
+        switch self {
+        case .exact(let name): name
+        case .wildcard(let suffix): "host.\(suffix)"
+        case .any: "host.invalid"
+        }
+    }
+}
+
+extension Route {
+    /// Returns whether this route matches every request for a path of `other`, given that its path at `index`
+    /// matches one.
+    fileprivate func covers(_ path: PathPattern, of other: Route, with index: Int) -> Bool {
+        match == .all && (hosts.contains(.any) || Set(hosts).isSuperset(of: other.hosts))
+            && (listeners.isEmpty || !other.listeners.isEmpty && Set(listeners).isSuperset(of: other.listeners))
+            && (pathType == .prefix || other.pathType == .exact)
+            && zip(PathPattern(paths[index]).prefixSegments, path.segments).allSatisfy { own, others in
+                own.parameterName != nil && own.regex == nil
+                    || others.parameterName == nil && (other.isCaseSensitive || !isCaseSensitive)
+            }
     }
 }

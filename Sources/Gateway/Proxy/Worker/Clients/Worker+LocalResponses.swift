@@ -18,11 +18,12 @@ extension Worker where E: ~Copyable {
         var settings = ResponseHeadWriteOptions(
             framing: responseFraming.framing, announcesClose: responseFraming.announcesClose,
             clientVersion: request.pointee.exchange.request.version, date: date.value)
-        let replacedFields = addHeaderLines(of: localResponse, request, to: &settings.edits)
+        let variant = addHeaderLines(of: localResponse, request, to: &settings.edits)
+        let replacedFields = variant?.pointee.replacedFields ?? []
         if localResponse.status >= 400, errorFormat(of: request) == .grpc {
             return sendGRPCError(localResponse, to: request, settings)
         }
-        let (type, count) = writeLocalBody(of: localResponse, request)
+        let (type, count) = writeLocalBody(of: localResponse, request, as: variant?.pointee.bodyEscaping)
         let isHead = request.pointee.exchange.request.method == .head
         if !isHead { request.pointee.logEntry?.pointee.bodyBytes += UInt64(count) }
         let response = LocalResponseWriter.write(
@@ -37,10 +38,10 @@ extension Worker where E: ~Copyable {
 
     /// Adds the header lines of the listener, of this kind of response and of the route.
     ///
-    /// - Returns: The fields that the route sets or removes, which the gateway must not add.
+    /// - Returns: The route's edits for this response.
     private func addHeaderLines(
         of localResponse: LocalResponse, _ request: UnsafeMutablePointer<Request>, to lines: inout AddedHeaderLines
-    ) -> ResponseHeaderEdits.GatewayFields {
+    ) -> UnsafePointer<ResponseHeaderEdits.Variant>? {
         let origin: ResponseHeaderEdits.Origin = if case .directResponse = localResponse { .content } else { .gateway }
         let variant = request.pointee.plan?.pointee.responseHeaders?.pointee.variant(
             for: localResponse.status, from: origin)
@@ -52,7 +53,7 @@ extension Worker where E: ~Copyable {
             lines.add(UnsafeRawBufferPointer(rebasing: own[kept]))
         }
         lines.add(addedLocalResponseLines(status: localResponse.status, edits, request))
-        return replacedFields
+        return variant
     }
 
     /// Sends an error to a gRPC client, which expects HTTP status 200 with `grpc-status` in the response head.
@@ -107,11 +108,11 @@ extension Worker where E: ~Copyable {
     /// Writes the body of a response that the gateway generates itself: the route's custom text if it has one, or else
     /// the default text in a format that the client accepts.
     private func writeLocalBody(
-        of localResponse: LocalResponse, _ request: UnsafeMutablePointer<Request>
+        of localResponse: LocalResponse, _ request: UnsafeMutablePointer<Request>, as escaping: EscapingContext?
     ) -> (type: UnsafeRawBufferPointer, count: Int) {
         if let text = request.pointee.plan?.pointee.customBody(for: localResponse) {
             var output = HeadWriter(localBodyBuffer)
-            text.write(request.pointee.variables, to: &output)
+            text.write(request.pointee.variables, as: escaping, to: &output)
             if let count = output.count { return (text.contentType, count) }
         }
         if localResponse.isBodiless { return (.empty, 0) }

@@ -81,6 +81,13 @@ extension Worker where E: ~Copyable {
         plan.pointee.cors?.pointee.drop(from: fields, count: count, of: source)
         plan.pointee.securityHeaders?.pointee.drop(from: fields, count: count, of: source)
         for index in 0..<count where !ErrorPages.keeps(fields[index], of: head, source, fields) { fields.drop(index) }
+        // The gateway adds the request's ID itself.
+        if let line = request.pointee.table?.pointee.tracing.field.linePrefix, !request.pointee.requestID.isEmpty {
+            let name = UnsafeRawBufferPointer(rebasing: line.prefix { $0 != .colon })
+            for index in 0..<count where fields[index].name.count == name.count {
+                if source.equalsIgnoringCase(fields[index].name, name) { fields.drop(index) }
+            }
+        }
         var output = localResponseFields
         reverseRewrite(head, source, request, plan, into: &output)
         for index in 0..<count where fields[index].known != .dropped {

@@ -51,7 +51,13 @@ extension Worker where E: ~Copyable {
         if let compression = plan.pointee.compression {
             request.pointee.response.coding = compression.pointee.coding(for: parsed.head, of: parsed.bytes, fields)
         }
-        return plan.pointee.features.isDisjoint(with: [.variables, .rewrite]) || saveVariables(parsed, request)
+        if plan.pointee.features.isDisjoint(with: [.variables, .rewrite]) { return true }
+        guard saveVariables(parsed, request) else { return false }
+        // A client must not be able to make the response lose its headers by sending long values for placeholders.
+        guard request.pointee.steps.variablesBuffer.bytes.count > 1024, let headers = plan.pointee.responseHeaders,
+            let variables = request.pointee.variables
+        else { return true }
+        return headers.pointee.fit(variables, into: scratch.lines)
     }
 
     /// Copies the request's variables out of its head. Returns false if they do not fit.

@@ -90,12 +90,9 @@ public struct UnixSocketPolicy: Hashable, Sendable {
         return root.dropFirst(root.count - 1).first == slash || path.dropFirst(root.count).first == slash
     }
 
-    /// O_PATH, which Glibc's module does not export.
-    private static let pathOnly: Int32 = 0o10000000
-
     /// Returns a descriptor that identifies the file at `path` without opening the file itself.
     private static func locate(_ path: String) throws(SystemError) -> FileDescriptor {
-        let raw = path.withCString { open($0, pathOnly | O_CLOEXEC) }
+        let raw = path.withCString { open($0, clinux_o_path | O_CLOEXEC) }
         guard raw >= 0 else { throw SystemError("connect to", path) }
         return FileDescriptor(owning: raw)
     }

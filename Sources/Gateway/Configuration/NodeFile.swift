@@ -166,7 +166,7 @@ extension NodeConfiguration {
         "DNS servers that resolve the names of backends and peers. Default: those in /etc/resolv.conf.")
 
     private static let socketRootsField: SchemaField<[String]?> = .optional(
-        "socketRoots", Schema<[String]>.array(of: .absolutePath.distinct(), count: 0...64),
+        "socketRoots", Schema<[String]>.array(of: .absoluteDirectory.distinct(), count: 0...64),
         "Directories below which the Unix sockets of backends must lie, after following links. An empty list allows "
             + "none. Default: any socket except gwnode's own."
     ).example("[\"/run/app\"]")

@@ -25,12 +25,8 @@ final class BufferFile: @unchecked Sendable {
     }
 
     deinit {
-        // Closing frees the file's blocks, which can wait for the disk.
-        let free = { @Sendable [descriptor, reservedBytes, storage] in
-            if descriptor >= 0 { close(descriptor) }
-            storage.releaseFile(of: reservedBytes)
-        }
-        if descriptor < 0 || !storage.threads.submit(free) { free() }
+        let release = { @Sendable [reservedBytes, storage] in storage.releaseFile(of: reservedBytes) }
+        if descriptor < 0 { release() } else { storage.threads.close(descriptor, then: release) }
     }
 
     /// Reserves the space for all positions before `end`.

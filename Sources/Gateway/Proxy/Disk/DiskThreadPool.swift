@@ -27,6 +27,8 @@ package final class DiskThreadPool: @unchecked Sendable {
         }
     }
 
+    /// How long a request waits for one job before it fails.
+    static let jobTimeout = Nanoseconds.seconds(30)
     private static let idleSeconds = 10
 
     private let maxThreads: Int
@@ -62,6 +64,16 @@ package final class DiskThreadPool: @unchecked Sendable {
             state.newer.append(job)
             return true
         }
+    }
+
+    /// Closes a file, which can wait for the disk, for example to free its blocks. Only if no job can be queued does the
+    /// calling thread do that itself.
+    func close(_ descriptor: Int32, then completion: @escaping Job) {
+        let job: Job = {
+            Glibc.close(descriptor)
+            completion()
+        }
+        if !submit(job) { job() }
     }
 
     private func run() {

@@ -19,7 +19,7 @@ package final class FileStore: Sendable {
         /// How long a lookup is used, which is how long a change may go unnoticed.
         package var lifetime = Nanoseconds.seconds(1)
         /// How long a request waits for one disk job.
-        package var diskTimeout = Nanoseconds.seconds(30)
+        package var diskTimeout = DiskThreadPool.jobTimeout
 
         package init() {}
     }

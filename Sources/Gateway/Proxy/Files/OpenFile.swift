@@ -23,14 +23,7 @@ final class OpenFile: Sendable {
         self.disk = disk
     }
 
-    deinit {
-        // Closing can wait for the disk too, for example to free a file that has been deleted.
-        let close: DiskThreadPool.Job = { [descriptor, quota] in
-            Glibc.close(descriptor)
-            quota.release(1)
-        }
-        if !disk.submit(close) { close() }
-    }
+    deinit { disk.close(descriptor) { [quota] in quota.release(1) } }
 
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: Int) throws(SystemError) {
         try version.read(descriptor, into: buffer, at: offset)

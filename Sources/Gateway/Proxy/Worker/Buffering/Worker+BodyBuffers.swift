@@ -4,8 +4,6 @@ import Posix
 
 /// What the buffering of requests and of responses have in common: waiting for the disk, failing and releasing.
 extension Worker where E: ~Copyable {
-    /// How long a request waits for one write or read before it fails.
-    private static var diskTimeout: Nanoseconds { .seconds(30) }
 
     /// Whether the request's route buffers the given direction. A gRPC call is exempt, because either side may stream
     /// and wait for the other. That takes HTTP/2, so clients cannot evade buffering for HTTP/1 backends.
@@ -16,7 +14,7 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func awaitDisk(_ request: UnsafeMutablePointer<Request>) {
-        if request.pointee.timer != .disk { setTimer(.disk, request, Self.diskTimeout) }
+        if request.pointee.timer != .disk { setTimer(.disk, request, DiskThreadPool.jobTimeout) }
     }
 
     mutating func handleDiskTimeout(_ request: UnsafeMutablePointer<Request>) {

@@ -15,7 +15,7 @@ extension NodeConfiguration {
     /// Returns warnings about settings of this node that do not suit a gateway configuration, formatted like
     /// `warnings`.
     package func warnings(about gateway: GatewayConfiguration) -> [String] {
-        backendWarnings(for: gateway) + bufferingWarnings(for: gateway)
+        backendWarnings(for: gateway) + bufferingWarnings(for: gateway) + gateway.publishedKeyWarnings
     }
 
     private func bufferingWarnings(for gateway: GatewayConfiguration) -> [String] {
@@ -36,13 +36,7 @@ extension NodeConfiguration {
     package func conflicts(with gateway: GatewayConfiguration) -> [String] {
         unknownListeners(of: gateway) + unusableVirtualAddresses(of: gateway)
             + gateway.listeners.flatMap { conflicts(of: $0, with: gateway.virtualAddresses) }
-            + forbiddenFileRoots(of: gateway)
-    }
-
-    private func forbiddenFileRoots(of gateway: GatewayConfiguration) -> [String] {
-        Set(gateway.routes.compactMap { $0.files?.root }).filter { !fileRootPolicy.allows($0) }.sorted().map { root in
-            "fileRoots: a route serves files from \(root), which this node does not allow; add the directory here"
-        }
+            + refusedFileRoots(of: gateway)
     }
 
     private func unknownListeners(of gateway: GatewayConfiguration) -> [String] {

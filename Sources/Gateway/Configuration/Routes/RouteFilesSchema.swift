@@ -7,7 +7,7 @@ extension Schema where Value == RouteFiles {
 
     private static var root: SchemaField<String> {
         .required(
-            "root", .absoluteDirectory,
+            "root", Schema<String>.absoluteDirectory.withoutPlaceholders,
             "Directory with the files, on every node. The part of the request path after the route's path names the "
                 + "file. The directory must lie within the node file's fileRoots."
         ).example("\"/srv/app\"")
@@ -100,7 +100,14 @@ extension Schema where Value == String {
                     hint: "use \(expected)")
             }
             return names.joined(separator: "/")
-        }
+        }.withoutPlaceholders
+    }
+
+    fileprivate var withoutPlaceholders: Schema {
+        rule(
+            { !$0.utf8.drop { $0 != UInt8(ascii: "{") }.contains(UInt8(ascii: "}")) },
+            message: "has a placeholder, which is not replaced in the paths of files",
+            hint: "write a route for each directory, or let the rest of the request's path name it")
     }
 
     /// Splits a path at its slashes. Returns nil if it is too long or has a control character.

@@ -5,7 +5,7 @@ import TLS
 package struct FileRootPolicy: Equatable, Sendable {
     /// The absolute paths in or below which a route's root must lie.
     package var allowed: [String]
-    /// The paths of the node's own data and keys. No root may contain one or lie within one.
+    /// The paths of the node's own data, keys, gateway file and access log. No root may contain one or lie within one.
     package var secrets: [String]
 
     package init(allowed: [String] = FileRootPolicy.defaultAllowed, secrets: [String] = []) {
@@ -17,6 +17,11 @@ package struct FileRootPolicy: Equatable, Sendable {
 
     /// Whether `root` is allowed as it is written. Its symbolic links may still lead elsewhere.
     package func allows(_ root: String) -> Bool { allowed.contains { Self.path(root, relativeTo: $0) != nil } }
+
+    /// Whether one of two absolute paths is or contains the other.
+    package static func overlap(_ first: String, _ second: String) -> Bool {
+        path(first, relativeTo: second) != nil || path(second, relativeTo: first) != nil
+    }
 
     /// Returns the part of `path` below `directory`, which is empty for the directory itself, or nil if it lies
     /// elsewhere. Both paths must be absolute and normalized.
@@ -30,8 +35,9 @@ package struct FileRootPolicy: Equatable, Sendable {
 
 extension NodeConfiguration {
     package var fileRootPolicy: FileRootPolicy {
-        FileRootPolicy(
+        let log: String? = if case .file(let path) = accessLog?.destination { path } else { nil }
+        return FileRootPolicy(
             allowed: fileRoots,
-            secrets: [dataDirectory, adminToken, encryptionKey, certificate?.key].compactMap(\.self))
+            secrets: [dataDirectory, adminToken, encryptionKey, certificate?.key, gatewayFile, log].compactMap(\.self))
     }
 }

@@ -79,9 +79,7 @@ final class FileRoots: Sendable {
         let real = try Self.realPath(root)
         for path in policy.secrets {
             guard let secret = try? Self.realPath(path) else { continue }
-            if FileRootPolicy.path(secret, relativeTo: real) ?? FileRootPolicy.path(real, relativeTo: secret) != nil {
-                throw .exposes(secret: secret)
-            }
+            if FileRootPolicy.overlap(real, secret) { throw .exposes(secret: secret) }
         }
         for path in policy.allowed {
             guard let allowed = try? Self.realPath(path), let below = FileRootPolicy.path(real, relativeTo: allowed)

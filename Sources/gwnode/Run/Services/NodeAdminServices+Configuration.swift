@@ -69,7 +69,8 @@ extension NodeAdminServices {
                 + paths.new.map(\.description),
             warnings: certificates.warnings + configuration.unreachableRouteWarnings
                 + configuration.strippedRateLimitHeaderWarnings
-                + paths.known.map(\.description) + node.warnings(about: configuration))
+                + paths.known.map(\.description) + node.warnings(about: configuration)
+                + node.refusedFileRoots(of: configuration))
     }
 
     /// Returns the route paths that probably do not mean what the author intended, split into new ones and those

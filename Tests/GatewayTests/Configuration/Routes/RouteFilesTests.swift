@@ -43,6 +43,8 @@ import Testing
         ("files: { root: '/srv', types: { '.a': 'a/b' } }", "files.types.\".a\": \".a\" is not a file extension"),
         ("files: { root: '/srv', types: { a: 'a/b', A: 'a/c' } }", "files.types: two extensions differ only"),
         ("files: { root: '/srv', types: { a: 'html' } }", "files.types.a: \"html\" is not a content type"),
+        ("files: '/srv/{host}'", "files.root: has a placeholder"),
+        ("files: { root: '/srv', fallback: '{path}.html' }", "files.fallback: has a placeholder"),
         ("files: '/srv', cache: true", "cache: the route serves files and has no backend"),
         ("files: '/srv', rewrite: '/'", "rewrite: the route serves files and has no backend"),
         ("files: '/srv', try_files: '/'", "try_files: unknown key; set fallback in a route's files"),
@@ -63,7 +65,40 @@ import Testing
         #expect(
             try NodeConfiguration.read(Array(text.utf8), file: "n").conflicts(with: gateway)
                 == refused.map {
-                    "fileRoots: a route serves files from \($0), which this node does not allow; add the directory here"
+                    "fileRoots: a serves no files from \($0); add it to fileRoots in the node file"
                 })
+    }
+
+    @Test(
+        arguments: [
+            ("/srv/data/raft", "/srv/data"), ("/srv/site", "/srv/site/gateway.json5"), ("/srv/log", "/srv/log/access"),
+            ("/srv/site/public", nil),
+        ] as [(String, String?)])
+    func refusesRootsWithTheNodesOwnFiles(root: String, secret: String?) throws {
+        let text = """
+            { cluster: 'c', node: { id: 1, name: 'a' }, dataDirectory: '/srv/data', gatewayFile: 'gateway.json5',
+              accessLog: { to: 'file', path: '/srv/log/access' },
+              peers: [{ id: 1, name: 'a', raft: '10.0.0.1:8101', admin: '10.0.0.1:8091' }] }
+            """
+        let node = try NodeConfiguration.read(Array(text.utf8), file: "/srv/site/node.json5")
+        let conflicts = node.conflicts(with: try RouteFile.read("{ path: '/', files: '\(root)' }"))
+        #expect(conflicts.count == (secret == nil ? 0 : 1))
+        if let secret { #expect(conflicts.first?.contains("would publish its \(secret);") == true) }
+    }
+
+    @Test(arguments: [("/srv/site", 1), ("/srv/site/public", 0)])
+    func warnsOfAListenersKeyInARoot(root: String, count: Int) throws {
+        let nodeText = """
+            { cluster: 'c', node: { id: 1, name: 'a' }, dataDirectory: 'data',
+              peers: [{ id: 1, name: 'a', raft: '10.0.0.1:8101', admin: '10.0.0.1:8091' }] }
+            """
+        let text = """
+            { listeners: [{ name: 'a', port: 443,
+                tls: { certificates: [{ certificate: '/srv/site/a.crt', key: '/srv/site/a.key' }] } }],
+              routes: [{ path: '/', files: '\(root)' }] }
+            """
+        let gateway = try GatewayConfiguration.read(Array(text.utf8), file: "g")
+        let warnings = try NodeConfiguration.read(Array(nodeText.utf8), file: "n").warnings(about: gateway)
+        #expect(warnings.count == count && warnings.allSatisfy { $0.contains("private key /srv/site/a.key") })
     }
 }

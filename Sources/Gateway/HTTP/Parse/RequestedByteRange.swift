@@ -16,13 +16,14 @@ public enum RequestedByteRange {
             return
         }
         let (first, last) = (value[unitCount..<dash], value[(dash + 1)...])
-        guard Self.isNumber(first), Self.isNumber(last), !first.isEmpty || !last.isEmpty else {
+        // No `Content-Range` can describe a part of empty content, and clients take a 416 for an error.
+        guard count > 0, Self.isNumber(first), Self.isNumber(last), !first.isEmpty || !last.isEmpty else {
             self = .full
             return
         }
         if first.isEmpty {
             let suffix = Self.number(last)
-            self = suffix > 0 && count > 0 ? .partial(max(count - suffix, 0)..<count) : .unsatisfiable
+            self = suffix > 0 ? .partial(max(count - suffix, 0)..<count) : .unsatisfiable
         } else {
             let (start, end) = (Self.number(first), last.isEmpty ? count - 1 : Self.number(last))
             self =
@@ -32,10 +33,11 @@ public enum RequestedByteRange {
     }
 
     private static func isNumber(_ digits: Slice<UnsafeRawBufferPointer>) -> Bool {
-        digits.count < 19 && digits.allSatisfy { 0x30...0x39 ~= $0 }
+        digits.allSatisfy { 0x30...0x39 ~= $0 }
     }
 
+    /// Saturates, because some clients write the largest integer of their language for an open end.
     private static func number(_ digits: Slice<UnsafeRawBufferPointer>) -> Int {
-        digits.reduce(0) { $0 * 10 + Int($1 - 0x30) }
+        digits.reduce(0) { $0 < Int.max / 10 ? $0 * 10 + Int($1 - 0x30) : .max }
     }
 }

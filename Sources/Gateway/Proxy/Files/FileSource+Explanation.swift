@@ -11,12 +11,14 @@ extension FileSource {
         }
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: FileTarget.maxBytes, alignment: 1)
         defer { buffer.deallocate() }
-        switch target(of: head.normalizedPath(of: source, request.fields), after: segments, into: buffer) {
-        case .refused:
-            return (
-                "never served: a name starts with a dot, is too long, or has an encoded slash or control character",
-                Int(FileRefusal.notFound.status)
-            )
+        let normalized = head.normalizedPath(of: source, request.fields)
+        switch target(of: normalized, after: segments, into: buffer) {
+        case .hidden: return ("never served: a name starts with a dot", Int(FileRefusal.notFound.status))
+        case .noFile:
+            let reason = "no file: the path is too long, or has an encoded slash or control character"
+            guard !fallback.isEmpty, FileRequestFields.wantsPage(head, of: source, request.fields, path: normalized)
+            else { return (reason, Int(FileRefusal.notFound.status)) }
+            return ("\(reason); the fallback \(path(of: fallback)), or else 404", nil)
         case .root:
             return (
                 "\(settings.root) is a directory: redirect to the path with a slash", Int(FileTarget.redirectStatus)

@@ -8,8 +8,11 @@ package enum FileTarget {
     case path(UnsafeRawBufferPointer)
     /// The route's own path without a final slash, which names the root directory.
     case root
-    /// A name that is hidden, too long, or contains an encoded slash, backslash or control character.
-    case refused
+    /// A path with a name that starts with a dot.
+    case hidden
+    /// A path that is too long, or has an encoded slash, backslash or control character. It names no file, but may name
+    /// a page of a single-page application.
+    case noFile
 
     package static let maxBytes = 1024
     /// The status of the redirect that adds the final slash to the path of a directory.
@@ -21,14 +24,18 @@ package enum FileTarget {
     ///   - buffer: Space for `maxBytes` bytes.
     package init(_ path: UnsafeRawBufferPointer, after segments: Int, into buffer: UnsafeMutableRawBufferPointer) {
         var position = RawPathPrefixLocator.restOffset(of: path, after: segments) + 1
-        self = position > path.count ? .root : .refused
+        self = position > path.count ? .root : .noFile
         if position > path.count { return }
         var (count, nameStart) = (0, 0)
         while position < path.count {
             var byte = path[position]
             position += 1
             if byte == .slash {
-                if count == nameStart || RouteFiles.isHidden(buffer[nameStart..<count]) { return }
+                if RouteFiles.isHidden(buffer[nameStart..<count]) {
+                    self = .hidden
+                    return
+                }
+                if count == nameStart { return }
                 nameStart = count + 1
             } else if byte == .percent {
                 guard position + 2 <= path.count, let high = path[position].hexadecimalValue,
@@ -43,7 +50,7 @@ package enum FileTarget {
             buffer[count] = byte
             count += 1
         }
-        if RouteFiles.isHidden(buffer[nameStart..<count]) { return }
-        self = .path(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+        let isHidden = RouteFiles.isHidden(buffer[nameStart..<count])
+        self = isHidden ? .hidden : .path(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
     }
 }

@@ -49,7 +49,7 @@ extension Representation {
             }
         }
         if etagMatches ?? since.flatMap(isUnmodified) ?? false { return .notModified }
-        guard let range, isRangeValid else { return .full }
+        guard let range, isRangeValid, head.traits.method == .get else { return .full }
         switch RequestedByteRange(range, of: size) {
         case .full: return .full
         case .partial(let part): return .range(part)

@@ -83,7 +83,10 @@ import Testing
     @Test(
         arguments: [
             ("Range: bytes=2-4", 206, "234"), ("Range: bytes=7-", 206, "789"), ("Range: bytes=-2", 206, "89"),
-            ("Range: bytes=10-", 416, nil), ("Range: bytes=0-1,4-5", 200, "0123456789"),
+            ("Range: bytes=7-9223372036854775807", 206, "789"),
+            ("Range: bytes=-18446744073709551616", 206, "0123456789"),
+            ("Range: bytes=99999999999999999999-", 416, nil), ("Range: bytes=10-", 416, nil),
+            ("Range: bytes=0-1,4-5", 200, "0123456789"),
             ("Range: bytes=0-0\r\nIf-Range: \(digitsTag)", 206, "0"),
             ("Range: bytes=0-0\r\nIf-Range: \(date)", 206, "0"),
             ("Range: bytes=0-0\r\nIf-Range: \"old\"", 200, "0123456789"),
@@ -108,6 +111,28 @@ import Testing
         if row.status == 416 { #expect(response["Content-Range"] == "bytes */10") }
         if row.body == "234" { #expect(response["Content-Range"] == "bytes 2-4/10") }
         #expect(try client.request("/n.txt").text == "0123456789")
+    }
+
+    @Test func rangesAreIgnoredForEmptyFilesAndForHead() throws {
+        let site = try FileSite(["empty": "", "a": "abc"])
+        let gateway = try site.gateway()
+        let client = try gateway.connect()
+        for range in ["0-", "0-99", "-5"] {
+            #expect(try client.request("/empty", "Range: bytes=\(range)").status == 200)
+        }
+        let head = try client.request("/a", "Range: bytes=0-0", method: "HEAD")
+        #expect(head.status == 200 && head["Content-Length"] == "3")
+    }
+
+    @Test(arguments: [("long.txt", true), ("short.txt", false), ("long.png", false)])
+    func partialResponseVariesLikeTheFullOne(name: String, varies: Bool) throws {
+        let site = try FileSite([name: String(repeating: "a", count: name.hasPrefix("long") ? 5000 : 5)])
+        let gateway = try site.gateway("{ path: '/', files: 'ROOT', compression: true }")
+        let client = try gateway.connect()
+        let part = try client.request("/\(name)", "Accept-Encoding: gzip", "Range: bytes=0-1")
+        #expect(part.status == 206 && part.text == "aa" && part["Content-Encoding"] == nil)
+        #expect(part.all("Vary") == (varies ? ["Accept-Encoding"] : []))
+        #expect(try client.request("/\(name)").all("Vary") == part.all("Vary"))
     }
 
     @Test func reproducibleBuildsAreValidatedByContentAlone() throws {
@@ -157,7 +182,10 @@ import Testing
         ("/assets/", browser, true), ("/v1.2/users", "X: 1", true), ("/index.html", "X: 1", true), ("/", "X: 1", true),
         ("/assets/old.js", "Accept: */*", false), ("/logo", "Accept: image/png,*/*;q=0.8", false),
         ("/api/users", "Accept: application/json", false), ("/x", "Accept: */*\r\nSec-Fetch-Dest: script", false),
-        ("/x", "Accept: text/html;q=0", false), ("/.env", browser, false),
+        ("/x", "Accept: text/html;q=0", false), ("/.env", browser, false), ("/.git/config", browser, false),
+        ("/repos/a%2Fb", browser, true), ("/search/a%5Cb%0A", browser, true),
+        ("/assets%2Fnew.js", "Accept: */*", false),
+        ("/share/" + String(repeating: "n", count: 2000), browser, true),
     ])
     func fallsBackOnlyForPages(path: String, fields: String, getsPage: Bool) throws {
         let site = try FileSite(["index.html": "page", "assets/new.js": "script"])

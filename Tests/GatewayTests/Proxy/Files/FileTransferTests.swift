@@ -102,6 +102,18 @@ import Testing
         try gateway.poll { try client.request("/a", "Range: bytes=0-0").status == 206 }
     }
 
+    @Test func downloadKeepsOnlyItsOwnVariantOpen() throws {
+        let site = try FileSite(["a.gz": "gzip"])
+        (site.limits.openFiles, site.limits.residentFileBytes) = (3, 0)
+        try site.write("a", FileSite.content(12 << 20))
+        let gateway = try site.gateway()
+        let (slow, client) = (try gateway.connect(receiveBuffer: 65536), try gateway.connect())
+        try slow.send("GET /a HTTP/1.1\r\nHost: test\r\n\r\n")
+        #expect(try slow.readMessage(hasBody: false).status == 200)
+        try gateway.poll { try client.request("/a", "Accept-Encoding: gzip").text == "gzip" }
+        withExtendedLifetime(slow) {}
+    }
+
     @Test func stalledDiskDelaysOnlyTheRequestsThatNeedIt() throws {
         let site = try FileSite(["hot": "hot", "cold": "cold"])
         (site.disk, site.limits.lifetime) = (DiskThreadPool(maxThreads: 1), .seconds(600))

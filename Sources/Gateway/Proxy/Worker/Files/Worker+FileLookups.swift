@@ -16,7 +16,10 @@ extension Worker where E: ~Copyable {
         let normalized = parsed.head.normalizedPath(of: parsed.bytes, fields)
         let segments = request.pointee.plan?.pointee.segmentCount ?? 0
         switch source.target(of: normalized, after: segments, into: scratch.head) {
-        case .refused: return .respond(with: .file(.notFound))
+        case .hidden: return .respond(with: .file(.notFound))
+        case .noFile where files[request].pointee.usesFallback:
+            return findFile(at: normalized, in: source, parsed, request)
+        case .noFile: return fallBack(from: normalized, in: source, parsed, request)
         case .root: return redirectToDirectory(parsed, request)
         case .path(let path): return findFile(at: path, in: source, parsed, request)
         }
@@ -39,13 +42,20 @@ extension Worker where E: ~Copyable {
             return selectResponse(from: lookup, parsed, request) ?? startLookup(of: path, in: source, request)
         case .forbidden: return .respond(with: .file(.forbidden))
         case .directory where !usesFallback: return redirectToDirectory(parsed, request)
-        case .directory, .missing:
-            guard !usesFallback, !source.fallback.isEmpty,
-                FileRequestFields.wantsPage(parsed.head, of: parsed.bytes, fields, path: requested)
-            else { return .respond(with: .file(.notFound)) }
-            (context.pointee.usesFallback, context.pointee.lookup) = (true, nil)
-            return findFile(at: requested, in: source, parsed, request)
+        case .directory, .missing: return fallBack(from: requested, in: source, parsed, request)
         }
+    }
+
+    private mutating func fallBack(
+        from requested: UnsafeRawBufferPointer, in source: FileSource, _ parsed: ParsedRequest,
+        _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        let context = files[request]
+        guard !context.pointee.usesFallback, !source.fallback.isEmpty,
+            FileRequestFields.wantsPage(parsed.head, of: parsed.bytes, fields, path: requested)
+        else { return .respond(with: .file(.notFound)) }
+        (context.pointee.usesFallback, context.pointee.lookup) = (true, nil)
+        return findFile(at: requested, in: source, parsed, request)
     }
 
     /// Chooses the variant and its part. Returns nil if a disk thread has to open the file first.
@@ -76,6 +86,8 @@ extension Worker where E: ~Copyable {
             return respond(with: .file(.rangeNotSatisfiable), adding: output, request)
         }
         (context.pointee.variant, context.pointee.part) = (index, part)
+        // The other variants would count against the limit on open files for as long as the download takes.
+        for other in context.pointee.openFiles.indices where other != index { context.pointee.openFiles[other] = nil }
         let admission = limitRequestsPerAddress(request)
         return admission.isNext ? .sendFile : admission
     }

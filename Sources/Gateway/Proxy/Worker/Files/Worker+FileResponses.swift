@@ -33,6 +33,7 @@ extension Worker where E: ~Copyable {
     {
         let (context, traits) = (files[request], request.pointee.exchange.request)
         let buffer = UnsafeMutableRawBufferPointer(rebasing: scratch.response[LocalResponseWriter.headCapacity...])
+        if case .range = context.pointee.part { decideVary(forRangeOf: variant, using: buffer, request) }
         guard var head = context.pointee.lookup?.writeHead(of: variant, context.pointee.part, fields, into: buffer)
         else { return nil }
         let (source, status) = (UnsafeRawBufferPointer(rebasing: buffer[..<head.byteCount]), head.traits.status)
@@ -42,7 +43,7 @@ extension Worker where E: ~Copyable {
             context.pointee.unsentRange = range
         }
         head.contentLength = UInt64(range.count)
-        if let plan = request.pointee.plan, plan.pointee.features.contains(.compression) {
+        if status != 206, let plan = request.pointee.plan, plan.pointee.features.contains(.compression) {
             // A 304 gets the `ETag` and `Vary` that the full response would have.
             if status == 304 { head.traits.status = 200 }
             if range.isEmpty { request.pointee.response.coding = nil }
@@ -57,6 +58,19 @@ extension Worker where E: ~Copyable {
             head.traits.framing, to: traits, isRequestRead: request.pointee.exchange.requestEnded)
         request.pointee.response.framing = responseFraming.framing
         return writeResponseHead(head, of: source, responseFraming, request)
+    }
+
+    /// A 206 is never compressed, but has the `Vary` that the full response would have (RFC 9110 section 15.3.7).
+    private mutating func decideVary(
+        forRangeOf variant: FileLookup.Variant, using buffer: UnsafeMutableRawBufferPointer,
+        _ request: UnsafeMutablePointer<Request>
+    ) {
+        guard let plan = request.pointee.plan, plan.pointee.features.contains(.compression),
+            var head = files[request].pointee.lookup?.writeHead(of: variant, .full, fields, into: buffer)
+        else { return }
+        head.contentLength = UInt64(variant.size)
+        request.pointee.response.coding = nil
+        startBodyFilter(by: plan, &head, UnsafeRawBufferPointer(rebasing: buffer[..<head.byteCount]), nil, request)
     }
 
     /// Removes from a 304 what describes the content that it does not have (RFC 9110 section 15.4.5).

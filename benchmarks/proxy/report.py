@@ -52,7 +52,7 @@ def report(figures):
     for name in short:
         print(f"{name}: {ratios[name]} is above {thresholds[name]}")
     print(json.dumps({
-        **ratios, "loadGenerator": "wrk, one thread; reader.c for 1 MB bodies; the same for all",
+        **ratios, "loadGenerator": "wrk, one thread; reader.c for bodies of 100 KB and 1 MB; the same for all",
         "loadGeneratorShare": max((run.get("generator", 0) for run in median.values()), default=None),
         "figures": {f"{scenario}/{name}": values for (name, scenario), values in median.items()}}))
     sys.exit(1 if short else 0)

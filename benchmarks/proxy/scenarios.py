@@ -42,7 +42,7 @@ IDLE = ["idle", "idle_h2"]
 # What others do meanwhile.
 BESIDE = {"rush": "handshake"}
 # Loaded by reader.c.
-BULK = ["body1m"]
+BULK = ["body1m", "static100k"]
 # What a program that only passes bytes on can do as well.
 FLOOR_SCENARIOS = ["cpu64", "browser64", "cpu512", "body10k", "file10k"]
 # Proxies that are there for these alone.

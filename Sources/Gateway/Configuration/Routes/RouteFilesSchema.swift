@@ -94,7 +94,7 @@ extension Schema where Value == String {
             guard let names = names(in: text), !names.isEmpty, text.utf8.last != .slash else {
                 throw SchemaValueError(message: "\(quoted(text)) does not name a file", hint: "use \(expected)")
             }
-            if names.contains(where: { RouteFiles.isHidden($0.utf8) }) {
+            if names.contains(where: { Array($0.utf8).withUnsafeBytes { RouteFiles.isHidden($0[...]) } }) {
                 throw SchemaValueError(
                     message: "\(quoted(text)) has a name that starts with a dot, and those are never served",
                     hint: "use \(expected)")

@@ -31,7 +31,7 @@ struct PinnedBodies: ~Copyable {
         if let transit { SpliceTable.close(transit) }
     }
 
-    /// Returns the pipe that holds `body`, or nil if the body must be copied.
+    /// Returns the pipe that holds `body`, or nil if the body must be copied. The pipe stays open until `trim`.
     ///
     /// - Parameter id: A number that no other body has.
     mutating func pipe(for body: UnsafeRawBufferPointer, id: UInt64) -> Int32? {

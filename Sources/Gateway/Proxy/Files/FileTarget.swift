@@ -26,12 +26,13 @@ package enum FileTarget {
         var position = RawPathPrefixLocator.restOffset(of: path, after: segments) + 1
         self = position > path.count ? .root : .noFile
         if position > path.count { return }
+        let decoded = UnsafeRawBufferPointer(buffer)
         var (count, nameStart) = (0, 0)
         while position < path.count {
             var byte = path[position]
             position += 1
             if byte == .slash {
-                if RouteFiles.isHidden(buffer[nameStart..<count]) {
+                if RouteFiles.isHidden(decoded[nameStart..<count]) {
                     self = .hidden
                     return
                 }
@@ -50,7 +51,7 @@ package enum FileTarget {
             buffer[count] = byte
             count += 1
         }
-        let isHidden = RouteFiles.isHidden(buffer[nameStart..<count])
+        let isHidden = RouteFiles.isHidden(decoded[nameStart..<count])
         self = isHidden ? .hidden : .path(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
     }
 }

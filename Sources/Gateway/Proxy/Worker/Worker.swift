@@ -195,6 +195,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             while let completion = engine.next() { dispatch(completion) }
             expireTimers()
             if subrequests.hasTasks { runSubrequestTasks() }
+            if !files.pinnedSends.isEmpty { flushPinnedSends() }
             if storeScanner != nil { storeIdleConnections() }
             if publishingScanner != nil { shareConnections() }
         }

@@ -26,7 +26,7 @@ package struct RouteFiles: Hashable, Sendable {
     package static let otherTypesKey = "*"
 
     /// Whether a file or directory with this name is never served. Such names hold secrets, as `.git` and `.env` do.
-    package static func isHidden(_ name: some Collection<UInt8>) -> Bool {
+    package static func isHidden(_ name: Slice<UnsafeRawBufferPointer>) -> Bool {
         name.first == UInt8(ascii: ".") && !name.elementsEqual(".well-known".utf8)
     }
 }

@@ -19,9 +19,7 @@ extension Worker where E: ~Copyable {
         guard let content = variant.content, !context.pointee.unsentRange.isEmpty else {
             return continueFile(request, after: send(UnsafeRawBufferPointer(head), to: request))
         }
-        if let outcome = sendPinned(content, id: variant.contentID, behind: UnsafeRawBufferPointer(head), request) {
-            return continueFile(request, after: outcome)
-        }
+        if queuePinnedSend(of: content, id: variant.contentID, behind: UnsafeRawBufferPointer(head), request) { return }
         let first = content[context.pointee.unsentRange].prefix(min(Self.bytesWithHead, files.partBytes))
         continueFile(request, after: sendBody(UnsafeRawBufferPointer(rebasing: first), behind: head, request))
     }
@@ -87,28 +85,6 @@ extension Worker where E: ~Copyable {
                 fields.drop(index)
             }
         }
-    }
-
-    /// Sends the head and as much of the body as the socket takes, without copying the body. Returns nil, having sent
-    /// nothing, if that is not possible for this response.
-    private mutating func sendPinned(
-        _ content: UnsafeRawBufferPointer, id: UInt64, behind head: UnsafeRawBufferPointer,
-        _ request: UnsafeMutablePointer<Request>
-    ) -> SendOutcome? {
-        let (context, slot) = (files[request], request.pointee.client)
-        guard PinnedBodies.sizes.contains(content.count), context.pointee.unsentRange.count == content.count,
-            request.pointee.response.filter == nil, !clients[slot].pointee.isSecure, !clients[slot].pointee.isStream,
-            let pipe = files.pinnedBodies.pipe(for: content, id: id)
-        else { return nil }
-        engine.flushSends(slot)
-        guard engine.unsentBytes(slot) == 0 else { return nil }
-        let sent = files.pinnedBodies.send(head, pipe, count: content.count, to: engine.descriptor(slot))
-        counters.pointee.bytesSent.increase(by: UInt64(sent))
-        request.pointee.sentBytes += UInt64(sent)
-        if sent < head.count { return send(UnsafeRawBufferPointer(rebasing: head[sent...]), to: request) }
-        context.pointee.unsentRange.removeFirst(sent - head.count)
-        request.pointee.logEntry?.pointee.bodyBytes += UInt64(sent - head.count)
-        return .done
     }
 
     /// Sends the next bytes of the file, compressed if the route says so.

@@ -31,6 +31,8 @@ struct WorkerFiles: ~Copyable {
 
     let store: FileStore
     var pinnedBodies: PinnedBodies
+    /// The sends of the current turn.
+    var pinnedSends: [PinnedSend] = []
     /// The number of responses that have had to wait for their client or for the disk.
     private var longResponses = 0
     /// The context of each request. An entry is initialized only while its request's `steps.hasFileContext` is true.

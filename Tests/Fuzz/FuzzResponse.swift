@@ -18,6 +18,7 @@ func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
         }
         guard case .complete(let head) = outcome else { return }
         checkForwarded(head, method, source)
+        for index in 0..<head.fieldCount { checkAsCachingField(fields[index].value, source) }
         checkBody(
             UnsafeMutableRawBufferPointer(rebasing: message[head.byteCount...]), head.traits.framing, from: .backend)
     }
@@ -47,4 +48,13 @@ private func checkForwarded(_ head: ResponseHead, _ method: HTTPMethod, _ source
     case .incomplete:
         fatalError("forwarded an incomplete head")
     }
+}
+
+private func checkAsCachingField(_ value: HeadByteRange, _ source: UnsafeRawBufferPointer) {
+    var directives = CacheDirectives()
+    directives.parse(value, of: source)
+    directives.parseTargeted(value, of: source)
+    check(0...CacheDirectives.maxDeltaSeconds ~= directives.maxAge ?? 0, "max-age is out of range")
+    let seconds = HTTPDate.seconds(in: UnsafeRawBufferPointer(rebasing: source[value.range]))
+    check(seconds ?? 0 <= 253_402_300_800, "a date is after the year 9999")
 }

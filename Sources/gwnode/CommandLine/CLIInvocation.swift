@@ -245,9 +245,12 @@ package enum CLIInvocation: Equatable, Sendable {
 
     private static func purge(_ parsed: ParsedArguments) throws(UsageError) -> CachePurgeDocument {
         let document = CachePurgeDocument(
-            path: parsed.operands.first, tag: parsed.value("--tag"), all: parsed.has("--all") ? true : nil)
-        guard document.purge != nil else {
-            throw UsageError("cache purge needs exactly one of: a path such as /images, --tag TAG, or --all")
+            path: parsed.operands.first, exact: parsed.has("--exact") ? true : nil, tag: parsed.value("--tag"),
+            all: parsed.has("--all") ? true : nil)
+        do {
+            _ = try document.purge()
+        } catch {
+            throw UsageError("\(error.message); \(error.hint)")
         }
         return document
     }

@@ -1,4 +1,5 @@
 import Admin
+import Model
 import Posix
 
 enum CacheCommands {
@@ -6,7 +7,7 @@ enum CacheCommands {
         -> ExitCode
     {
         _ = try client.send(.post("/v1/cache/purge", MemberCommands.encoded(document)))
-        let scope = document.path ?? document.tag.map { "tag \($0)" } ?? "everything"
+        let scope = (try? document.purge())?.description ?? "everything"
         Terminal.write(printable("purged \(scope) from the caches of all nodes") + "\n")
         return .success
     }

@@ -36,9 +36,28 @@ import Testing
     @Test(arguments: [
         ("/img/", CachePurgeSelector.path("/img", host: nil)), ("/", .path("/", host: nil)),
         ("https://A.org:8443/img", .path("/img", host: "a.org")), ("http://a.org", .path("/", host: "a.org")),
-        ("img", nil), ("/a?b", nil), ("https:///a", nil),
+        ("/img/*", .path("/img", host: nil)), ("/*", .path("/", host: nil)), ("/a#b", .path("/a", host: nil)),
+        ("/fit/https://b.org/c", .path("/fit/https://b.org/c", host: nil)),
+        ("http://[::1]:8080/d", .path("/d", host: "[::1]")), ("http://a.org./d", .path("/d", host: "a.org")),
+        ("/a/?b", .url("/a/?b", host: nil)), ("http://a.org?b", .url("/?b", host: "a.org")),
+        ("img", nil), ("https:///a", nil), ("/*.png", nil), ("http://*.a.org/", nil), ("http://u:p@a.org/", nil),
+        ("/100%", nil), ("", nil),
     ])
     func pathsCanHaveAHost(text: String, purge: CachePurgeSelector?) {
-        #expect(CachePurgeDocument(path: text).purge == purge)
+        #expect((try? CachePurgeDocument(path: text).purge()) == purge)
+    }
+
+    @Test(arguments: [CachePurgeDocument(tag: "a b"), .init(tag: "a,b"), .init(exact: true, tag: "a"), .init()])
+    func refusesPurgesThatCannotMatch(document: CachePurgeDocument) {
+        #expect(throws: CachePurgeDocument.Problem.self) { try document.purge() }
+    }
+
+    @Test func exactPurgeNeedsTheThirdLevel() throws {
+        let command = purge(try CachePurgeDocument(path: "http://a.org/", exact: true).purge())
+        #expect(command == purge(.url("/", host: "a.org")) && command.requiredLevel == .third)
+        #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
+        var state = ClusterState()
+        _ = state.apply(.raiseLevel(.third, author: "anna", at: Self.timestamp))
+        #expect(try state.apply(command) == .applied && ClusterState(decoding: state.encoded()) == state)
     }
 }

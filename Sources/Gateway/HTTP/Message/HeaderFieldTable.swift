@@ -46,4 +46,14 @@ public struct HeaderFieldTable: ~Copyable {
 
     /// Marks the field at `index` so that it is not forwarded.
     public func drop(_ index: Int) { self[index].known = .dropped }
+
+    /// Runs `body`, and then undoes its drops among the first `count` fields.
+    @inline(__always)
+    public func restoringAfterward<Result>(count: Int, _ body: () -> Result) -> Result {
+        withUnsafeTemporaryAllocation(of: KnownField.self, capacity: HeadLimits.maximumFields) { saved in
+            for index in 0..<count { saved.initializeElement(at: index, to: self[index].known) }
+            defer { for index in 0..<count { self[index].known = saved[index] } }
+            return body()
+        }
+    }
 }

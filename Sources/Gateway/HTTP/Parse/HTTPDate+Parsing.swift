@@ -1,40 +1,51 @@
 extension HTTPDate {
-    private static let maxLength = 64
-
     /// Parses an HTTP date in any of the three formats of RFC 9110 section 5.6.7 into seconds since 1970. Returns nil
-    /// if the text is not a date.
+    /// if the text is not a date. Letter case is ignored, as RFC 9111 section 4.2 asks of caches.
     public static func seconds(in text: UnsafeRawBufferPointer) -> Int64? {
-        guard text.count <= maxLength else { return nil }
-        var numbers = InlineArray<5, Int64>(repeating: 0)
-        var (count, month, monthPosition, index) = (0, Int64(0), 0, 0)
-        while index < text.count {
-            let start = index
-            if 0x30...0x39 ~= text[index] {
-                guard count < numbers.count else { return nil }
-                while index < text.count, 0x30...0x39 ~= text[index], index < start + 4 {
-                    numbers[count] = numbers[count] * 10 + Int64(text[index] - 0x30)
-                    index += 1
-                }
-                count += 1
-            } else {
-                while index < text.count, text[index].isASCIILetterOrDigit, text[index] > 0x39 {
-                    index += 1
-                }
-                if index - start == 3, month == 0 {
-                    (month, monthPosition) = (Self.month(text, at: start), count)
-                } else if index == start {
-                    index += 1
-                }
-            }
+        let weekdayEnd = text.firstIndex { $0 == .comma || $0 == .space } ?? 0
+        guard isWeekday(HeadByteRange(offset: 0, count: weekdayEnd), of: text) else { return nil }
+        let rest = UnsafeRawBufferPointer(rebasing: text[weekdayEnd...])
+        guard weekdayEnd == 3 else { return seconds(in: rest, format: ", DD-NNN-YY HH:MM:SS gmt") }
+        return seconds(in: rest, format: ", DD NNN YYYY HH:MM:SS gmt")
+            ?? seconds(in: rest, format: " NNN DD HH:MM:SS YYYY") ?? seconds(in: rest, format: " NNN  D HH:MM:SS YYYY")
+    }
+
+    private static func isWeekday(_ name: HeadByteRange, of text: UnsafeRawBufferPointer) -> Bool {
+        let names: InlineArray<7, StaticString> = [
+            "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday",
+        ]
+        return names.indices.contains { index in
+            let count = name.count == 3 ? 3 : names[index].utf8CodeUnitCount
+            return text.equalsIgnoringCase(name, UnsafeRawBufferPointer(start: names[index].utf8Start, count: count))
         }
-        guard count == numbers.count, month > 0, monthPosition < 2 else { return nil }
-        // The year comes last in `Nov 6 08:49:37 1994`, and after the month in `06 Nov 1994 08:49:37` and `06-Nov-94
-        // 08:49:37`.
-        let (year, time) = monthPosition == 0 ? (numbers[4], 1) : (numbers[1], 2)
-        let (hour, minute, second) = (numbers[time], numbers[time + 1], numbers[time + 2])
-        guard 1...31 ~= numbers[0], hour < 24, minute < 60, second <= 60 else { return nil }
-        let fullYear = year >= 100 ? year : year < 70 ? 2000 + year : 1900 + year
-        return daysSince1970(fullYear, month, numbers[0]) * 86_400 + hour * 3600 + minute * 60 + second
+    }
+
+    /// - Parameter format: `N` stands for a letter of the month's name, and each other capital for a digit.
+    private static func seconds(in text: UnsafeRawBufferPointer, format: StaticString) -> Int64? {
+        guard text.count == format.utf8CodeUnitCount else { return nil }
+        var (year, month, day, hour, minute, second): (Int64, Int64, Int64, Int64, Int64, Int64) = (0, 0, 0, 0, 0, 0)
+        var (index, yearDigits) = (0, 0)
+        while index < text.count {
+            let (symbol, digit) = (Unicode.Scalar(format.utf8Start[index]), Int64(text[index]) - 0x30)
+            switch symbol {
+            case "N":
+                month = Self.month(text, at: index)
+                index += 2
+            case "A"..."Z" where !(0...9 ~= digit): return nil
+            case "Y": (year, yearDigits) = (year * 10 + digit, yearDigits + 1)
+            case "D": day = day * 10 + digit
+            case "H": hour = hour * 10 + digit
+            case "M": minute = minute * 10 + digit
+            case "S": second = second * 10 + digit
+            case _: guard text[index].lowercased == format.utf8Start[index] else { return nil }
+            }
+            index += 1
+        }
+        if yearDigits == 2 { year += year < 70 ? 2000 : 1900 }
+        guard year > 0, month > 0, day > 0, hour < 24, minute < 60, second <= 60 else { return nil }
+        let days = daysSince1970(year, month, day)
+        guard days < daysSince1970(year + month / 12, month % 12 + 1, 1) else { return nil }
+        return days * 86_400 + hour * 3600 + minute * 60 + second
     }
 
     /// Returns the number of the month whose three-letter name is at `start`, or 0 if there is no such month.

@@ -48,7 +48,14 @@ public enum PathNormalizer {
     }
 
     /// Normalizes a configured path, so that it can be compared with normalized request paths.
-    public static func normalizedForm(of path: String) -> [UInt8] {
+    public static func normalizedForm(of path: String) -> [UInt8] { validNormalizedForm(of: path) ?? Array(path.utf8) }
+
+    /// Whether a request can have this path, once a client has percent-encoded it.
+    public static func isValid(_ path: some StringProtocol) -> Bool {
+        path.utf8.first == .slash && validNormalizedForm(of: String(path)) != nil
+    }
+
+    private static func validNormalizedForm(of path: String) -> [UInt8]? {
         var bytes = Array(path.utf8)
         var normalized = [UInt8](repeating: 0, count: maxExpansion * bytes.count)
         let count = bytes.withUnsafeMutableBytes { bytes in
@@ -56,7 +63,7 @@ public enum PathNormalizer {
                 try? normalize(bytes, HeadByteRange(offset: 0, count: bytes.count), into: normalized).normalizedLength
             }
         }
-        return count.map { Array(normalized[..<$0]) } ?? bytes
+        return count.map { Array(normalized[..<$0]) }
     }
 
     /// Builds the forwarded path and the normalized path side by side, one segment at a time. Encoded slashes and

@@ -5,26 +5,42 @@ import HTTP
 protocol Representation {
     var etag: UnsafeRawBufferPointer? { get }
     var lastModified: UnsafeRawBufferPointer? { get }
+    /// The date with which `If-Modified-Since` and `If-Unmodified-Since` are compared.
+    var modificationDate: UnsafeRawBufferPointer? { get }
     var size: Int { get }
 }
 
+/// Whether the gateway compresses a representation for a client, and so marks its entity tag; see `EntityTag`.
+enum RepresentationCompression {
+    case never
+    /// The client accepts this coding, but the response may turn out not to be compressible.
+    case possibly(ContentCoding)
+    case always(ContentCoding)
+
+    fileprivate func matches(_ tag: EntityTag, _ own: EntityTag) -> Bool {
+        switch self {
+        case .never: tag.matchesWeakly(own)
+        case .possibly(let coding): tag.matchesWeakly(own) || Self.always(coding).matches(tag, own)
+        case .always(let coding): tag.opaque(withoutMarkOf: coding)?.equalsExactly(own.opaque) == true
+        }
+    }
+}
+
 extension Representation {
+    var modificationDate: UnsafeRawBufferPointer? { lastModified }
     /// Evaluates `If-Match` and `If-Unmodified-Since`, which only an origin server does. Returns nil if that takes an
     /// entity tag and there is none.
     func meetsPreconditions(
-        of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
-    )
-        -> Bool?
-    {
+        of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ compression: RepresentationCompression
+    ) -> Bool? {
         var (etagMatches, since) = (Bool?.none, Int64?.none)
         for index in 0..<head.fieldCount {
-            let field = fields[index]
-            switch field.name.count {
-            case 8 where source.equalsIgnoringCase(field.name, "if-match"):
-                etagMatches = etagMatches == true || matchesETag(in: field.value, of: source, weakly: false)
-            case 19 where source.equalsIgnoringCase(field.name, "if-unmodified-since"):
-                since = HTTPDate.seconds(in: UnsafeRawBufferPointer(rebasing: source[field.value.range]))
-            case _: break
+            let value = UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
+            switch ConditionalField(fields[index].name, of: source) {
+            case .ifMatch: etagMatches = etagMatches == true || matchesETag(in: value, compression, weakly: false)
+            case .ifUnmodifiedSince: since = HTTPDate.seconds(in: value)
+            case .range, .ifRange, .ifNoneMatch, .ifModifiedSince, nil: break
             }
         }
         if etagMatches == false, etag == nil { return nil }
@@ -32,20 +48,18 @@ extension Representation {
     }
 
     func requestedPart(
-        for head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
+        for head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        _ compression: RepresentationCompression
     ) -> CachedResponseSelection {
         var (etagMatches, since, range, isRangeValid) = (Bool?.none, Int64?.none, UnsafeRawBufferPointer?.none, true)
         for index in 0..<head.fieldCount {
-            let field = fields[index]
-            let value = UnsafeRawBufferPointer(rebasing: source[field.value.range])
-            switch field.name.count {
-            case 5 where source.equalsIgnoringCase(field.name, "range"): range = value
-            case 8 where source.equalsIgnoringCase(field.name, "if-range"): isRangeValid = matchesIfRange(value)
-            case 13 where source.equalsIgnoringCase(field.name, "if-none-match"):
-                etagMatches = etagMatches == true || matchesETag(in: field.value, of: source, weakly: true)
-            case 17 where source.equalsIgnoringCase(field.name, "if-modified-since"):
-                since = HTTPDate.seconds(in: value)
-            case _: break
+            let value = UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
+            switch ConditionalField(fields[index].name, of: source) {
+            case .range: range = value
+            case .ifRange: isRangeValid = matchesIfRange(value)
+            case .ifNoneMatch: etagMatches = etagMatches == true || matchesETag(in: value, compression, weakly: true)
+            case .ifModifiedSince: since = HTTPDate.seconds(in: value)
+            case .ifMatch, .ifUnmodifiedSince, nil: break
             }
         }
         if etagMatches ?? since.flatMap(isUnmodified) ?? false { return .notModified }
@@ -57,29 +71,18 @@ extension Representation {
         }
     }
 
-    /// Returns nil if the response has no valid `Last-Modified`.
+    /// Returns nil if the response has no valid modification date.
     private func isUnmodified(since: Int64) -> Bool? {
-        lastModified.flatMap { HTTPDate.seconds(in: $0) }.map { $0 <= since }
+        modificationDate.flatMap { HTTPDate.seconds(in: $0) }.map { $0 <= since }
     }
 
     /// Whether a list of entity tags matches the response (RFC 9110 section 8.8.3.2).
-    private func matchesETag(in list: HeadByteRange, of source: UnsafeRawBufferPointer, weakly: Bool) -> Bool {
-        let etag = etag
-        var position = list.start
-        while let element = CommaSeparatedList.next(source.bytes, at: &position, to: list.end) {
-            let tag = UnsafeRawBufferPointer(rebasing: source[element.range])
-            if tag.equalsExactly("*") { return true }
-            guard let etag else { continue }
-            if weakly ? Self.opaqueTag(tag).equalsExactly(Self.opaqueTag(etag)) : tag.equalsExactly(etag) {
-                return true
-            }
-        }
-        return false
-    }
-
-    private static func opaqueTag(_ tag: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        tag.count > 2 && tag[0] == UInt8(ascii: "W") && tag[1] == UInt8(ascii: "/")
-            ? UnsafeRawBufferPointer(rebasing: tag[2...]) : tag
+    private func matchesETag(in list: UnsafeRawBufferPointer, _ compression: RepresentationCompression, weakly: Bool)
+        -> Bool
+    {
+        if list.equalsExactly("*") { return true }
+        guard let own = etag.map(EntityTag.init) else { return false }
+        return EntityTag.list(list).contains { (weakly || $0.isStrong && own.isStrong) && compression.matches($0, own) }
     }
 
     /// Whether an If-Range value matches the response. Only a strong validator can match (RFC 9110 section 13.1.5).

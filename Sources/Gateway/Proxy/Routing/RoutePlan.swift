@@ -36,7 +36,7 @@ struct RoutePlan {
         static let bufferedResponses = Features(rawValue: 1 << 19)
 
         /// The route features that affect the request that is sent to the backend.
-        static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache]
+        static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache, .compression]
         static let affectingResponses: Features = [
             .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache, .splitCookie,
         ]
@@ -139,12 +139,13 @@ struct RoutePlan {
             CompiledHeaderEdits(requestEdits, in: arena)
         }
         let responseEdits = ResponseHeaderEdits.Settings(route)
-        responseHeaders = share(
+        let responseEditsPolicy = share(
             .responseHeaders, for: responseEdits, if: behavior.responseHeaders != .none,
             needsVariables: \.needsVariables
         ) {
             ResponseHeaderEdits(responseEdits, in: arena)
         }
+        responseHeaders = responseEditsPolicy
         securityHeaders = share(.securityHeaders, for: true, if: behavior.securityHeaders) {
             SecurityHeaders(in: arena)
         }
@@ -160,11 +161,13 @@ struct RoutePlan {
             RouteAuthRules(behavior, providers, issuers, forwardTarget: targets.forwardAuth, in: arena)
         }
         compression = behavior.compression.flatMap { compression in
-            compile(.compression, if: true) { CompiledCompressionPolicy(compression, in: arena) }
+            compile(.compression, if: true) {
+                CompiledCompressionPolicy(compression, after: responseEditsPolicy, in: arena)
+            }
         }
         cache = behavior.cache.flatMap { cache in
             compile(.cache, if: !route.upstreams.isEmpty, needsVariables: { _ in true }) {
-                CompiledCachePolicy(cache, of: route, targets: targets.upstreams, in: arena)
+                CompiledCachePolicy(cache, of: route, targets: targets.upstreams, providers: providers, in: arena)
             }
         }
         let routeLimits = behavior.rateLimits.compactMap { limits[$0] }

@@ -24,6 +24,7 @@ package final class RoutingTable: @unchecked Sendable {
     let tracing: CompiledTracingPolicy
     let consumers: APIConsumerDirectory
     let cacheOwners: CacheOwnerMap
+    let usesCache: Bool
     /// One past the highest backend ID (`CompiledBackend.runtimeID`) in use. A worker sizes its array of connection
     /// pools by this.
     package let runtimeIDBound: Int
@@ -103,6 +104,7 @@ package final class RoutingTable: @unchecked Sendable {
             bound = max(bound, Int(id) + 1)
             return (runtime.counters, id)
         }
+        usesCache = configuration.routes.contains { $0.behavior.cache != nil }
         tlsClients += cachePeers.members.map(\.tlsClient)
         registry.sweep(oldestAdopted: oldestAdopted)
         self.generation = generation

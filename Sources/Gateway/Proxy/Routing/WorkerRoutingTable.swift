@@ -11,6 +11,8 @@ struct WorkerRoutingTable {
     let consumers: APIConsumerLookupTables
     let tracing: CompiledTracingPolicy
     let owners: CacheOwnerMap
+    /// Whether any route has a cache.
+    let usesCache: Bool
     let generation: UInt64
     var activeRequests = 0
     /// Whether this view of the routing table belongs to the worker that serves other nodes' cache fetches. If so,
@@ -27,6 +29,7 @@ struct WorkerRoutingTable {
         consumers = table.consumers.index
         tracing = table.tracing
         owners = servesPeers ? .none : table.cacheOwners
+        usesCache = table.usesCache
         generation = table.generation
     }
 

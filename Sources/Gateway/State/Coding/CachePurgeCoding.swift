@@ -11,6 +11,10 @@ extension CachePurgeSelector: BinaryCodable {
             let host = try reader.readString("host", limit: Limit.pathBytes)
             self = .path(path, host: host.isEmpty ? nil : host)
         case 3: self = .tag(try reader.readString("tag", limit: Limit.tagBytes))
+        case 4 where reader.level >= .third:
+            let target = try reader.readString("target", limit: Limit.pathBytes)
+            let host = try reader.readString("host", limit: Limit.pathBytes)
+            self = .url(target, host: host.isEmpty ? nil : host)
         case _: throw .invalid(label: "purge", offset: offset)
         }
     }
@@ -25,6 +29,10 @@ extension CachePurgeSelector: BinaryCodable {
         case .tag(let tag):
             writer.write(UInt8(3))
             writer.write(tag)
+        case .url(let target, let host):
+            writer.write(UInt8(4))
+            writer.write(target)
+            writer.write(host ?? "")
         }
     }
 }

@@ -18,9 +18,9 @@ extension ClusterStateCommand {
     package var requiredLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
-        case .setStickySecret, .changeResolvedBackends, .changeConsumer, .purgeCache, .changeCertificates,
-            .changeIssuerKeys:
+        case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeCertificates, .changeIssuerKeys:
             .second
+        case .purgeCache(let change): change.purge.requiredLevel
         case .applyConfiguration(let change): change.levelRequirement?.level ?? .released
         case .setBackendMode(let change): change.backend.address.requiredLevel
         case .reportHealth(let report): report.changes.lazy.map(\.backend.address.requiredLevel).max() ?? .released

@@ -7,24 +7,21 @@ import TLS
 /// Tracks the nodes from whose caches this node can fetch responses. Confined to the control thread.
 final class CachePeerTracker {
     private let localID: NodeID
-    /// The secret with which peers authenticate to this node's cache. Nil if this node does not serve peers.
-    private let secret: PreSharedKey?
     /// Returns the address of each node's Raft port, which also accepts peer cache connections.
     private let addresses: () -> [NodeID: SocketAddress]
     /// The TLS client context for each node, built from the secret that the node last announced.
     private var clients: [NodeID: (secret: PreSharedKey, client: TLSClientContext)] = [:]
 
-    init(of localID: NodeID, secret: PreSharedKey?, addresses: @escaping () -> [NodeID: SocketAddress]) {
+    init(of localID: NodeID, addresses: @escaping () -> [NodeID: SocketAddress]) {
         self.localID = localID
-        self.secret = secret
         self.addresses = addresses
     }
 
-    /// Returns the nodes that serve peer cache fetches, among this node and its connected peers.
+    /// Returns the connected peers that serve cache fetches.
     func nodes(in view: ClusterStateView) -> CachePeers {
         let addresses = addresses()
-        let members = Set(view.connected).union([localID]).compactMap { node -> CachePeers.Member? in
-            guard let secret = node == localID ? secret : view.lastReports[node]?.reportExtension.cacheSecret,
+        let members = Set(view.connected).subtracting([localID]).compactMap { node -> CachePeers.Member? in
+            guard let secret = view.lastReports[node]?.reportExtension.cacheSecret,
                 let address = addresses[node], let client = client(of: node, secret)
             else { return nil }
             return CachePeers.Member(id: node.number, address: address, tlsClient: client)

@@ -167,7 +167,7 @@ final class DataPlaneController {
         if seenPurges == purges.totalCount { return }
         // Apply the new cache purges. On the first update, purge everything: responses cached before the cluster's
         // state was known may have been purged since.
-        workers.cache.applyPurges(seenPurges.map { purges.since($0) } ?? [.all], count: purges.totalCount)
+        workers.cache.schedulePurges(seenPurges.map { purges.since($0) } ?? [.all], count: purges.totalCount)
         seenPurges = purges.totalCount
     }
 

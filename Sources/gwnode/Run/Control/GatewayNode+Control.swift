@@ -50,10 +50,8 @@ extension GatewayNode {
             node: configuration, view: view, dataPlane: dataPlane, workers: workers, prober: prober,
             names: dnsController,
             issuerKeys: issuerKeys, encryption: encryption,
-            cachePeers: CachePeerTracker(
-                of: configuration.node.id, secret: dataPlane.reportExtension.current.cacheSecret
-            ) {
-                var addresses = [configuration.node.id: raft.listenAddress]
+            cachePeers: CachePeerTracker(of: configuration.node.id) {
+                var addresses: [NodeID: SocketAddress] = [:]
                 for peer in raft.status?.peers ?? [] { addresses[peer.id] = addresses[peer.id] ?? peer.resolved }
                 return addresses
             }, configureVirtualIP: { addresses.configure($0, ports: $1) },

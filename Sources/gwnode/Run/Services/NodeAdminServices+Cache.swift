@@ -8,7 +8,9 @@ extension NodeAdminServices {
     func purgeCache(
         _ change: CachePurgeChange, _ completion: @escaping AdminServices.Completion<Void>
     ) {
-        let requiredLevel = FeatureLevelRequirement(level: .second, feature: "a purge")
+        let level = change.purge.requiredLevel
+        let requiredLevel = FeatureLevelRequirement(
+            level: level, feature: level > .second ? "an exact purge" : "a purge")
         propose(.purgeCache(change), needing: [requiredLevel], by: change.author) { result in
             completion(
                 result.flatMap { outcome in

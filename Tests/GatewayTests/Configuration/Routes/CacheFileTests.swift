@@ -1,3 +1,4 @@
+import Configuration
 import Model
 import Posix
 import Testing
@@ -20,10 +21,32 @@ import Testing
         let key = CachePolicy.Key(query: false, headers: ["X-A"])
         #expect(
             try Self.policy(text)
-                == CachePolicy(objectBytes: 2_000_000, lifetime: .seconds(300), key: key, ignoreCookies: true))
+                == CachePolicy(objectBytes: 2_000_000, lifetime: .seconds(300), key: key, ignoreCookies: .all))
     }
 
-    @Test(arguments: ["cache: 'yes'", "cache: { objectBytes: 0 }", "cache: { key: { headers: ['a b'] } }"])
+    @Test(arguments: [
+        ("heuristicLifetime: '1h'", CachePolicy(heuristicLifetime: .seconds(3600))),
+        ("staleIfError: '1m'", CachePolicy(staleIfError: .seconds(60))),
+        ("ignoreSetCookie: true", CachePolicy(ignoreSetCookie: true)),
+        ("ignoreCookies: ['_ga*', 'a']", CachePolicy(ignoreCookies: .named(["_ga*", "a"]))),
+        ("key: { ignoreQuery: ['utm_*'] }", CachePolicy(key: CachePolicy.Key(ignoreQuery: ["utm_*"]))),
+        ("ignoreCookies: true", CachePolicy(ignoreCookies: .all)),
+    ])
+    func newerSettingsNeedTheThirdLevel(setting: String, policy: CachePolicy) throws {
+        let text = """
+            { listeners: [{ name: 'web', port: 80 }], routes: [{ path: '/', upstream: 'a', cache: { \(setting) } }],
+              upstreams: [{ name: 'a', backends: ['10.0.0.1:80'] }] }
+            """
+        let loaded = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
+        #expect(loaded.value.routes[0].behavior.cache == policy)
+        #expect(loaded.levelRequirement?.level == (policy.ignoreCookies == .all ? .second : .third))
+    }
+
+    @Test(arguments: [
+        "cache: { ignoreCookies: ['*'] }", "cache: { ignoreCookies: ['a=b'] }", "cache: { ignoreCookies: 'a' }",
+        "cache: { key: { query: false, ignoreQuery: ['a'] } }", "cache: 'yes'", "cache: { objectBytes: 0 }",
+        "cache: { key: { headers: ['a b'] } }",
+    ])
     func rejectsInvalidSettings(text: String) {
         #expect(throws: (any Error).self) { try Self.policy(text) }
     }

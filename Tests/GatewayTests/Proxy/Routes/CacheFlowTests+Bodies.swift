@@ -50,7 +50,7 @@ extension CacheFlowTests {
             for coding in ["br", "gzip", nil] {
                 let response = try harness.request("/", fields: coding.map { ["Accept-Encoding: \($0)"] } ?? [])
                 #expect(response["Content-Encoding"] == coding && response["Vary"] == "Accept-Encoding")
-                #expect(response["ETag"] == (coding == nil ? "\"a\"" : "W/\"a\""))
+                #expect(response["ETag"] == (coding == nil ? "\"a\"" : "\"a-gw-\(coding ?? "")\""))
                 #expect(DecodedBody.decode(response.body, coding) == Array(page.utf8))
             }
         }

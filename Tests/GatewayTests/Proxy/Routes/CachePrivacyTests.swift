@@ -185,7 +185,7 @@ import Testing
                 #expect((harness.backend.requests.count == before) == isShared, "\(control) \(field)")
             }
         }
-        let harness = try CacheFlowTests.harness("Cache-Control: max-age=60\r\n", CachePolicy(ignoreCookies: true))
+        let harness = try CacheFlowTests.harness("Cache-Control: max-age=60\r\n", CachePolicy(ignoreCookies: .all))
         for _ in 0..<2 { _ = try harness.request("/", fields: ["Cookie: a=1"]) }
         #expect(harness.backend.requests.count == 1)
     }

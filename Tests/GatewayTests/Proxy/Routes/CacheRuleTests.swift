@@ -38,7 +38,8 @@ import Testing
             isCached: false),
         Case(
             section: "9111 3.4", response: "Cache-Control: max-age=60", first: ["Range: bytes=0-0"], second: [],
-            isCached: false),
+            isCached: true),
+        Case(section: "9111 4.3.2", response: "Cache-Control: max-age=60", second: ["If-Match: *"], isCached: false),
         Case(section: "9111 3.5", response: "Cache-Control: max-age=60", first: ["Authorization: a"], isCached: false),
         Case(
             section: "9111 3.5", response: "Cache-Control: public, max-age=60", first: ["Authorization: a"],
@@ -64,7 +65,40 @@ import Testing
         Case(
             section: "9111 4.1", response: "Cache-Control: max-age=60\r\nVary: Accept-Encoding",
             first: ["Accept-Encoding: gzip"], second: ["Accept-Encoding: br"], isCached: false),
+        Case(
+            section: "9111 4.1", response: "Cache-Control: max-age=60\r\nVary: Accept-Language",
+            first: ["Accept-Language: en, de"], second: ["Accept-Language: EN ,de"], isCached: true),
+        Case(
+            section: "9111 4.1", response: "Cache-Control: max-age=60\r\nVary: Accept-Language",
+            first: ["Accept-Language: en, de"], second: ["Accept-Language: de, en"], isCached: false),
+        Case(section: "9111 4.1", response: "Cache-Control: max-age=60\r\nVary: X-A X-B", isCached: false),
+        Case(
+            section: "9110 8.4", response: "Cache-Control: max-age=60\r\nContent-Encoding: gzip",
+            first: ["Accept-Encoding: gzip"], second: [], isCached: false),
+        Case(
+            section: "9110 8.4", response: "Cache-Control: max-age=60\r\nContent-Encoding: gzip",
+            first: ["Accept-Encoding: gzip"], second: ["Accept-Encoding: deflate, GZIP"], isCached: true),
+        Case(
+            section: "9110 8.4", response: "Cache-Control: max-age=60\r\nContent-Encoding: gzip",
+            first: ["Accept-Encoding: gzip;q=0"], second: [], isCached: false),
+        Case(
+            section: "9110 8.4",
+            response: "Cache-Control: max-age=60\r\nContent-Encoding: deflate\r\nVary: Accept-Encoding",
+            first: ["Accept-Encoding: deflate"], second: [], isCached: false),
+        Case(
+            section: "9110 8.4", response: "Cache-Control: max-age=60\r\nContent-Encoding: deflate",
+            first: ["Accept-Encoding: deflate"], isCached: true),
         // Freshness.
+        Case(section: "9111 5.1", response: "Cache-Control: max-age=60\r\nAge: 7200, 0", isCached: false),
+        Case(section: "9111 5.1", response: "Cache-Control: max-age=60\r\nAge: 7200\r\nAge: 0", isCached: false),
+        Case(section: "9111 5.1", response: "Cache-Control: max-age=60\r\nAge: 0, 7200", isCached: true),
+        Case(section: "9111 5.1", response: "Cache-Control: max-age=60\r\nAge: -7200", isCached: true),
+        Case(section: "9111 5.3", response: "Expires: Thu, 18 Aug 2050 02:01:18 AEST", isCached: false),
+        Case(section: "9111 5.3", response: "Expires: 0\r\nExpires: \(future)", isCached: false),
+        Case(section: "9111 5.2", response: "Cache-Control: a=\"b, max-age=60\"", isCached: false),
+        Case(section: "9111 5.2", response: "Cache-Control: a=\"b, private\", max-age=60", isCached: true),
+        Case(section: "9111 5.2", response: "Cache-Control: max-age=60, private;", isCached: false),
+        Case(section: "9111 5.2", response: "Cache-Control: max-age=60, max-age=0", isCached: false),
         Case(section: "9111 4.2.1", response: "Cache-Control: max-age=60, s-maxage=0", isCached: false),
         Case(section: "9111 4.2.1", response: "Cache-Control: max-age=0, s-maxage=60", isCached: true),
         Case(section: "9111 4.2.1", response: "Expires: \(future)", isCached: true),
@@ -106,6 +140,16 @@ import Testing
         Case(section: "9111 5.3", response: "Expires: 0", isCached: false),
         Case(section: "9111 7.3", response: "Cache-Control: public, max-age=60\r\nSet-Cookie: a=1", isCached: false),
         // Targeted cache control fields.
+        Case(
+            section: "9213 2.1", response: "Cache-Control: no-store\r\nCDN-Cache-Control: max-age=60, &",
+            isCached: false),
+        Case(
+            section: "9213 2.1", response: "Cache-Control: no-store\r\nCDN-Cache-Control: max-age=\"60\"",
+            isCached: false),
+        Case(
+            section: "9213 2.1", response: "Cache-Control: max-age=60\r\nCDN-Cache-Control: max-age =0", isCached: true),
+        Case(
+            section: "9213 2.1", response: "Cache-Control: max-age=60\r\nCDN-Cache-Control: No-Store", isCached: false),
         Case(section: "9213 2.2", response: "Cache-Control: no-store\r\nCDN-Cache-Control: max-age=60", isCached: true),
         Case(
             section: "9213 2.2", response: "Cache-Control: max-age=60\r\nCDN-Cache-Control: no-store", isCached: false),

@@ -72,10 +72,43 @@ import Testing
             section: "9111 4.3.5", fields: "\(shortLived)\r\nETag: \"a\"",
             steps: [
                 Step(
-                    method: "HEAD", backendResponse: "200 OK\r\n\(fresh)\r\nETag: \"b\"\r\nContent-Length: 3\r\n\r\n",
+                    method: "HEAD",
+                    backendResponse: "200 OK\r\nCache-Control: private\r\nETag: \"b\"\r\nContent-Length: 3\r\n\r\n",
                     text: ""),
                 Step(backendResponse: new, text: "new"),
             ]),
+        CacheScenario(
+            section: "9111 5.2.2.4", fields: "Cache-Control: no-cache, max-age=600\r\nETag: \"a\"",
+            steps: [
+                Step(backendResponse: "304 Same\r\n\r\n", backendReceives: ["If-None-Match: \"a\""]),
+                Step(backendResponse: "304 Same\r\n\r\n"), failure, Step(backendResponse: new, text: "new"),
+            ], isStale: false),
+        CacheScenario(
+            section: "9111 4.1, 4.3.4", fields: "Cache-Control: no-cache\r\nETag: \"a\"",
+            steps: [
+                Step(fields: ["X-User: anna"], backendResponse: "304 Same\r\n\(fresh)\r\nVary: X-User\r\n\r\n"),
+                Step(fields: ["X-User: anna"]), Step(fields: ["X-User: bob"], backendResponse: new, text: "new"),
+            ], isStale: false),
+        CacheScenario(
+            section: "9111 4.3.4, 5.1", fields: "Cache-Control: no-cache\r\nETag: \"a\"",
+            steps: [
+                Step(backendResponse: "304 Same\r\n\(fresh)\r\nAge: 600\r\n\r\n"),
+                Step(backendResponse: "304 Other\r\n\(fresh)\r\nETag: \"b\"\r\n\r\n", clientReceives: ["ETag: \"a\""]),
+                Step(backendResponse: new, text: "new"),
+            ], isStale: false),
+        CacheScenario(
+            section: "9111 4.3.2", fields: "Cache-Control: no-cache\r\nETag: \"a\"",
+            steps: [
+                Step(
+                    fields: ["If-None-Match: \"b\""], backendResponse: "304 Same\r\nETag: \"b\"\r\n\r\n",
+                    backendReceives: ["If-None-Match: \"b\""], status: 304, text: "")
+            ], isStale: false),
+        CacheScenario(
+            section: "9111 4.3.3", fields: "Cache-Control: max-age=0, stale-if-error=600",
+            steps: [
+                Step(backendResponse: "404 Gone\r\nContent-Length: 4\r\n\r\ngone", status: 404, text: "gone"), failure,
+                Step(backendResponse: new, text: "new"), Step(text: "new"),
+            ], isStale: false),
         CacheScenario(
             section: "9111 4.4", fields: fresh,
             steps: [
@@ -134,7 +167,7 @@ import Testing
         }
     }
 
-    /// RFC 5861 section 3. `PeerCacheTests` shows that the first client does not wait either.
+    /// RFC 5861 section 3.
     @Test func servesStaleResponseDuringRevalidation() throws {
         let backend = try TestBackend { socket, backend in
             backend.record(try socket.readMessage())
@@ -148,10 +181,11 @@ import Testing
         #expect(try first.get().text == "old")
         let staleAt = Instant.now() + .milliseconds(1100)
         _ = gateway.wait { Instant.now() > staleAt }
-        try first.send(TestSocket.get)
+        #expect(try first.get().text == "old")
         #expect(gateway.wait { backend.requests.count == 2 })
         #expect(try second.get().text == "old")
         backend.release()
-        #expect(try first.readMessage().text == "new" && second.get().text == "new")
+        try gateway.poll { try first.get().text == "new" }
+        #expect(backend.requests.count == 2)
     }
 }

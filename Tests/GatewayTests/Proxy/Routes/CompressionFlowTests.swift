@@ -81,7 +81,7 @@ import Testing
         for method in ["HEAD", "GET"] {
             let response = try harness.request("/", method: method, fields: ["Accept-Encoding: br"])
             #expect(response["Content-Encoding"] == "br" && response["Content-Length"] == nil)
-            #expect(response.all("ETag") == ["W/\"a\""] && response["Accept-Ranges"] == nil)
+            #expect(response.all("ETag") == ["\"a-gw-br\""] && response["Accept-Ranges"] == nil)
             #expect(response.all("Vary") == ["Origin, X-A, Accept-Encoding"])
         }
         let plain = try harness.request("/", fields: ["Accept-Encoding: br", "Range: bytes=0-9"])
@@ -93,13 +93,45 @@ import Testing
         #expect(try harness.request("/", fields: ["Accept-Encoding: gzip"]).all("Content-Encoding") == ["gzip"])
     }
 
-    /// A 304 may refer to a response that the gateway compressed.
-    @Test func notModifiedResponseHasTheSameWeakETag() throws {
+    /// A 304 has the tag that the client has sent, whether or not the gateway has compressed its body.
+    @Test(arguments: [("\"a-gw-gzip\"", "\"a\""), ("\"a\"", "\"a\"")])
+    func notModifiedResponseHasTheClientsTag(tag: String, backendTag: String) throws {
         let harness = try RouteHarness(
             RouteBehavior(compression: CompressionPolicy()), status: 304, responding: "ETag: \"a\"\r\n\r\n")
-        let response = try harness.request("/", fields: ["Accept-Encoding: gzip", "If-None-Match: W/\"a\""])
-        #expect(response["ETag"] == "W/\"a\"" && response["Vary"] == "Accept-Encoding")
+        let response = try harness.request("/", fields: ["Accept-Encoding: gzip", "If-None-Match: \(tag)"])
+        #expect(harness.lastBackendRequest?.all("If-None-Match") == [backendTag])
+        #expect(response["ETag"] == tag && response["Vary"] == "Accept-Encoding")
         #expect(response["Content-Encoding"] == nil)
+    }
+
+    @Test(arguments: [
+        ("PUT", "If-Match: \"a-gw-br\"", "", "If-Match: \"a\""),
+        ("PUT", "If-Match: \"x,y\" , \"a-gw-zstd\",W/\"b\"", "", "If-Match: \"x,y\", \"a\", W/\"b\""),
+        ("PUT", "If-Match: W/\"a\"", "", "If-Match: W/\"a\""),
+        ("PUT", "If-Match: \"a-gzip\"", "", "If-Match: \"a-gzip\""),
+        ("GET", "If-None-Match: \"a-gw-br\"", "", "If-None-Match: \"a-gw-br\""),
+        ("GET", "If-Match: \"a-gw-gzip\"", "Range: bytes=9-", "If-Match: \"a-gw-gzip\""),
+        ("GET", "If-Range: \"a-gw-gzip\"", "Range: bytes=9-", "If-Range: \"a-gw-gzip\""),
+    ])
+    func restoresTheBackendsTags(method: String, sent: String, other: String, received: String) throws {
+        let harness = try Self.harness()
+        _ = try harness.request(
+            "/", method: method, fields: ["Accept-Encoding: gzip", sent, other].filter { $0 != "" })
+        #expect(harness.lastBackendRequest?.fields.filter { $0.hasPrefix("If-") } == [received])
+    }
+
+    @Test(arguments: [
+        ("text/css", HeaderEdits(set: [.line("Cache-Control", "no-transform")]), false),
+        ("text/css", HeaderEdits(set: [.line("Content-Type", "image/png")]), false),
+        ("image/png", HeaderEdits(set: [.line("Content-Type", "text/css")]), true),
+        ("text/css\r\nCache-Control: no-transform", HeaderEdits(remove: ["Cache-Control"]), true),
+    ])
+    func decidesByTheHeadersThatTheClientGets(type: String, edits: HeaderEdits, isCompressed: Bool) throws {
+        let harness = try RouteHarness(
+            RouteBehavior(responseHeaders: edits, compression: CompressionPolicy()),
+            responding: "Content-Type: \(type)\r\nContent-Length: \(Self.page.utf8.count)\r\n\r\n\(Self.page)")
+        let response = try harness.request("/", fields: ["Accept-Encoding: gzip"])
+        #expect((response["Content-Encoding"] == "gzip") == isCompressed && response.all("Content-Type").count == 1)
     }
 
     // Every body framing, engine and HTTP version.

@@ -113,7 +113,9 @@ import Testing
             let backend = try #require(outcome.backend)
             #expect(["10.0.0.5:8080", "10.0.0.6:8080"].contains(backend))
             #expect(outcome.backendReceived == ["GET /v1/a?b HTTP/1.1", "Host: \(host)"] + forwardingFields(host))
-            #expect(outcome.clientReceived == expectedResponse(of: backend, ["Cache-Status: gwnode; fwd=uri-miss"]))
+            #expect(
+                outcome.clientReceived
+                    == expectedResponse(of: backend, ["Cache-Status: gwnode; fwd=uri-miss; detail=no-lifetime"]))
         }
     }
 

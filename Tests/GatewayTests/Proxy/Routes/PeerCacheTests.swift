@@ -16,7 +16,7 @@ import Testing
 @Suite struct PeerCacheTests {
     /// The port on which peers reach a node. Like the Raft transport, it hands non-consensus connections to the worker
     /// pool.
-    private final class PeerPort: Sendable {
+    final class PeerPort: Sendable {
         private let acceptor: Acceptor
         private let isOpen: Lock<Bool>
 
@@ -42,7 +42,7 @@ import Testing
         }
     }
 
-    private final class Node {
+    final class Node {
         let gateway: TestGateway
         let peerPort: PeerPort
         private let secret = PreSharedKey.random()
@@ -69,13 +69,21 @@ import Testing
 
         /// Makes this node `localID` in a cluster whose only other member is `other`, with the ID `id`.
         func addPeer(_ other: Node, id: UInt64 = 2, localID: UInt64 = 1) throws {
-            let members = [CachePeers.Member(id: id, address: other.peerPort.address, tlsClient: try other.client())]
+            try setPeers([id: other], localID: localID)
+        }
+
+        func setPeers(_ nodes: [UInt64: Node], localID: UInt64) throws {
+            let members = try nodes.filter { $0.key != localID }.map {
+                CachePeers.Member(id: $0.key, address: $0.value.peerPort.address, tlsClient: try $0.value.client())
+            }
             gateway.publish(configuration, cacheNodes: CachePeers(localID: localID, members: members))
             #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         }
 
-        func purge(count: UInt64 = 1) {
-            gateway.pool.cache.applyPurges([.path("/", host: nil)], count: count)
+        func purge(_ selector: CachePurgeSelector = .path("/", host: nil)) {
+            let (cache, count) = (gateway.pool.cache, gateway.pool.cache.appliedPurgeCount + 1)
+            cache.schedulePurges([selector], count: count)
+            #expect(gateway.wait { cache.appliedPurgeCount == count })
         }
 
         var statistics: ProxyStatistics { gateway.pool.statistics }
@@ -190,7 +198,7 @@ import Testing
         for path in Self.paths {
             let complete = try client.get(path, fields: "Accept-Encoding: gzip\r\n")
             #expect(complete.all("Content-Encoding") == ["gzip"] && complete.all("Vary") == ["Accept-Encoding"])
-            #expect(complete.all("ETag") == ["W/\"a\""] && complete["Gwnode-Cache"] == nil)
+            #expect(complete.all("ETag") == ["\"a-gw-gzip\""] && complete["Gwnode-Cache"] == nil)
             let range = try client.get(path, fields: "Accept-Encoding: gzip\r\nRange: bytes=0-0\r\n")
             #expect(range["Content-Encoding"] == nil)
         }
@@ -210,7 +218,6 @@ import Testing
             }
         }
         let node = try Node(Self.configuration(backend))
-        try node.addPeer(node, id: 1)
         let client = try node.gateway.connect()
         try node.gateway.poll {
             let text = try client.get().text
@@ -272,7 +279,7 @@ import Testing
 
     @Test func credentialsAndCookiesAreNotSentToPeers() throws {
         let backend = try Self.countingBackend("Cache-Control: public, max-age=60\r\n")
-        let configuration = Self.configuration(backend) { $0.cache = CachePolicy(ignoreCookies: true) }
+        let configuration = Self.configuration(backend) { $0.cache = CachePolicy(ignoreCookies: .all) }
         let (one, two) = try Self.afterPurge(configuration, backend)
         let client = try one.gateway.connect()
         for path in Self.paths.prefix(20) {

@@ -19,6 +19,7 @@ import Testing
             { host: "app.org", path: "/ui", files: { root: "/srv/app", fallback: "/200.html" } },
             { host: "api.org", path: "/new", split: [{ upstream: "a", weight: 0 }, { upstream: "b" }], mirror: { upstream: "a" },
               compression: true },
+            { host: "api.org", path: "/pages", upstream: "a", cache: { key: { ignoreQuery: ["utm"], headers: ["X-A"] } } },
             { host: "api.org", path: "/v1/admin", upstream: "a", auth: ["key"] },
           ],
           upstreams: [{ name: "a", backends: ["10.0.0.1:80"] }, { name: "b", backends: ["10.0.0.2:80", "10.0.0.3:80"] }] }
@@ -132,6 +133,20 @@ import Testing
                 "compression: the client accepts none of the encodings",
                 "backend: one of 10.0.0.2:80, 10.0.0.3:80 of b, by round-robin",
             ])
+    }
+
+    @Test func explainsWhatTheCacheNeeds() throws {
+        func lines(_ header: String) throws -> [String] {
+            decisions(try explain("http://api.org/pages?utm=1&a=2", headers: [header])).filter { $0.hasPrefix("cache") }
+        }
+        #expect(
+            try lines("Cookie: a=1") == [
+                "cache: the key is http://api.org/pages?a=2 and X-A",
+                "cache: the request has the header Cookie, so the response must be public or have s-maxage",
+                "cache: a response of up to 1048576 bytes is stored if it has max-age or Expires, but not with private "
+                    + "or no-store or Set-Cookie",
+            ])
+        #expect(try lines("If-Match: *") == ["cache: not used for a request with If-Match or If-Unmodified-Since"])
     }
 
     @Test func rejectsInvalidRequests() {

@@ -69,7 +69,7 @@ extension AdminOperation {
         case .removeConsumerPassword: .consumerChange("Revokes the password immediately.", [.consumer])
         case .purgeCache:
             .init(
-                tag: .routes, summary: "Purges cached responses on all nodes: by path, by tag, or all.",
+                tag: .routes, summary: "Purges cached responses on all nodes: by path, by URL, by tag, or all.",
                 body: .document(CachePurgeDocument.self), response: .document(AcceptedDocument.self),
                 errorStatuses: OpenAPIOperation.writeErrorStatuses + [409])
         case .getLive:

@@ -191,10 +191,11 @@ package enum ParsedAdminOperation: Sendable {
 
     private static func purge(_ request: AdminRequest) throws(Rejection) -> CachePurgeSelector {
         let document = try decodeBody(CachePurgeDocument.self, in: request, example: CachePurgeDocument.example)
-        guard let purge = document.purge else {
-            throw rejection(400, "invalid purge", "send \(CachePurgeDocument.example)")
+        do {
+            return try document.purge()
+        } catch {
+            throw rejection(400, "invalid purge: \(error.message)", error.hint)
         }
-        return purge
     }
 
     private static func sequence(_ request: AdminRequest) throws(Rejection) -> UInt64 {

@@ -1,79 +1,97 @@
 import HTTP
+import Model
 import Posix
 
-/// How long a cached response may be reused (RFC 9111 section 4.2). All values are in seconds.
+/// How long a cached response may be reused (RFC 9111 section 4.2). All values are in milliseconds.
 package struct CacheFreshness: Equatable {
     /// The age of the response when it arrived.
     var initialAge: Int64
-    var freshnessLifetime: Int64
+    var lifetime: Int64
     /// How long the response may be served stale while it is being revalidated (RFC 5861 section 3).
     var staleWhileRevalidate: Int64 = 0
-    var staleIfError: Int64 = 0
+    /// How long the response may be served stale if the backend fails (RFC 5861 section 4), or nil if the route's
+    /// `staleIfError` decides.
+    var staleIfError: Int64? = 0
     /// Whether the response has `public` or `s-maxage`, so that it may also be served to requests with credentials.
     var isExplicitlyShared: Bool
 
-    package init(initialAge: Int64 = 0, freshnessLifetime: Int64 = 0, isExplicitlyShared: Bool = false) {
+    package init(initialAge: Int64 = 0, lifetime: Int64 = 0, isExplicitlyShared: Bool = false) {
         self.initialAge = initialAge
-        self.freshnessLifetime = freshnessLifetime
+        self.lifetime = lifetime
         self.isExplicitlyShared = isExplicitlyShared
+    }
+
+    var isFreshOnArrival: Bool { initialAge < lifetime }
+}
+
+/// The settings of a route that supply what a response leaves open. Durations are in milliseconds.
+struct CacheFreshnessRules {
+    /// The freshness lifetime of a response without caching fields.
+    let defaultLifetime: Int64
+    let maxHeuristicLifetime: Int64
+    let staleIfError: Int64
+    let ignoresSetCookie: Bool
+
+    init(_ policy: CachePolicy) {
+        defaultLifetime = policy.lifetime.wholeMilliseconds
+        maxHeuristicLifetime = policy.heuristicLifetime.wholeMilliseconds
+        staleIfError = policy.staleIfError.wholeMilliseconds
+        ignoresSetCookie = policy.ignoreSetCookie
     }
 
     /// Decides whether a response may be stored, and for how long (RFC 9111 sections 3 and 4.2).
     ///
     /// - Parameters:
-    ///   - hasCredentials: Whether the request identified its client.
-    ///   - defaultLifetime: The freshness lifetime of a response that does not state one.
-    ///   - now: The current time in seconds since the Unix epoch.
-    /// - Returns: Nil if the response must not be stored or is already stale.
-    static func evaluate(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        hasCredentials: Bool,
-        defaultLifetime: Int64, now: Int64
-    ) -> CacheFreshness? {
-        guard head.traits.status >= 200, head.traits.status != 206, head.traits.status != 304,
-            !head.isRepaired
-        else {
-            return nil
+    ///   - isPersonal: Whether the request identified its client by something that is not in the cache key.
+    ///   - delay: The time from the request to its response.
+    func freshness(
+        of response: ResponseCachingFields, status: UInt16, isPersonal: Bool, delay: Nanoseconds, at now: WallTime
+    ) throws(CacheRefusal) -> CacheFreshness {
+        let directives = response.directives
+        if directives.hasNoStore || response.targeted.hasNoStore { throw .noStore }
+        if directives.isPrivate || response.targeted.isPrivate { throw .privateResponse }
+        if !directives.isValid || response.targeted.hasNoCache && !response.isTargeted { throw .invalidHeader }
+        if response.hasSetCookie, !ignoresSetCookie { throw .setCookie }
+        // 412 and 416 answer the conditions of one request.
+        if status == 412 || status == 416 || directives.mustUnderstand && !Self.isHeuristicallyCacheable(status) {
+            throw .status
         }
-        var (general, targeted, isTargeted) = (CacheDirectives(), CacheDirectives(), false)
-        var (age, date, expires) = (Int64(0), now, Int64?.none)
-        for index in 0..<head.fieldCount {
-            let field = fields[index]
-            func isNamed(_ name: StaticString) -> Bool { source.equalsIgnoringCase(field.name, name) }
-            switch field.name.count {
-            case 3 where isNamed("age"): age = CacheDirectives.deltaSeconds(field.value, source)
-            case 4 where isNamed("date"): date = parseDate(field, source) ?? now
-            case 4 where isNamed("vary"): if source.hasElement("*", in: field.value) { return nil }
-            case 7 where isNamed("expires"): expires = parseDate(field, source) ?? .min
-            case 10 where isNamed("set-cookie"): return nil
-            case 13 where isNamed("cache-control"): general.parse(field.value, of: source)
-            case 17 where isNamed("cdn-cache-control") && !field.value.isEmpty:
-                isTargeted = true
-                targeted.parse(field.value, of: source)
-            case _: break
-            }
+        guard let lifetime = lifetime(of: response, status: status, at: now) else {
+            throw Self.isHeuristicallyCacheable(status) ? .noLifetime : .status
         }
-        // `CDN-Cache-Control` targets caches like this one and overrides `Cache-Control` and `Expires` (RFC 9213).
-        let directives = isTargeted ? targeted : general
-        let isExplicitlyShared = directives.isPublic || directives.sharedMaxAge != nil
-        guard !directives.forbidsStoring, !directives.needsValidation, isExplicitlyShared || !hasCredentials else {
-            return nil
+        var freshness = CacheFreshness(
+            initialAge: response.age(delay: delay, at: now), lifetime: lifetime,
+            isExplicitlyShared: directives.isPublic || directives.sharedMaxAge != nil)
+        if isPersonal, !freshness.isExplicitlyShared { throw .credentials }
+        if !directives.mustRevalidate, !directives.hasNoCache {
+            freshness.staleWhileRevalidate = 1000 * (directives.staleWhileRevalidate ?? 0)
+            // `s-maxage` implies `proxy-revalidate`, and a lifetime of zero often marks a personal page. Only the
+            // response itself can permit more.
+            let routeDecides = directives.sharedMaxAge == nil && (lifetime > 0 || directives.isPublic)
+            freshness.staleIfError = directives.staleIfError.map { 1000 * $0 } ?? (routeDecides ? nil : 0)
         }
-        let maxAge = directives.sharedMaxAge ?? directives.maxAge
-        let expiresLifetime = isTargeted ? nil : expires.map { $0 == .min ? 0 : max($0 - date, 0) }
-        let heuristicLifetime = isHeuristicallyCacheable(head.traits.status) ? defaultLifetime : 0
-        var freshness = CacheFreshness(initialAge: max(age, now - date, 0), isExplicitlyShared: isExplicitlyShared)
-        freshness.freshnessLifetime = min(
-            maxAge ?? expiresLifetime ?? heuristicLifetime, CacheDirectives.maxDeltaSeconds)
-        if !directives.forbidsStale {
-            freshness.staleWhileRevalidate = directives.staleWhileRevalidate ?? 0
-            freshness.staleIfError = directives.staleIfError ?? 0
-        }
-        return freshness.freshnessLifetime > freshness.initialAge ? freshness : nil
+        // A response that is never fresh may differ between clients, which only an entity tag can reveal.
+        let canRevalidate = response.hasEntityTag || response.lastModified != nil && lifetime > 0
+        let staleUse = max(freshness.staleWhileRevalidate, freshness.staleIfError ?? staleIfError)
+        guard canRevalidate || freshness.initialAge < lifetime + staleUse else { throw .expired }
+        return freshness
     }
 
-    private static func parseDate(_ field: HeaderField, _ source: UnsafeRawBufferPointer) -> Int64? {
-        HTTPDate.seconds(in: UnsafeRawBufferPointer(rebasing: source[field.value.range]))
+    private func lifetime(of response: ResponseCachingFields, status: UInt16, at now: WallTime) -> Int64? {
+        let (directives, date) = (response.directives, response.date ?? now.millisecondsSince1970 / 1000)
+        let isCacheableByDefault = Self.isHeuristicallyCacheable(status)
+        let expires = response.isTargeted ? nil : response.expires
+        let stated =
+            directives.sharedMaxAge ?? directives.maxAge
+            ?? expires.map { min(max($0, date) - date, CacheDirectives.maxDeltaSeconds) }
+        if directives.hasNoCache { return stated != nil || isCacheableByDefault ? 0 : nil }
+        if let stated { return 1000 * stated }
+        if response.hasPragmaNoCache || response.targeted.isPresent && !response.isTargeted { return nil }
+        if maxHeuristicLifetime > 0, isCacheableByDefault || directives.isPublic, let modified = response.lastModified {
+            // RFC 9111 section 4.2.2 suggests a tenth of the time since the last change.
+            return min(max(date - modified, 0) / 10 * 1000, maxHeuristicLifetime)
+        }
+        return defaultLifetime > 0 && isCacheableByDefault && !directives.isPresent ? defaultLifetime : nil
     }
 
     /// Whether a response with this status may be cached without explicit freshness information (RFC 9110 section
@@ -84,4 +102,8 @@ package struct CacheFreshness: Equatable {
         case _: false
         }
     }
+}
+
+extension Nanoseconds {
+    var wholeMilliseconds: Int64 { Int64(count / 1_000_000) }
 }

@@ -3,49 +3,49 @@ import Posix
 
 /// The properties of a request that the response cache needs for a lookup.
 package struct CacheLookupRequest {
-    /// The primary cache key, which is the request's public URL.
+    /// The cache key; see `CompiledCachePolicy.writeKey`.
     var key: UnsafeRawBufferPointer
     var hash: UInt64
-    /// The normalized request path, against which cache purges by path are matched.
-    var path: UnsafeRawBufferPointer
+    /// The host, the normalized path and the query in the key, by which purges find the entry.
     var host: UnsafeRawBufferPointer
-    var scope: UInt64
-    /// The secondary cache key: the scheme, host, port and prefix that the forwarding headers tell the backend; see
-    /// `ForwardedURLCacheKey`.
-    var forwardedURL = UnsafeRawBufferPointer.empty
+    var path: UnsafeRawBufferPointer
+    var query: UnsafeRawBufferPointer
+    /// Whether the route leaves parameters out of `query`.
+    package var isQueryFiltered = false
+    /// Scratch space of `VariantSelector.maxKeyBytes`.
+    var variantBuffer: UnsafeMutableRawBufferPointer
     var coding: ContentCoding?
-    var hasCredentials: Bool
-    /// Whether the backend's response to this request could be stored in the cache.
-    var mayFill: Bool
+    var ignoredCookies = IgnoredNames()
+    /// Whether the request identifies its client by something that is not in the key.
+    var isPersonal = false
+    /// The route's `staleIfError` in milliseconds.
+    var staleIfError: Int64 = 0
+    /// Whether the request may wait for a response that another request is fetching.
+    var mayWait = true
     /// Whether the cache lookup is for another node's request. Such a request is never served a stale response, because
     /// that node has a stale copy of its own.
-    package var isPeerRequest = false
+    var isPeerRequest = false
     /// The cluster nodes from whose caches the response could be fetched instead of from the backend.
     var owners = CacheOwnerMap.none
     var listener: UInt64 = 0
-    var allowsPeerFetch = true
-    /// The request to resume if another request is already filling the cache, or nil if the caller does not want to
-    /// wait.
-    package var waiter: SuspendedRequestHandle?
+    /// The request to resume if another request is already filling the cache.
+    var waiter: SuspendedRequestHandle?
 
     package init(
-        key: UnsafeRawBufferPointer, hash: UInt64, path: UnsafeRawBufferPointer = .empty,
-        host: UnsafeRawBufferPointer = .empty, scope: UInt64 = 0, coding: ContentCoding? = nil,
-        hasCredentials: Bool = false, mayFill: Bool = true
+        key: UnsafeRawBufferPointer, hash: UInt64, host: UnsafeRawBufferPointer, path: UnsafeRawBufferPointer,
+        query: UnsafeRawBufferPointer, variantBuffer: UnsafeMutableRawBufferPointer
     ) {
         self.key = key
         self.hash = hash
-        self.path = path
         self.host = host
-        self.scope = scope
-        self.coding = coding
-        self.hasCredentials = hasCredentials
-        self.mayFill = mayFill
+        self.path = path
+        self.query = query
+        self.variantBuffer = variantBuffer
     }
 
-    /// A hash of the route's cache scope and both cache keys. Another node serves this request from its cache only if
-    /// it computes the same value, which shows that it interprets the request identically.
-    var peerScope: UInt64 { mix(mix(scope ^ StableHash.hash(key)) ^ StableHash.hash(forwardedURL)) }
+    /// Another node serves this request from its cache only if it computes the same value, which shows that it
+    /// interprets the request identically.
+    var peerScope: UInt64 { StableHash.hash(key) }
 }
 
 package enum CacheLookupResult: Sendable {
@@ -55,10 +55,12 @@ package enum CacheLookupResult: Sendable {
     /// A cache miss for which the caller must fetch the response from the cache of the node at index `node` in
     /// `CacheOwnerMap`. The `CachedResponse` is the stale response, if there is one.
     case fetchFromPeer(CacheFill, CachedResponse?, node: Int)
+    /// The caller may serve the stale response, and must revalidate it in the background (RFC 5861 section 3).
+    case refresh(CacheFill, CachedResponse)
     /// Another request is already fetching this response into the cache. The caller can repeat the lookup with a
     /// `waiter` to wait for it.
     case locked
     case waiting
     /// The request bypasses the cache.
-    case pass
+    case pass(CacheRefusal)
 }

@@ -21,7 +21,7 @@ package struct CachePeers: Equatable, Sendable {
     }
 
     package var localID: UInt64
-    /// The cluster nodes that can serve cached responses to other nodes, including the local node.
+    /// The other nodes that can serve cached responses.
     package var members: [Member]
 
     package init(localID: UInt64, members: [Member]) {
@@ -39,7 +39,6 @@ package struct CachePeers: Equatable, Sendable {
 package struct CacheOwnerMap {
     struct Node {
         var id: UInt64
-        var isLocal: Bool
         /// The name hash of the listener for whose clients responses are fetched from this peer's cache. Each pair of
         /// peer and listener has its own connections.
         var listener: UInt64
@@ -73,9 +72,7 @@ package struct CacheOwnerMap {
                         address: .tcp(node.address), weight: 1, isUsable: true, isBackup: false, counters: counters,
                         tlsClient: Unmanaged.passUnretained(node.tlsClient), version: .http1, runtimeID: id)
                     let preface = UnsafeRawBufferPointer(arena.copy(NonRaftConnectionPreface.bytes(name)))
-                    return Node(
-                        id: node.id, isLocal: node.id == nodes.localID, listener: name, backend: backend,
-                        preface: preface)
+                    return Node(id: node.id, listener: name, backend: backend, preface: preface)
                 }
             })
     }
@@ -90,16 +87,11 @@ package struct CacheOwnerMap {
 
     /// Returns the index in `nodes` of the peer that owns a cache key, or nil if the local node owns it.
     func owner(of key: UnsafeRawBufferPointer, listener: UInt64, at now: Instant) -> Int? {
+        if nodes.isEmpty { return nil }
         let hash = StableHash.hash(key)
-        let others = availableNodes(listener: listener, at: now).filter { !nodes[$0].isLocal }
+        let others = availableNodes(listener: listener, at: now)
         let owner = Self.owner(of: hash, among: [localID] + others.map { nodes[$0].id })
         return others.first { nodes[$0].id == owner }
-    }
-
-    /// Returns the index in `nodes` of the local node, to which background cache refreshes are sent, or nil if it is
-    /// not available for this listener.
-    func localIndex(listener: UInt64, at now: Instant) -> Int? {
-        availableNodes(listener: listener, at: now).first { nodes[$0].isLocal }
     }
 
     private func availableNodes(listener: UInt64, at now: Instant) -> [Int] {

@@ -1,16 +1,31 @@
 import HTTP
 import Posix
 
+/// How a cached response came to be served (RFC 9211 section 2).
+enum CachedResponseOrigin {
+    case hit
+    /// The request was forwarded because the response was stale. The status is 0 if no backend responded.
+    case forwarded(status: UInt16)
+
+    fileprivate func write(to output: inout HeadWriter) {
+        guard case .forwarded(let status) = self else { return output.write("gwnode; hit") }
+        output.write("gwnode; fwd=stale")
+        if status == 0 { return }
+        output.write("; fwd-status=")
+        output.write(decimal: UInt64(status))
+    }
+}
+
 extension CachedResponse {
-    /// The number of fields that serving from the cache can add: `Content-Range`, `Origin` and `Cache-Status`.
-    static let addedFields = 3
+    /// The number of fields that serving from the cache can add: `Date`, `Content-Range`, `Age` and `Cache-Status`.
+    static let addedFields = 4
 
     /// Writes the cached head as a backend would send it, and fills `fields` as the parser would. Returns nil if the
     /// head does not fit.
     ///
-    /// - Parameter reason: The `Cache-Status` parameters, such as `hit` (RFC 9211).
+    /// - Parameter origin: What `Cache-Status` reports.
     func writeHead(
-        of part: CachedResponseSelection, cacheStatus reason: StaticString, at now: Instant,
+        of part: CachedResponseSelection, from origin: CachedResponseOrigin, at now: Instant,
         _ fields: borrowing HeaderFieldTable,
         into buffer: UnsafeMutableRawBufferPointer
     ) -> ResponseHead? {
@@ -32,11 +47,11 @@ extension CachedResponse {
             fields[result.fieldCount] = field
             result.fieldCount += 1
         }
-        fields[result.fieldCount] = output.writeField("Age") { $0.write(decimal: UInt64(max(age(at: now), 0))) }
+        let age = age(at: now) / 1000
+        fields[result.fieldCount] = output.writeField("Age") { $0.write(decimal: UInt64(age)) }
         fields[result.fieldCount + 1] = output.writeField("Cache-Status") { output in
-            let ttl = remainingFreshness(at: now)
-            output.write("gwnode; ")
-            output.write(reason)
+            let ttl = freshness.lifetime / 1000 - age
+            origin.write(to: &output)
             output.write(ttl < 0 ? "; ttl=-" : "; ttl=")
             output.write(decimal: ttl.magnitude)
             if isFromPeer { output.write("; detail=other-node") }

@@ -1,58 +1,30 @@
-import Glibc
 import HTTP
 import Posix
 
-/// The body of a cached response. Several responses can share one body, for example after revalidation.
-package final class CachedBody: @unchecked Sendable {
-    package let bytes: UnsafeRawBufferPointer
+/// The head of a response that may be stored, with what the cache has derived from it.
+package struct CacheableHead {
+    /// The result of `CachedHeadCodec.serialize`.
+    var bytes: [UInt8]
+    var status: UInt16
+    var freshness: CacheFreshness
+    var arrivedAt: Instant
+    var selector = VariantSelector()
+    var variantKey: [UInt8]
+    var compression = ResponseCompressionDecision.none
+    var isFromPeer = false
 
-    /// Takes ownership of memory that was allocated with `malloc`.
-    package init(_ base: UnsafeMutableRawPointer?, count: Int) {
-        bytes = UnsafeRawBufferPointer(start: base, count: count)
+    /// Creates the head of a response that suits every request for the key of `fill`.
+    package init(_ bytes: [UInt8], status: UInt16, _ freshness: CacheFreshness, of fill: CacheFill, at now: Instant) {
+        self.bytes = bytes
+        self.status = status
+        self.freshness = freshness
+        arrivedAt = now
+        variantKey = selector.key(for: fill) ?? []
     }
-
-    deinit { free(UnsafeMutableRawPointer(mutating: bytes.baseAddress)) }
-}
-
-/// A growable buffer that collects a response body for the cache.
-struct CachedBodyBuilder {
-    private var base: UnsafeMutableRawPointer?
-    private(set) var count = 0
-    private(set) var capacity = 0
-
-    /// Creates an empty buffer for a response body of `expected` bytes. Pass 0 if the length is unknown.
-    init(expecting expected: Int) { reserve(expected) }
-
-    private mutating func reserve(_ needed: Int) {
-        if needed <= capacity { return }
-        guard let larger = realloc(base, needed) else { return }
-        (base, capacity) = (larger, needed)
-    }
-
-    /// Returns false if the body would exceed `limit` or memory cannot be allocated.
-    mutating func append(_ bytes: UnsafeRawBufferPointer, limit: Int) -> Bool {
-        guard let source = bytes.baseAddress, !bytes.isEmpty else { return true }
-        guard count + bytes.count <= limit else { return false }
-        if count + bytes.count > capacity {
-            reserve(min(max(2 * capacity, count + bytes.count, 4096), limit))
-        }
-        guard let base, count + bytes.count <= capacity else { return false }
-        (base + count).copyMemory(from: source, byteCount: bytes.count)
-        count += bytes.count
-        return true
-    }
-
-    /// Shrinks the buffer to fit and transfers its ownership to the returned body.
-    mutating func finish() -> CachedBody {
-        defer { (base, capacity) = (nil, 0) }
-        return CachedBody(count == 0 ? base : realloc(base, count) ?? base, count: count)
-    }
-
-    func discard() { free(base) }
 }
 
 /// An immutable response in the cache. After eviction it stays alive for as long as a request is still sending it.
-package final class CachedResponse: @unchecked Sendable {
+package final class CachedResponse: CacheItem, IdentityHashable, @unchecked Sendable {
     /// The status code, reason phrase and fields as the backend sent them, without the hop-by-hop fields.
     let head: UnsafeRawBufferPointer
     /// The positions of the fields in `head`, so that a cache hit does not have to parse it.
@@ -61,83 +33,87 @@ package final class CachedResponse: @unchecked Sendable {
     package let body: CachedBody
     let freshness: CacheFreshness
     private let arrivedAt: Instant
-    /// Identifies the route and upstream that the response came from; see `CompiledCachePolicy.scope`.
-    let scope: UInt64
-    let forwardedURL: [UInt8]
+    let selector: VariantSelector
+    let variantKey: [UInt8]
+    /// The hashes of the tags in `Cache-Tag` and `Surrogate-Key`. A collision only purges too much.
+    let tags: [UInt64]
+    let fillSequence: UInt64
+    /// The coding that the gateway had negotiated with the client that fetched the response.
     let coding: ContentCoding?
-    let varyFields: [VaryField]
     /// The compression that was applied to the body before it was stored.
     let compression: ResponseCompressionDecision
     /// Whether the response was fetched from another node's cache instead of from the backend.
     let isFromPeer: Bool
 
-    package init(
-        head: [UInt8], status: UInt16, body: CachedBody, freshness: CacheFreshness, at now: Instant, scope: UInt64 = 0,
-        forwardedURL: [UInt8] = [], coding: ContentCoding? = nil, varyFields: [VaryField] = [],
-        compression: ResponseCompressionDecision = .none,
-        isFromPeer: Bool = false
-    ) {
-        let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: head.count, alignment: 1)
-        copy.copyBytes(from: head)
-        self.head = UnsafeRawBufferPointer(copy)
-        parsedFields = CachedHeadCodec.parseFields(of: self.head)
-        self.status = status
+    init(_ accepted: CacheableHead, body: CachedBody, of fill: CacheFill) {
+        head = UnsafeRawBufferPointer(allocateCopy(accepted.bytes))
+        parsedFields = CachedHeadCodec.parseFields(of: head)
+        status = accepted.status
         self.body = body
-        self.freshness = freshness
-        arrivedAt = now
-        self.scope = scope
-        self.forwardedURL = forwardedURL
-        self.coding = coding
-        self.varyFields = varyFields
-        self.compression = compression
-        self.isFromPeer = isFromPeer
+        freshness = accepted.freshness
+        arrivedAt = accepted.arrivedAt
+        selector = accepted.selector
+        variantKey = accepted.variantKey
+        tags = Self.tags(in: parsedFields, of: head)
+        fillSequence = fill.sequence
+        coding = fill.coding
+        compression = accepted.compression
+        isFromPeer = accepted.isFromPeer
+        super.init(entryHash: fill.entry.entryHash)
     }
 
     deinit { head.deallocate() }
 
-    /// The approximate memory use of the response, including its body and metadata.
+    private static func tags(in fields: [HeaderField], of head: UnsafeRawBufferPointer) -> [UInt64] {
+        let lists = fields.filter {
+            head.equalsIgnoringCase($0.name, "cache-tag") || head.equalsIgnoringCase($0.name, "surrogate-key")
+        }
+        return lists.flatMap { head[$0.value.range].split { $0 == .comma || $0.isWhitespace } }
+            .map { StableHash.hash(UnsafeRawBufferPointer(rebasing: $0)) }
+    }
+
+    /// The approximate memory use of the response and its place in the cache. The body accounts for itself.
     var byteCount: Int {
-        let baseSize = head.count + parsedFields.capacity * MemoryLayout<HeaderField>.stride + body.bytes.count + 512
-        return varyFields.reduce(baseSize + forwardedURL.capacity) { $0 + $1.byteCount }
+        head.count + parsedFields.capacity * MemoryLayout<HeaderField>.stride + variantKey.count
+            + 64 * selector.names.count + 160 * tags.count + 512
     }
 
-    /// Returns the current age in seconds (RFC 9111 section 4.2.3).
-    func age(at now: Instant) -> Int64 {
-        freshness.initialAge + Int64((now - arrivedAt).count / 1_000_000_000)
-    }
+    /// Returns the current age in milliseconds (RFC 9111 section 4.2.3).
+    func age(at now: Instant) -> Int64 { freshness.initialAge + (now - arrivedAt).wholeMilliseconds }
 
-    /// Returns the number of seconds for which the response stays fresh. The result is zero or negative once it is
-    /// stale.
-    func remainingFreshness(at now: Instant) -> Int64 { freshness.freshnessLifetime - age(at: now) }
+    func isFresh(at now: Instant) -> Bool { age(at: now) < freshness.lifetime }
 
     /// Whether the response is still fresh or within its `stale-while-revalidate` window (RFC 5861 section 3).
     func canServeWhileRevalidating(at now: Instant) -> Bool {
-        remainingFreshness(at: now) + freshness.staleWhileRevalidate > 0
+        age(at: now) < freshness.lifetime + freshness.staleWhileRevalidate
     }
 
-    /// Returns the first value of a field. `name` must include the colon.
+    /// Whether the response may be served in place of a backend's failure (RFC 5861 section 4).
+    ///
+    /// - Parameter window: The route's `staleIfError` in milliseconds.
+    func canServeOnError(default window: Int64, at now: Instant) -> Bool {
+        age(at: now) < freshness.lifetime + (freshness.staleIfError ?? window)
+    }
+
+    /// Returns the first value of a field.
     func value(of name: StaticString) -> UnsafeRawBufferPointer? {
-        let name = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
-        let value = HeadLineIterator.values(of: name, in: head).first { _ in true }
-        return value.map { UnsafeRawBufferPointer(rebasing: head[$0.range]) }
+        parsedFields.first { head.equalsIgnoringCase($0.name, name) }
+            .map { UnsafeRawBufferPointer(rebasing: head[$0.value.range]) }
     }
 
-    func hasTag(_ tag: String) -> Bool {
-        let tag = Array(tag.utf8)
-        let names: [StaticString] = ["cache-tag:", "surrogate-key:"]
-        return names.contains { name in
-            let name = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
-            return HeadLineIterator.values(of: name, in: head).contains { value in
-                head[value.range].split { $0 == .comma || $0.isWhitespace }.contains {
-                    $0.elementsEqual(tag)
-                }
-            }
+    var hasValidators: Bool { value(of: "etag") != nil || value(of: "last-modified") != nil }
+
+    /// Writes the conditional fields with which a backend revalidates this response (RFC 9111 section 4.3.1).
+    func writeValidators(to output: inout HeadWriter) {
+        if let etag = value(of: "etag") {
+            output.write("If-None-Match: ")
+            output.write(etag)
+            output.write("\r\n")
         }
-    }
-
-    /// Whether both responses match exactly the same requests, so that the newer one replaces the older.
-    func isSameVariant(as other: CachedResponse) -> Bool {
-        scope == other.scope && forwardedURL == other.forwardedURL && coding == other.coding
-            && varyFields == other.varyFields
+        if let lastModified = value(of: "last-modified") {
+            output.write("If-Modified-Since: ")
+            output.write(lastModified)
+            output.write("\r\n")
+        }
     }
 }

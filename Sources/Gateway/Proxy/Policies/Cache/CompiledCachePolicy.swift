@@ -13,36 +13,59 @@ struct CompiledCachePolicy {
     private let routeHash: UInt64
     private let targets: UnsafeBufferPointer<Target>
     let maxObjectBytes: Int
-    /// The freshness lifetime, in seconds, of a response that does not state one.
-    let defaultLifetime: Int64
+    let freshnessRules: CacheFreshnessRules
     /// The lowercase names of the request fields that are part of the cache key.
-    private let keyHeaders: UnsafeBufferPointer<UnsafeRawBufferPointer>
+    let keyHeaders: UnsafeBufferPointer<UnsafeRawBufferPointer>
+    /// The request fields that carry a password, token or key, whether or not this route checks them.
+    let credentialFields: FieldNameSet
     /// The request fields that the gateway adds with a value specific to one client, such as its address.
-    private let clientSpecificFields: FieldNameSet
+    let clientSpecificFields: FieldNameSet
+    /// Whether the route's `requestHeaders` add a credential that depends on the request.
+    let addsCredentials: Bool
     private let keyIncludesQuery: Bool
-    private let ignoresCookies: Bool
+    private let ignoredParameters: IgnoredNames
+    private let keyIncludesConsumer: Bool
+    let ignoresAllCookies: Bool
+    let ignoredCookies: IgnoredNames
     let allowsPeerFetch: Bool
 
     /// Compiles the cache policy of a route.
     ///
-    /// - Parameter targets: The indices of the route's upstreams in `RoutingTable.targets`.
-    init(_ policy: CachePolicy, of route: Route, targets: [Int32], in arena: MemoryArena) {
-        let behavior = route.behavior
+    /// - Parameters:
+    ///   - targets: The indices of the route's upstreams in `RoutingTable.targets`.
+    ///   - providers: All configured auth providers.
+    init(_ policy: CachePolicy, of route: Route, targets: [Int32], providers: [AuthProvider], in arena: MemoryArena) {
         routeHash = Self.hash(of: route, policy)
         self.targets = arena.copy(
             zip(route.upstreams, targets).map { Target(index: $1, hash: StableHash.hash($0)) })
         maxObjectBytes = policy.objectBytes
-        defaultLifetime = Int64(policy.lifetime.seconds)
-        keyHeaders = arena.copy(policy.key.headers.map { arena.copy($0.lowercased()) })
+        freshnessRules = CacheFreshnessRules(policy)
+        let keyNames = route.cacheKeyHeaders.map { $0.lowercased() }
+        keyHeaders = arena.copy(keyNames.map { arena.copy($0) })
+        let credentials =
+            ["authorization", "apikey", "x-api-key"]
+            + providers.compactMap { if case .key(let header) = $0.kind { header.lowercased() } else { nil } }
+        credentialFields = FieldNameSet(credentials, in: arena)
+        keyIncludesConsumer = keyNames.contains(where: credentials.contains)
+        let added = route.behavior.requestHeaders.lines
         let clientVariables: [Template.Part] = [.variable(.client), .variable(.consumer), .variable(.requestId)]
-        let lines = (behavior.requestHeaders.set + behavior.requestHeaders.add).filter { line in
-            line.value.parts.contains { clientVariables.contains($0) }
+        let clientLines = added.filter { $0.value.parts.contains(where: clientVariables.contains) }
+        clientSpecificFields = FieldNameSet(Self.builtInClientFields + clientLines.map(\.name), in: arena)
+        addsCredentials = added.contains { line in
+            let name = line.name.lowercased()
+            let isConstant = line.value.parts.allSatisfy { if case .text = $0 { true } else { false } }
+            return !isConstant && (credentials.contains(name) || name == "cookie" && policy.ignoreCookies != .all)
         }
-        clientSpecificFields = FieldNameSet(Self.builtInClientFields + lines.map(\.name), in: arena)
         keyIncludesQuery = policy.key.query
-        ignoresCookies = policy.ignoreCookies
+        ignoredParameters = IgnoredNames(policy.key.ignoreQuery, in: arena)
+        ignoresAllCookies = policy.ignoreCookies == .all
+        ignoredCookies = IgnoredNames(policy.ignoreCookies.names, in: arena)
         allowsPeerFetch = policy.allowsPeerFetch
     }
+
+    private static let builtInClientFields = [
+        "X-Real-IP", "X-Forwarded-For", "Forwarded", "X-Client-Certificate-Subject",
+    ]
 
     /// Hashes the route settings that shape a cached response, so that responses stored under other settings are not
     /// served. Nodes compare the result when they fetch from each other's caches, so it must not depend on the names of
@@ -60,75 +83,69 @@ struct CompiledCachePolicy {
                     }
             }
         }
-        let (rewrite, edits) = (route.behavior.rewrite, route.behavior.requestHeaders)
+        func text(of edits: HeaderEdits) -> String {
+            "\(words(of: edits.set)) \(words(of: edits.add)) \(edits.remove) \(edits.keep)"
+                + edits.byStatus.map { " \($0.statuses) \(text(of: $0.edits))" }.joined()
+        }
+        let (behavior, rewrite) = (route.behavior, route.behavior.rewrite)
         let paths = [rewrite.prefix, rewrite.path].map { HeaderLine(name: "", value: $0 ?? Template("")) }
-        let codings = (route.behavior.compression?.encodings ?? []).map { "\($0)" }
+        let compression = behavior.compression.map {
+            "\($0.encodings.map(\.rawValue)) \($0.types) \($0.minimumBytes) \(text(of: behavior.responseHeaders))"
+        }
         return StableHash.hash(
-            "\(route.label) \(words(of: paths)) \([rewrite.host]) \(words(of: edits.set)) \(words(of: edits.add)) "
-                + "\(edits.remove) \(edits.keep) \(policy.key.query) \(policy.key.headers) \(policy.ignoreCookies) "
-                + "\(codings)")
+            "\(route.label) \(words(of: paths)) \([rewrite.host]) \(text(of: behavior.requestHeaders)) "
+                + "\(policy.key.query) \(policy.key.ignoreQuery) \(policy.key.headers) \(policy.ignoreCookies == .all) "
+                + "\(policy.ignoreCookies.names) \(policy.ignoreSetCookie) \(policy.lifetime.count) "
+                + "\(policy.heuristicLifetime.count) \(compression ?? "")")
     }
 
-    private static let builtInClientFields = [
-        "X-Real-IP", "X-Forwarded-For", "Forwarded", "X-Client-Certificate-Subject",
-    ]
+    var filtersQuery: Bool { !keyIncludesQuery || !ignoredParameters.isEmpty }
 
-    /// Whether the response's `Vary` or the route's cache key names a client-specific field that the gateway adds.
-    /// Every client would then get its own variant.
-    func variesByClient(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        _ access: RouteAuthRules?
-    ) -> Bool {
-        func isClientSpecific(_ name: HeadByteRange, _ text: UnsafeRawBufferPointer) -> Bool {
-            clientSpecificFields.contains(name, of: text) || access?.identityFields.contains(name, of: text) == true
-        }
-        for name in keyHeaders where isClientSpecific(HeadByteRange(offset: 0, count: name.count), name) { return true }
-        for index in 0..<head.fieldCount where source.equalsIgnoringCase(fields[index].name, "vary") {
-            let list = fields[index].value
-            var position = list.start
-            while let element = CommaSeparatedList.next(source.bytes, at: &position, to: list.end) {
-                if isClientSpecific(element, source) { return true }
-            }
-        }
-        return false
-    }
-
-    /// Returns a hash that separates the cached responses of different routes and upstreams for the same URL.
-    func scope(of target: Int32) -> UInt64 {
-        targets.first { $0.index == target }.map { mix($0.hash ^ routeHash) } ?? routeHash
-    }
-
-    func storageSettings(_ access: RouteAuthRules?) -> RouteCacheStorageSettings {
-        RouteCacheStorageSettings(
-            maxObjectBytes: maxObjectBytes, defaultLifetime: defaultLifetime, keyHeaders: keyHeaders.map { Array($0) },
-            credentialHeaders: access?.credentialHeaders ?? [], identityHeaders: access?.identityFields.lowercased ?? []
-        )
-    }
-
-    /// Writes the primary cache key: scheme, authority, path and, if configured, the query.
-    func writeKey(of variables: RequestVariables, to output: inout HeadWriter) {
+    /// Writes the public URL as far as it is part of the cache key, and returns the offset of its query.
+    func writeURL(of variables: RequestVariables, to output: inout HeadWriter) -> Int {
         output.write(variables.isSecure ? "https://" : "http://")
         output.write(variables.authority)
         output.write(variables.path)
-        if !keyIncludesQuery || !variables.hasQuery { return }
-        output.write(UInt8(ascii: "?"))
-        output.write(variables.query)
+        let pathEnd = output.end
+        if !filtersQuery, variables.hasQuery {
+            output.write(.questionMark)
+            output.write(variables.query)
+        } else if keyIncludesQuery {
+            ignoredParameters.forEachKeptPair(in: variables.query, separator: CacheLocation.separator) { pair in
+                output.write(output.end == pathEnd ? .questionMark : CacheLocation.separator)
+                output.write(pair)
+            }
+        }
+        return min(pathEnd + 1, output.end)
     }
 
-    /// Whether a request field identifies the client: `Authorization`, `Cookie` unless ignored, or an identity field
-    /// that is forwarded from a proxy.
-    func isCredential(_ field: HeaderField, _ headers: BackendRequestHeaders, _ fields: borrowing HeaderFieldTable)
-        -> Bool
-    {
-        let source = headers.source
-        if field.known == .proxyAsserted {
-            return headers.forwards(field, fields) && !headers.trace.preserves(field)
-                && ProxyAssertedField(field.name, of: source) == .identity
+    /// Writes the cache key into `buffer`: the URL, the route's settings and upstream, what forwarding fields say about
+    /// the URL, and the key headers.
+    func writeKey(
+        of variables: RequestVariables, upstream: Int32, _ headers: inout BackendRequestHeaders,
+        _ fields: borrowing HeaderFieldTable, consumer: UnsafePointer<CompiledAPIConsumer>?,
+        into buffer: UnsafeMutableRawBufferPointer
+    ) throws(CacheRefusal) -> (key: UnsafeRawBufferPointer, query: UnsafeRawBufferPointer) {
+        var output = HeadWriter(buffer)
+        let queryStart = writeURL(of: variables, to: &output)
+        let query = UnsafeRawBufferPointer(rebasing: buffer[queryStart..<output.end])
+        output.write(.space)
+        output.write(hexadecimal: targets.first { $0.index == upstream }.map { mix($0.hash ^ routeHash) } ?? routeHash)
+        guard ForwardedURLCacheKey.write(&headers, fields, variables, to: &output) else { throw .request }
+        for name in keyHeaders {
+            let isWritten = VariantSelector.writeField(name, ignoredCookies, to: &output) { name, body in
+                headers.forEachUnambiguousValue(of: name, fields, body)
+            }
+            guard isWritten else { throw .vary }
         }
-        switch field.name.count {
-        case 6: return !ignoresCookies && source.equalsIgnoringCase(field.name, "cookie")
-        case 13: return source.equalsIgnoringCase(field.name, "authorization")
-        case _: return false
+        // Authentication removes the credential, and tells the backend who the client is instead.
+        if keyIncludesConsumer, let consumer {
+            output.write("\n\n")
+            output.write(consumer.pointee.name)
+            output.write(.lineFeed)
+            output.write(consumer.pointee.identityLines)
         }
+        guard let count = output.count else { throw .request }
+        return (UnsafeRawBufferPointer(rebasing: buffer[..<count]), query)
     }
 }

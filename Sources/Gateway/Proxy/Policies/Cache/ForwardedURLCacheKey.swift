@@ -1,12 +1,9 @@
 import HTTP
 
-/// Builds the secondary cache key that describes the URL as the backend sees it: the scheme, host, port and prefix in
-/// the forwarding headers. The key is empty if those only repeat the public URL.
-///
-/// The key selects among the variants that are cached under one public URL, so that purges and unsafe methods still
-/// find all of them by that URL.
+/// Builds the part of the cache key that describes the URL as the backend sees it: the scheme, host, port and prefix in
+/// the forwarding headers. It is empty if those only repeat the public URL.
 enum ForwardedURLCacheKey {
-    /// Writes the secondary cache key for a request. Returns false if the forwarding headers are too long.
+    /// Writes this part of the key for a request. Returns false if the forwarding headers are too long.
     static func write(
         _ headers: inout BackendRequestHeaders, _ fields: borrowing HeaderFieldTable, _ variables: RequestVariables,
         to output: inout HeadWriter

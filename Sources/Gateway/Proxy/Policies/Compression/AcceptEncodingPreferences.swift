@@ -53,12 +53,14 @@ struct AcceptEncodingPreferences {
         return identity > best.quality ? nil : best.coding
     }
 
+    func accepts(_ coding: ContentCoding) -> Bool { quality(of: coding) > 0 }
+
     /// A bit for each coding that the client accepts. The lowest bit is set if the client refuses `identity`.
     var acceptedMask: UInt8 {
         var bits: UInt8 = identity == 0 || identity < 0 && wildcard == 0 ? 1 : 0
-        if quality(of: .zstd) > 0 { bits |= 2 }
-        if quality(of: .br) > 0 { bits |= 4 }
-        if quality(of: .gzip) > 0 { bits |= 8 }
+        if accepts(.zstd) { bits |= 2 }
+        if accepts(.br) { bits |= 4 }
+        if accepts(.gzip) { bits |= 8 }
         return bits
     }
 

@@ -21,8 +21,12 @@ struct CompiledCompressionPolicy {
     private let types: UnsafeBufferPointer<MediaTypePattern>
     private let minimumBytes: UInt64
     private let levels: CompressionPolicy.Levels
+    /// The route's `responseHeaders`, which come before compression. The policy has its own reference, because a node that
+    /// compresses for another node does not apply them.
+    private let responseHeaders: UnsafePointer<ResponseHeaderEdits>?
 
-    init(_ policy: CompressionPolicy, in arena: MemoryArena) {
+    init(_ policy: CompressionPolicy, after edits: UnsafePointer<ResponseHeaderEdits>?, in arena: MemoryArena) {
+        responseHeaders = edits
         codings = arena.copy(policy.encodings)
         types = arena.copy(
             policy.types.map { type in
@@ -51,29 +55,45 @@ struct CompiledCompressionPolicy {
         AcceptEncodingPreferences.negotiate(codings, for: head, of: source, fields)
     }
 
-    /// Decides how compression affects a response.
+    /// Decides how compression affects a response other than a 304, by the fields that the client gets.
     ///
     /// - Parameters:
     ///   - length: The length of the body, if known.
     ///   - coding: The coding that was negotiated with the client.
+    ///   - buffer: Scratch space for the lines that the route adds.
     func effect(
         on head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, length: UInt64?,
-        for coding: ContentCoding?
+        for coding: ContentCoding?, _ variables: RequestVariables?, using buffer: UnsafeMutableRawBufferPointer
     ) -> ResponseCompressionDecision {
         let status = head.traits.status
-        // A 304 validates an earlier response, which the gateway may have compressed.
-        if status == 304 { return coding == nil ? .varies : .weakensETag }
         guard status >= 200, status != 204, status != 206, length ?? .max >= minimumBytes else { return .none }
-        var hasCompressibleType = false
-        for index in 0..<head.fieldCount {
-            let field = fields[index]
-            if source.equalsIgnoringCase(field.name, "content-type") {
-                hasCompressibleType = isCompressible(type: field.value, of: source)
-            } else if Self.preventsCompression(field, of: source) {
-                return .none
+        var (hasCompressibleType, isPrevented) = (false, false)
+        func consider(_ field: HeaderField, of bytes: UnsafeRawBufferPointer) {
+            // A body stays encoded even if the route removes the field that says so.
+            if field.known == .dropped, !bytes.equalsIgnoringCase(field.name, "content-encoding") { return }
+            if bytes.equalsIgnoringCase(field.name, "content-type") {
+                hasCompressibleType = isCompressible(type: field.value, of: bytes)
+            } else if Self.preventsCompression(field, of: bytes) {
+                isPrevented = true
             }
         }
-        return !hasCompressibleType ? .none : coding.map { .compresses($0) } ?? .varies
+        if let responseHeaders {
+            var output = HeadWriter(buffer)
+            fields.restoringAfterward(count: head.fieldCount) {
+                responseHeaders.pointee.variant(for: status, from: .content).pointee.edits.apply(
+                    to: fields, count: head.fieldCount, of: source, variables, into: &output)
+                for index in 0..<head.fieldCount { consider(fields[index], of: source) }
+            }
+            let lines = UnsafeRawBufferPointer(rebasing: buffer[..<(output.count ?? 0)])
+            var (position, field) = (0, HeaderField(name: .empty, value: .empty, known: .unknown))
+            while position < lines.count, (try? FieldLineParser.next(lines.bytes, at: &position, into: &field)) == true
+            {
+                consider(field, of: lines)
+            }
+        } else {
+            for index in 0..<head.fieldCount { consider(fields[index], of: source) }
+        }
+        return isPrevented || !hasCompressibleType ? .none : coding.map { .compresses($0) } ?? .varies
     }
 
     /// Whether the policy covers this `Content-Type`. Server-sent events and gRPC are never compressed, because their

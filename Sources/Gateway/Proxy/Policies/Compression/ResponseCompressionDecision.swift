@@ -5,10 +5,18 @@ package enum ResponseCompressionDecision: Equatable {
     case none
     /// The response is not compressed for this client but would be for others, so it needs `Vary: Accept-Encoding`.
     case varies
-    /// The response is a 304 for a representation that the gateway may have compressed, so it needs a weak `ETag` and
+    /// The response is a 304 for a body that the gateway has compressed, so it needs that body's `ETag` and
     /// `Vary: Accept-Encoding`.
-    case weakensETag
+    case validates(ContentCoding)
     case compresses(ContentCoding)
+
+    /// The coding of the body that the response has or refers to.
+    var coding: ContentCoding? {
+        switch self {
+        case .none, .varies: nil
+        case .validates(let coding), .compresses(let coding): coding
+        }
+    }
 
     /// Updates the response's `Content-Encoding`, `ETag`, `Accept-Ranges` and `Vary` fields to reflect whether the
     /// gateway compresses it.
@@ -19,10 +27,10 @@ package enum ResponseCompressionDecision: Equatable {
         switch self {
         case .none: return
         case .varies: break
-        case .weakensETag: Self.weakenETag(fields, count, source, &output)
+        case .validates(let coding): Self.markETag(with: coding, fields, count, source, &output)
         case .compresses(let coding):
             output.write(coding.fieldLine)
-            Self.weakenETag(fields, count, source, &output)
+            Self.markETag(with: coding, fields, count, source, &output)
             for index in 0..<count {
                 // Any `Content-Encoding` from the backend is `identity` here, because encoded responses are never
                 // compressed.
@@ -38,7 +46,7 @@ package enum ResponseCompressionDecision: Equatable {
     func writeForPeer(to output: inout HeadWriter) {
         switch self {
         case .none: output.write("Gwnode-Cache: plain\r\n")
-        case .varies, .weakensETag: output.write("Gwnode-Cache: varies\r\n")
+        case .varies, .validates: output.write("Gwnode-Cache: varies\r\n")
         case .compresses: output.write("Gwnode-Cache: compressed\r\n")
         }
     }
@@ -54,18 +62,18 @@ package enum ResponseCompressionDecision: Equatable {
         return .compresses(coding)
     }
 
-    /// Makes a strong `ETag` weak, because differently encoded bodies must not share a strong validator (RFC 9110
-    /// section 8.8.1).
-    private static func weakenETag(
-        _ fields: borrowing HeaderFieldTable, _ count: Int, _ source: UnsafeRawBufferPointer, _ output: inout HeadWriter
+    /// Replaces a strong `ETag` by that of the compressed body.
+    private static func markETag(
+        with coding: ContentCoding, _ fields: borrowing HeaderFieldTable, _ count: Int,
+        _ source: UnsafeRawBufferPointer, _ output: inout HeadWriter
     ) {
         for index in 0..<count
         where fields[index].known != .dropped && source.equalsIgnoringCase(fields[index].name, "etag") {
-            let value = fields[index].value
-            if value.isEmpty || source[value.start] != UInt8(ascii: "\"") { continue }
+            let tag = EntityTag(UnsafeRawBufferPointer(rebasing: source[fields[index].value.range]))
+            guard tag.isStrong else { continue }
             fields.drop(index)
-            output.write("ETag: W/")
-            output.write(value, of: source)
+            output.write("ETag: ")
+            tag.write(markedWith: coding, to: &output)
             output.write("\r\n")
         }
     }

@@ -97,11 +97,8 @@ package struct BackendRequestHeaders {
     }
 
     private func writeHead(_ fields: borrowing HeaderFieldTable) -> UnsafeRawBufferPointer? {
-        withUnsafeTemporaryAllocation(of: KnownField.self, capacity: HeadLimits.maximumFields) { saved in
-            // Applying the route's edits marks header fields as dropped. Restore the field table afterwards, because
-            // later processing steps still need those fields.
-            for index in 0..<head.fieldCount { saved.initializeElement(at: index, to: fields[index].known) }
-            defer { for index in 0..<head.fieldCount { fields[index].known = saved[index] } }
+        // Applying the route's edits drops header fields that later processing steps still need.
+        fields.restoringAfterward(count: head.fieldCount) {
             var edits = RequestHeadEdits()
             if let route, route.apply(to: head, of: source, fields, into: &edits) == nil { return nil }
             let count = RequestHeadWriter.write(

@@ -117,8 +117,10 @@ struct RequestRoutingExplainer {
             record("compression", decision ?? "the client accepts none of the encodings")
         }
         if plan.cache != nil {
-            let method = request.head.traits.method
-            record("cache", method == .get || method == .head ? "a fresh response is used" : "not used for this method")
+            let edits = RouteRequestHeadEdits(
+                plan: arena.copy(plan), variables: variables, consumer: consumer,
+                linesBuffer: UnsafeMutableRawBufferPointer(rebasing: buffer[Self.bufferSize...]))
+            for decision in CacheExplanation.decisions(for: request, on: route, edits) { record("cache", decision) }
         }
         recordBuffering(by: plan)
         let backends = usableBackends(upstream)

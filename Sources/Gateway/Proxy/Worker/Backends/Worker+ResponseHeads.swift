@@ -95,11 +95,7 @@ extension Worker where E: ~Copyable {
     ) -> Bool {
         if retryOnResponse(head.traits, request) { return true }
         if request.pointee.isGRPC, retryOnGRPCStatus(in: head, source, request) { return true }
-        if request.pointee.cacheStatus == .stale,
-            handleRevalidation(response: head, slot, backendConnections[slot], source, request)
-        {
-            return true
-        }
+        if request.pointee.cacheStatus != .none, reportToCache(head, of: source, slot, request) { return true }
         guard let plan = request.pointee.plan, plan.pointee.features.contains(.errorPages),
             plan.pointee.errorPages?.pointee.replacesBackendResponse(withStatus: head.traits.status) == true
         else { return false }

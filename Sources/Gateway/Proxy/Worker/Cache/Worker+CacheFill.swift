@@ -3,103 +3,100 @@ import Posix
 
 /// Storing backend responses in the cache while they are forwarded.
 extension Worker where E: ~Copyable {
-    /// After an uncacheable response, requests for the same URL go to the backend without waiting for each other for
-    /// this long.
-    static var hitForPassDuration: Nanoseconds { .seconds(10) }
-
-    /// Starts storing the response if it is cacheable. For an unsafe method, invalidates the cached responses for the
-    /// URL instead.
+    /// Starts storing the response if it is cacheable. If the client has asked for only a part of it, the whole is
+    /// fetched in the background.
     ///
     /// - Parameter head: The head as the backend sent it, before any change for compression.
     @inline(never)
     mutating func startCacheFill(
-        by rules: CompiledCachePolicy, _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
-        _ request: UnsafeMutablePointer<Request>
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) {
-        switch request.pointee.exchange.request.method {
-        case .post, .put, .delete, .patch, .other:
-            return invalidateAfterUnsafeRequest(rules, head.traits.status, request)
-        case .get, .head, .options, .connect, .trace: break
+        guard request.pointee.cacheStatus.hasContext, let admission = cacheAdmission(of: request) else { return }
+        let (context, fill, status) = (cacheContexts[request], admission.fill, head.traits.status)
+        do {
+            guard status == 206 || status == 304 || request.pointee.exchange.request.method == .head else {
+                try accept(head, source, by: admission, request)
+                context.pointee.endsAtClose = head.traits.framing == .untilClose
+                if request.pointee.response.filter == nil {
+                    request.pointee.response.filter = bodyFilters.acquire(nil, level: 0, length: nil)
+                }
+                request.pointee.response.filter?.pointee.fillsCache = true
+                return context.pointee.releaseResponse()
+            }
+            try admission.checkWhole(ofPartial: head, source, fields)
+            context.pointee.refusal = .partial
+            guard options.cache.moveToBackground(fill, at: now),
+                startBackgroundFill(fill, revalidating: context.pointee.response?.takeUnretainedValue(), for: request)
+            else { return endCacheFill(request, .abandoned) }
+            context.pointee.fill.take()?.release()
+        } catch {
+            context.pointee.refusal = error
+            endCacheFill(request, .refused(status: status))
         }
-        guard request.pointee.cacheStatus == .miss || request.pointee.cacheStatus == .stale,
-            let fill = cacheContexts[request].pointee.fill?.takeUnretainedValue()
-        else { return }
-        // Do not cache a response that is uncompressed only because no compressor was free. Later clients should get
-        // the smaller one.
-        let isCompressionSkipped =
-            request.pointee.response.compression == .varies && request.pointee.response.coding != nil
-        let access = request.pointee.plan?.pointee.access?.pointee
-        // Do not cache a response whose fields name the backend's address. A cache hit has no backend, so the address
-        // could not be rewritten.
-        let namesBackend =
-            request.pointee.plan?.pointee.rewrite != nil
-            && ReverseRewrite.namesBackend(
-                request.pointee.backend?.pointee.address.socketAddress, in: fields, count: head.fieldCount, of: source)
-        let isCacheable =
-            !isCompressionSkipped && !namesBackend && !rules.variesByClient(head, source, fields, access)
-            && fill.acceptHead(
-                head, source, fields, using: rules.storageSettings(access), request.pointee.response.compression,
-                at: unixSeconds,
-                keepsLength: request.pointee.response.filter?.pointee.encoder == nil)
-        guard isCacheable else {
-            return endCacheFill(request, passDuration: Self.hitForPassDuration, isFailure: head.traits.status >= 500)
-        }
-        if request.pointee.response.filter == nil {
-            request.pointee.response.filter = bodyFilters.acquire(nil, level: 0, length: nil)
-        }
-        guard let filter = request.pointee.response.filter else { return endCacheFill(request, passDuration: .zero) }
-        filter.pointee.fillsCache = true
+        context.pointee.releaseResponse()
     }
 
-    var unixSeconds: Int64 { WallTime.now().millisecondsSince1970 / 1000 }
+    /// Returns the admission for the fill of a client's request, or nil if it has none.
+    func cacheAdmission(of request: UnsafeMutablePointer<Request>) -> CacheAdmission? {
+        guard let fill = cacheContexts[request].pointee.fill, let plan = request.pointee.plan else { return nil }
+        return CacheAdmission(
+            fill.takeUnretainedValue(), plan, backend: request.pointee.backend?.pointee.address.socketAddress, at: now)
+    }
 
-    /// Invalidates the cached responses for the request's URL if an unsafe request succeeded (RFC 9111 section 4.4).
-    private mutating func invalidateAfterUnsafeRequest(
-        _ rules: CompiledCachePolicy, _ status: UInt16, _ request: UnsafeMutablePointer<Request>
-    ) {
-        guard 200..<400 ~= status, let variables = request.pointee.variables else { return }
-        var output = HeadWriter(scratch.lines)
-        rules.writeKey(of: variables, to: &output)
-        if let count = output.count {
-            options.cache.invalidate(UnsafeRawBufferPointer(rebasing: scratch.lines[..<count]), at: now)
-        }
+    /// Admits a complete response that `request` has received, and reserves the memory for its body.
+    func accept(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, by admission: CacheAdmission,
+        _ request: UnsafeMutablePointer<Request>
+    ) throws(CacheRefusal) {
+        // The length of a body that the gateway is about to compress is unknown.
+        let length = request.pointee.response.filter?.pointee.encoder == nil ? head.contentLength ?? 0 : 0
+        let accepted = try admission.admit(head, source, fields, request.pointee.response.compression)
+        try admission.fill.body.reserve(Int(length), limit: admission.rules.maxObjectBytes, in: options.cache, at: now)
+        admission.fill.accepted = accepted
     }
 
     /// Appends body data, after any compression, to the request's cache fill. Stores the response once it is complete.
     mutating func appendToCacheFill(
         _ data: UnsafeRawBufferPointer, isComplete: Bool, _ request: UnsafeMutablePointer<Request>
     ) {
-        guard let filter = request.pointee.response.filter, filter.pointee.fillsCache,
+        guard request.pointee.response.filter?.pointee.fillsCache == true,
             let limit = request.pointee.plan?.pointee.cache?.pointee.maxObjectBytes,
-            let fill = cacheContexts[request].pointee.fill?.takeUnretainedValue()
+            let fill = cacheContexts[request].pointee.fill?.takeUnretainedValue(),
+            let outcome = append(data, isComplete: isComplete, to: fill, limit: limit)
         else { return }
-        guard fill.appendBody(data, limit: limit, in: options.cache) else {
-            filter.pointee.fillsCache = false
-            return endCacheFill(request, passDuration: Self.hitForPassDuration)
+        endCacheFill(request, outcome)
+    }
+
+    /// Returns the outcome of the fill if this data ends it.
+    func append(_ data: UnsafeRawBufferPointer, isComplete: Bool, to fill: CacheFill, limit: Int) -> CacheFill.Outcome?
+    {
+        do {
+            return try options.cache.append(data, isComplete: isComplete, to: fill, limit: limit, at: now)
+                .map { .response($0) }
+        } catch {
+            // A fill that has lost its memory says nothing about the responses that have been stored meanwhile.
+            return error == .memory ? .abandoned : .uncacheable(replacingWith: fill.accepted?.status)
         }
-        guard isComplete, let response = fill.finish(at: now) else { return }
-        filter.pointee.fillsCache = false
-        endCacheFill(request, with: response, passDuration: .zero)
     }
 
-    /// Ends the request's cache fill, stores `response` if there is one, and resumes the requests that waited for it.
-    ///
-    /// - Parameter passDuration: How long later requests for the URL go to the backend without waiting for each other,
-    ///   if there is no response to store.
-    mutating func endCacheFill(
-        _ request: UnsafeMutablePointer<Request>, with response: CachedResponse? = nil, passDuration: Nanoseconds,
-        isFailure: Bool = false
-    ) {
-        let context = cacheContexts[request]
-        guard let fill = context.pointee.fill?.takeRetainedValue() else { return }
-        context.pointee.fill = nil
-        resumeCacheWaiters(
-            options.cache.finish(fill, with: response, passDuration: passDuration, backendFailed: isFailure, at: now))
+    /// Keeps a chunked response out of the cache if the backend has closed the connection before its final empty line.
+    /// The client that has asked for it gets it as complete.
+    mutating func abandonCacheFillIfCutShort(_ request: UnsafeMutablePointer<Request>) {
+        guard request.pointee.response.filter?.pointee.fillsCache == true, !cacheContexts[request].pointee.endsAtClose
+        else { return }
+        endCacheFill(request, .uncacheable(replacingWith: nil))
     }
 
-    /// Resumes the requests that waited for a cache fill, whether or not it succeeded. If a worker's mailbox is full,
-    /// its request resumes only after `CacheFill.lockTimeout`.
-    func resumeCacheWaiters(_ waiters: [SuspendedRequestHandle]) {
-        for waiter in waiters { _ = scheduler.allWorkers[waiter.worker].mailbox.post(.resume(waiter, .cacheFill)) }
+    mutating func endCacheFill(_ request: UnsafeMutablePointer<Request>, _ outcome: CacheFill.Outcome) {
+        guard let fill = cacheContexts[request].pointee.fill.take()?.takeRetainedValue() else { return }
+        finish(fill, outcome)
+    }
+
+    /// Ends a cache fill, and resumes the requests that waited for it. If a worker's mailbox is full, its request resumes
+    /// only after `CacheFill.lockTimeout`.
+    func finish(_ fill: CacheFill, _ outcome: CacheFill.Outcome, skipPeersDuration: Nanoseconds = .zero) {
+        for waiter in options.cache.finish(fill, outcome, skipPeersDuration: skipPeersDuration, at: now) {
+            _ = scheduler.allWorkers[waiter.worker].mailbox.post(.resume(waiter, .cacheFill))
+        }
     }
 }

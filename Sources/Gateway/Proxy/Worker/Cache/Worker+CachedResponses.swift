@@ -5,18 +5,16 @@ import Posix
 /// Sending cached responses to clients, including revalidated and stale ones.
 extension Worker where E: ~Copyable {
     /// The maximum number of body bytes that are sent together with the head of a cached response.
-    private static var firstSendBodyBytes: Int { 96 << 10 }
+    static var firstSendBodyBytes: Int { 96 << 10 }
 
     mutating func respondFromCache(_ request: UnsafeMutablePointer<Request>) {
         _ = request.pointee.exchange.handle(.servedFromCache)
-        sendCachedResponse(request, because: "hit")
+        sendCachedResponse(request, from: .hit)
     }
 
     /// Sends the cached response that the request's `CacheContext` holds.
-    ///
-    /// - Parameter reason: The parameters of the Cache-Status field (RFC 9211).
     private mutating func sendCachedResponse(
-        _ request: UnsafeMutablePointer<Request>, because reason: StaticString
+        _ request: UnsafeMutablePointer<Request>, from origin: CachedResponseOrigin
     ) {
         let context = cacheContexts[request]
         guard let response = context.pointee.response?.takeUnretainedValue() else {
@@ -24,16 +22,19 @@ extension Worker where E: ~Copyable {
         }
         request.pointee.cacheStatus = .hit
         request.pointee.response.compression = response.compression
+        if context.pointee.part == .notModified, let coding = response.compression.coding {
+            request.pointee.response.compression = .validates(coding)
+        }
         let method = request.pointee.exchange.request.method
         // Leave headroom before the cached head, into which it is rewritten for the client.
         let buffer = UnsafeMutableRawBufferPointer(rebasing: scratch.response[LocalResponseWriter.headCapacity...])
         guard
-            var head = response.writeHead(of: context.pointee.part, cacheStatus: reason, at: now, fields, into: buffer)
+            var head = response.writeHead(of: context.pointee.part, from: origin, at: now, fields, into: buffer)
         else {
             return handleEvent(.clientLost, request)
         }
         let source = UnsafeRawBufferPointer(rebasing: buffer[..<head.byteCount])
-        let content = Self.bodyRange(of: response, context.pointee.part)
+        let content = response.bodyRange(of: context.pointee.part)
         let hasBody = head.traits.mayHaveBody(requestMethod: method)
         head.contentLength = head.traits.status == 304 ? nil : UInt64(content.count)
         head.traits.framing = hasBody ? .length(UInt64(content.count)) : .none
@@ -66,14 +67,6 @@ extension Worker where E: ~Copyable {
         sendCachedBody(request, send(message, to: request))
     }
 
-    private static func bodyRange(of response: CachedResponse, _ part: CachedResponseSelection) -> Range<Int> {
-        switch part {
-        case .full: 0..<response.body.bytes.count
-        case .range(let range): range
-        case .notModified, .unsatisfiableRange: 0..<0
-        }
-    }
-
     mutating func continueCachedResponse(_ request: UnsafeMutablePointer<Request>) { sendCachedBody(request, .done) }
 
     private mutating func sendCachedBody(_ request: UnsafeMutablePointer<Request>, _ outcome: SendOutcome) {
@@ -90,6 +83,8 @@ extension Worker where E: ~Copyable {
         }
         if case .failed = outcome { return handleEvent(.clientLost, request) }
         if !context.pointee.unsentRange.isEmpty {
+            if !context.pointee.isPinned { context.pointee.response?.takeUnretainedValue().body.pin() }
+            context.pointee.isPinned = true
             let client = clients[request.pointee.client]
             client.pointee.afterSend.insert(.resumeResponse)
             return armWriteTimer(request.pointee.client, client)
@@ -106,13 +101,15 @@ extension Worker where E: ~Copyable {
         response head: ResponseHead, _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        guard request.pointee.cacheStatus == .stale, !head.traits.isInterim else { return false }
+        let context = cacheContexts[request]
         if head.traits.status >= 500, allowsStaleIfError(request) {
             cancelHedgeOnResponse(request)
             handleEvent(.respondedLocally(.backendRefused(head.traits.status)), request)
             return true
         }
-        guard head.traits.status == 304 else { return false }
+        guard head.traits.status == 304, context.pointee.isRevalidating, let admission = cacheAdmission(of: request),
+            let stale = context.pointee.response?.takeUnretainedValue()
+        else { return false }
         cancelHedgeOnResponse(request)
         _ = request.pointee.exchange.handle(.response(head.traits))
         connection.pointee.body = BodyDecoder(.none, from: .backend)
@@ -120,64 +117,16 @@ extension Worker where E: ~Copyable {
         connection.pointee.isBodiless = true
         connection.pointee.timer = .none
         releaseReplayBuffer(request)
-        let context = cacheContexts[request]
         context.pointee.isConnectionReusable =
             head.byteCount == source.count && !connection.pointee.isSendBroken
             && engine.unsentBytes(slot) == 0
-        freshenCachedResponse(request, by: head, source)
+        let (response, outcome) = admission.freshen(stale, by: head, source, fields, using: scratch.response)
+        endCacheFill(request, outcome)
+        context.pointee.releaseResponse()
+        context.pointee.response = .passRetained(response)
         counters.pointee.cacheRevalidations.increase()
-        sendCachedResponse(request, because: "fwd=stale; fwd-status=304")
+        sendCachedResponse(request, from: .forwarded(status: 304))
         return true
-    }
-
-    /// Updates the stale cached response with the header fields of a 304, and renews its freshness (RFC 9111 section
-    /// 4.3.4).
-    private mutating func freshenCachedResponse(
-        _ request: UnsafeMutablePointer<Request>, by head: ResponseHead,
-        _ source: UnsafeRawBufferPointer
-    ) {
-        let context = cacheContexts[request]
-        guard let rules = request.pointee.plan?.pointee.cache?.pointee,
-            let fill = context.pointee.fill?.takeUnretainedValue(),
-            let response = context.pointee.response?.takeUnretainedValue()
-        else { return }
-        // Merge the stored head and the backend's 304 into one. A field in the 304 replaces the stored field of the
-        // same name.
-        var output = HeadWriter(
-            UnsafeMutableRawBufferPointer(rebasing: scratch.response[LocalResponseWriter.headCapacity...]))
-        output.write("HTTP/1.1 ")
-        for line in HeadLineIterator(response.head)
-        where !CachedHeadCodec.isReplaced(line, of: response.head, head, source, fields) {
-            output.write(line, of: response.head)
-            output.write("\r\n")
-        }
-        let updatedHead = CachedHeadCodec.serialize(head, source, fields)
-        updatedHead.withUnsafeBytes { updatedHead in
-            let start = (updatedHead.firstIndex(of: .lineFeed) ?? -1) + 1
-            output.write(start..<updatedHead.count, of: updatedHead)
-        }
-        output.write("\r\n")
-        guard let count = output.count, count <= LocalResponseWriter.headCapacity / 2 else { return }
-        let merged = UnsafeRawBufferPointer(
-            rebasing: scratch.response[LocalResponseWriter.headCapacity..<LocalResponseWriter.headCapacity + count])
-        var progress = HeadParseProgress()
-        guard
-            case .complete(let mergedHead) = ResponseParser.parse(
-                merged, to: .get, fields: fields, progress: &progress), !mergedHead.isRepaired
-        else {
-            return
-        }
-        let lifetime = CacheFreshness.evaluate(
-            mergedHead, merged, fields, hasCredentials: fill.hasCredentials, defaultLifetime: rules.defaultLifetime,
-            now: unixSeconds)
-        let refreshed = CachedResponse(
-            head: CachedHeadCodec.serialize(mergedHead, merged, fields), status: response.status, body: response.body,
-            freshness: lifetime ?? CacheFreshness(), at: now, scope: response.scope,
-            forwardedURL: response.forwardedURL, coding: response.coding,
-            varyFields: response.varyFields, compression: response.compression)
-        endCacheFill(request, with: lifetime == nil ? nil : refreshed, passDuration: Self.hitForPassDuration)
-        releaseCachedResponse(of: request)
-        context.pointee.response = .passRetained(refreshed)
     }
 
     /// Serves the stale cached response in place of a backend failure, if stale-if-error allows that (RFC 5861 section
@@ -186,26 +135,27 @@ extension Worker where E: ~Copyable {
         guard request.pointee.cacheStatus == .stale, request.pointee.exchange.localResponse.isBackendFailure,
             allowsStaleIfError(request)
         else { return false }
-        endCacheFill(request, passDuration: .seconds(1), isFailure: true)
+        endCacheFill(request, .backendFailed)
         scheduler.cancelWaiting(&request.pointee.attempts)
         request.pointee.timer = .none
         request.pointee.exchange.serveCachedInstead()
         counters.pointee.cacheHits.increase()
-        sendCachedResponse(request, because: "hit")
+        sendCachedResponse(request, from: .forwarded(status: cacheContexts[request].pointee.backendStatus))
         return true
     }
 
+    /// Another node's request never gets a stale response, because that node has its own.
     private func allowsStaleIfError(_ request: UnsafeMutablePointer<Request>) -> Bool {
-        guard let response = cacheContexts[request].pointee.response?.takeUnretainedValue() else {
-            return false
-        }
-        return response.remainingFreshness(at: now) + response.freshness.staleIfError > 0
+        guard !servesPeers, let response = cacheContexts[request].pointee.response?.takeUnretainedValue(),
+            let window = request.pointee.plan?.pointee.cache?.pointee.freshnessRules.staleIfError
+        else { return false }
+        return response.canServeOnError(default: window, at: now)
     }
 }
 
 extension LocalResponse {
     /// Whether this gateway-generated response reports that no usable response could be obtained from a backend.
-    fileprivate var isBackendFailure: Bool {
+    var isBackendFailure: Bool {
         switch self {
         case .noBackend, .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .malformedResponse,
             .backendRefused, .connectTimeout, .responseTimeout, .totalTimeout:

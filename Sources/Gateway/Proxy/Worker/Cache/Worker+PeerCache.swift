@@ -49,7 +49,8 @@ extension Worker where E: ~Copyable {
     {
         switch request.pointee.cacheStatus {
         case .hit: return lookup
-        case .none, .pass: if lookup.isNext { return .respond(with: .directResponse(RoutePlan.peerRefusalStatus)) }
+        case .none, .pass, .unsafe:
+            if lookup.isNext { return .respond(with: .directResponse(RoutePlan.peerRefusalStatus)) }
         case .miss, .stale: break
         }
         sendPeerHeartbeat(to: request)

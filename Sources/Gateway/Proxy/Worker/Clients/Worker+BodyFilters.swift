@@ -15,19 +15,25 @@ extension Worker where E: ~Copyable {
         if let rules = plan.pointee.compression {
             startCompression(by: rules.pointee, &head, source, firstBodyPart, request)
         }
-        if let rules = plan.pointee.cache { startCacheFill(by: rules.pointee, originalHead, source, request) }
+        if plan.pointee.cache != nil { startCacheFill(originalHead, source, request) }
     }
 
     /// Decides whether to compress the response. If so, sets up a compressor and updates the framing in `head`.
-    private mutating func startCompression(
+    mutating func startCompression(
         by rules: CompiledCompressionPolicy, _ head: inout ResponseHead, _ source: UnsafeRawBufferPointer,
         _ firstBodyPart: BodyDecodeResult?, _ request: UnsafeMutablePointer<Request>
     ) {
+        if head.traits.status == 304 {
+            if request.pointee.response.compression == .none { request.pointee.response.compression = .varies }
+            return
+        }
         let hasBody = head.traits.framing != .none
         let completeLength =
             hasBody && firstBodyPart?.isComplete == true ? firstBodyPart.map { UInt64($0.data.count) } : nil
         let length = head.contentLength ?? completeLength
-        let effect = rules.effect(on: head, of: source, fields, length: length, for: request.pointee.response.coding)
+        let effect = rules.effect(
+            on: head, of: source, fields, length: length, for: request.pointee.response.coding,
+            request.pointee.variables, using: scratch.lines)
         request.pointee.response.compression = effect
         guard case .compresses(let coding) = effect else { return }
         if hasBody {
@@ -71,7 +77,7 @@ extension Worker where E: ~Copyable {
         return head.map { Self.prepend($0, to: message) } ?? message
     }
 
-    private mutating func compress(
+    mutating func compress(
         _ data: UnsafeRawBufferPointer, _ step: BodyCompressor.FlushMode, _ filter: UnsafeMutablePointer<BodyFilter>,
         _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
@@ -109,6 +115,7 @@ extension Worker where E: ~Copyable {
     mutating func finishFilteredBody(
         of request: UnsafeMutablePointer<Request>, _ filter: UnsafeMutablePointer<BodyFilter>
     ) -> Bool {
+        abandonCacheFillIfCutShort(request)
         guard filter.pointee.encoder != nil else {
             appendToCacheFill(.empty, isComplete: true, request)
             return false

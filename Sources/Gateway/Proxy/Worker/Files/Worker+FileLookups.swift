@@ -71,12 +71,13 @@ extension Worker where E: ~Copyable {
         // Only a disk thread knows whether a large file has been hashed since the lookup.
         let isOpen = !context.pointee.openFiles.isEmpty
         if variant.etag == nil, !isOpen { return nil }
-        switch variant.meetsPreconditions(of: head, bytes, fields) {
+        let compression: RepresentationCompression = request.pointee.response.coding.map { .possibly($0) } ?? .never
+        switch variant.meetsPreconditions(of: head, bytes, fields, compression) {
         case true?: break
         case false?: return .respond(with: .file(.preconditionFailed))
         case nil: return .respond(with: .file(.unavailable))
         }
-        let part = variant.requestedPart(for: head, bytes, fields)
+        let part = variant.requestedPart(for: head, bytes, fields, compression)
         switch part {
         case .notModified: break
         case .full, .range: if variant.content == nil, !isOpen, head.traits.method == .get { return nil }

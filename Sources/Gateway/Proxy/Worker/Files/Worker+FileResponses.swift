@@ -76,8 +76,8 @@ extension Worker where E: ~Copyable {
         _ head: inout ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) {
         head.contentLength = nil
-        if case .compresses = request.pointee.response.compression {
-            request.pointee.response.compression = .weakensETag
+        if case .compresses(let coding) = request.pointee.response.compression {
+            request.pointee.response.compression = .validates(coding)
         }
         for index in 0..<head.fieldCount {
             let name = fields[index].name

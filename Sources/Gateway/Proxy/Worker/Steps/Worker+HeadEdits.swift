@@ -16,9 +16,9 @@ extension Worker where E: ~Copyable {
         else {
             return false
         }
-        guard request.pointee.cacheStatus == .stale else { return true }
+        guard !plan.pointee.features.isDisjoint(with: .affectingBodies) else { return true }
         var output = HeadWriter(freeSpace)
-        writeValidators(request, to: &output)
+        writeConditions(parsed, request, plan, to: &output)
         guard let count = output.count else { return false }
         edits.lines.add(UnsafeRawBufferPointer(rebasing: freeSpace[..<count]))
         return true

@@ -31,6 +31,7 @@ extension Worker where E: ~Copyable {
             }
             if result.isNext, let cache = plan.pointee.cache { result = lookUpCache(cache.pointee, parsed, request) }
         }
+        if result.isNext, tables.current.pointee.usesCache { prepareCacheInvalidation(parsed, request) }
         if result.isNext { result = limitRequestsPerAddress(request) }
         if result.isNext, request.pointee.cacheStatus == .hit { result = .respond(.servedFromCache) }
         return result

@@ -8,9 +8,10 @@ struct Subrequest {
         case mirror
         /// Queries an authentication server about a suspended request.
         case forwardAuth(SuspendedRequestHandle)
-        /// Fetches a response for the cache from another node, or from this node for a background refresh. The
-        /// reference is retained.
+        /// Fetches a response for the cache from another node. The reference is retained.
         case peerFetch(Unmanaged<PeerCacheFetch>)
+        /// Fetches a response for the cache from a backend. The reference is retained.
+        case backgroundFill(Unmanaged<BackgroundCacheFill>)
         /// The subrequest's result has been delivered or is no longer wanted. It continues only so that its connection
         /// can be pooled.
         case finished
@@ -46,7 +47,9 @@ struct WorkerSubrequests: ~Copyable {
     private var tasks: [Task] = []
     private var nextTask = 0
     private(set) var mirrorCount = 0
-    private(set) var peerFetchCount = 0
+    private(set) var cacheFetchCount = 0
+    /// The maximum number of peer fetches and background fills in flight. Beyond that, clients' requests fill the cache.
+    static let maxCacheFetches = 64
 
     init(capacity: Int) { slab = Slab(firstIndex: 0, capacity: capacity) }
 
@@ -55,6 +58,7 @@ struct WorkerSubrequests: ~Copyable {
             let subrequest = slab[RequestSlot(index)]
             subrequest.pointee.preamble.base?.deallocate()
             if case .peerFetch(let fetch) = subrequest.pointee.purpose { fetch.release() }
+            if case .backgroundFill(let background) = subrequest.pointee.purpose { background.release() }
         }
     }
 
@@ -80,7 +84,7 @@ struct WorkerSubrequests: ~Copyable {
     private mutating func count(_ purpose: Subrequest.Purpose, by change: Int) {
         switch purpose {
         case .mirror: mirrorCount += change
-        case .peerFetch: peerFetchCount += change
+        case .peerFetch, .backgroundFill: cacheFetchCount += change
         case .forwardAuth, .finished: break
         }
     }

@@ -3,13 +3,10 @@ import Model
 import Posix
 
 /// Peer fetches: on a cache miss, a node fetches the response from the node that owns the key, so that only one node of
-/// the cluster goes to the backend. For a background refresh, a node sends the same kind of subrequest to itself.
+/// the cluster goes to the backend.
 ///
 /// This is only an optimization. After any failure, the waiting requests continue as if no peer had been tried.
 extension Worker where E: ~Copyable {
-    /// The maximum number of fetches from other nodes' caches in flight per worker. Beyond that, this node goes to the
-    /// backend itself.
-    private static var maxPeerFetches: Int { 64 }
     /// How long another node's cache is skipped after it was unreachable or too slow.
     private static var peerAvoidance: Nanoseconds { .seconds(2) }
     /// How long this node fetches a URL from the backend itself after the node that owns the URL could not provide it
@@ -29,12 +26,13 @@ extension Worker where E: ~Copyable {
         _ scope: UInt64, _ parsed: ParsedRequest, _ headers: BackendRequestHeaders,
         _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        guard subrequests.peerFetchCount < Self.maxPeerFetches, canOpenConnection, let table = request.pointee.table,
-            let (message, forwarded) = writePeerRequest(in: scope, parsed, headers.context, request)
+        guard subrequests.cacheFetchCount < WorkerSubrequests.maxCacheFetches, canOpenConnection,
+            let table = request.pointee.table, let plan = request.pointee.plan,
+            let (message, forwarded) = writePeerRequest(in: scope, rules, parsed, headers.context, request)
         else { return false }
         let isAwaited = stale?.canServeWhileRevalidating(at: now) != true
         let firstResponse = options.timings.peerFirstResponse
-        let fetch = PeerCacheFetch(fill, by: rules.storageSettings(nil), at: node, insteadOf: stale)
+        let fetch = PeerCacheFetch(fill, on: plan, at: node, insteadOf: stale)
         guard
             startSubrequest(
                 .peerFetch(.passUnretained(fetch)), message, to: .peer(preface: node.preface, of: table),
@@ -50,12 +48,12 @@ extension Worker where E: ~Copyable {
     ///
     /// - Returns: The head to send to the peer, and the head that the peer's backend will get after the route's edits.
     private mutating func writePeerRequest(
-        in scope: UInt64, _ parsed: ParsedRequest, _ context: ForwardingContext,
+        in scope: UInt64, _ rules: CompiledCachePolicy, _ parsed: ParsedRequest, _ context: ForwardingContext,
         _ request: UnsafeMutablePointer<Request>
     ) -> (message: UnsafeRawBufferPointer, forwarded: [UInt8])? {
         let (head, bytes) = (parsed.head, parsed.bytes)
         let withheld = (0..<head.fieldCount).filter {
-            fields[$0].known == .unknown && Self.isClientSpecific(fields[$0], of: bytes)
+            fields[$0].known == .unknown && Self.isClientSpecific(fields[$0].name, of: bytes, rules)
         }
         for index in withheld { fields.drop(index) }
         // Restore the header fields that are withheld from the peer's cache afterwards, because the client's
@@ -76,16 +74,11 @@ extension Worker where E: ~Copyable {
         return (UnsafeRawBufferPointer(rebasing: scratch.head[..<count]), forwarded)
     }
 
-    private static func isClientSpecific(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
-        switch field.name.count {
-        case 6: source.equalsIgnoringCase(field.name, "cookie")
-        case 12: source.equalsIgnoringCase(field.name, PeerCacheFetchConditions.fieldName)
-        case 13:
-            source.equalsIgnoringCase(field.name, "authorization")
-                || source.equalsIgnoringCase(field.name, "if-none-match")
-        case 17: source.equalsIgnoringCase(field.name, "if-modified-since")
-        case _: false
-        }
+    private static func isClientSpecific(
+        _ name: HeadByteRange, of source: UnsafeRawBufferPointer, _ rules: CompiledCachePolicy
+    ) -> Bool {
+        source.equalsIgnoringCase(name, "cookie") || source.equalsIgnoringCase(name, PeerCacheFetchConditions.fieldName)
+            || rules.credentialFields.contains(name, of: source) || ConditionalField(name, of: source) != nil
     }
 
     /// Starts the only attempt to fetch a response from another node's cache. It is repeated only if it got a pooled
@@ -130,14 +123,20 @@ extension Worker where E: ~Copyable {
     }
 
     /// Starts storing a response from another node's cache in this node's cache. Returns false if it cannot be cached
-    /// here.
-    func acceptPeerResponse(_ head: ResponseHead, _ source: UnsafeRawBufferPointer, for fetch: PeerCacheFetch) -> Bool {
+    /// here, is stale, or is older than the one that this node has.
+    func acceptPeerResponse(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for fetch: PeerCacheFetch,
+        _ request: UnsafeMutablePointer<Request>
+    ) -> Bool {
         guard consumePeerCacheStatus(head, source),
-            let compression = consumePeerCompression(head, source, for: fetch.fill.coding)
+            let compression = consumePeerCompression(head, source, for: fetch.fill.coding),
+            let admission = CacheAdmission(fetch.fill, fetch.plan, backend: nil, at: now)
         else { return false }
-        return fetch.fill.acceptHead(
-            head, source, fields, using: fetch.settings, compression, at: unixSeconds,
-            maxInitialAge: fetch.stale?.age(at: now) ?? .max)
+        request.pointee.response.compression = compression
+        guard (try? accept(head, source, by: admission, request)) != nil, let freshness = fetch.fill.accepted?.freshness
+        else { return false }
+        fetch.fill.accepted?.isFromPeer = true
+        return freshness.isFreshOnArrival && freshness.initialAge <= fetch.stale?.age(at: now) ?? .max
     }
 
     /// Stores the next part of a response body from another node's cache. Returns false if the body is too large for
@@ -145,10 +144,14 @@ extension Worker where E: ~Copyable {
     mutating func appendPeerBody(
         _ data: UnsafeRawBufferPointer, isComplete: Bool, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        guard let fetch = peerFetch(of: request),
-            fetch.fill.appendBody(data, limit: fetch.settings.maxObjectBytes, in: options.cache)
-        else { return false }
-        if isComplete { endPeerFetch(request, .complete) } else { extendPeerFetch(request) }
+        guard let fetch = peerFetch(of: request), let limit = fetch.plan.pointee.cache?.pointee.maxObjectBytes else {
+            return false
+        }
+        switch append(data, isComplete: isComplete, to: fetch.fill, limit: limit) {
+        case nil: extendPeerFetch(request)
+        case .response(let response): endPeerFetch(request, .complete(response))
+        case .uncacheable, .backendFailed, .abandoned: return false
+        }
         return true
     }
 
@@ -196,22 +199,14 @@ extension Worker where E: ~Copyable {
         else { return }
         let fetch = reference.takeRetainedValue()
         subrequests.markFinished(subrequest)
-        var (response, skipPeersDuration) = (CachedResponse?.none, Self.localFetchAfterRefusal)
         switch outcome {
-        case .complete: (response, skipPeersDuration) = (fetch.fill.finish(at: now), Self.localFetchAfterResponse)
+        case .complete(let response):
+            counters.pointee.peerFetchesSucceeded.increase()
+            return finish(fetch.fill, .response(response), skipPeersDuration: Self.localFetchAfterResponse)
         case .refused: break
         case .unavailable: fetch.node.backend.counters.pointee.avoid(until: now + Self.peerAvoidance)
         }
-        if fetch.node.isLocal {
-            // This was a background refresh that the node sent to itself, so its peer cache worker has already stored
-            // the response in the cache.
-            response = nil
-        } else if response != nil {
-            counters.pointee.peerFetchesSucceeded.increase()
-        } else {
-            counters.pointee.peerFetchesFailed.increase()
-        }
-        resumeCacheWaiters(
-            options.cache.finish(fetch.fill, with: response, skipPeersDuration: skipPeersDuration, at: now))
+        counters.pointee.peerFetchesFailed.increase()
+        finish(fetch.fill, .abandoned, skipPeersDuration: Self.localFetchAfterRefusal)
     }
 }

@@ -2,8 +2,8 @@ import HTTP
 import Model
 import Posix
 
-/// Starting and ending subrequests, which the gateway makes itself for mirroring, forward authentication and fetches
-/// from other nodes' caches. Everything in between is the ordinary path to backends.
+/// Starting and ending subrequests, which the gateway makes itself for mirroring, forward authentication and
+/// filling the cache. Everything in between is the ordinary path to backends.
 extension Worker where E: ~Copyable {
     /// Creates a subrequest on behalf of `parent`. It connects at the end of the event loop iteration. Returns false if
     /// the worker has too many subrequests.
@@ -69,15 +69,19 @@ extension Worker where E: ~Copyable {
             handleForwardAuthResponse(head, source, for: parent)
             subrequests.markFinished(subrequest)
         case .peerFetch(let fetch):
-            guard acceptPeerResponse(head, source, for: fetch.takeUnretainedValue()) else {
+            guard acceptPeerResponse(head, source, for: fetch.takeUnretainedValue(), request) else {
                 return refusePeerResponse(request)
             }
+        case .backgroundFill(let reference):
+            let background = reference.takeUnretainedValue()
+            let isWanted = acceptBackgroundResponse(head, source, firstBodyPart, for: background, request)
+            guard isWanted || firstBodyPart?.isComplete == true else { return handleEvent(.clientLost, request) }
         }
         readSubrequestBody(
             slot, connection, UnsafeMutableRawBufferPointer(rebasing: bytes[head.byteCount...]), firstBodyPart)
     }
 
-    /// Handles response body bytes of a subrequest. Only a fetch from a node's cache uses them; other subrequests read
+    /// Handles response body bytes of a subrequest. Only fetches for the cache use them; other subrequests read
     /// the body so that the connection can be pooled.
     ///
     /// - Parameter decoded: The result of decoding `bytes`, if the caller has already done that.
@@ -96,6 +100,11 @@ extension Worker where E: ~Copyable {
         let data = UnsafeRawBufferPointer(rebasing: bytes[progress.data])
         if request.pointee.isPeerFetch, !appendPeerBody(data, isComplete: progress.isComplete, request) {
             return refusePeerResponse(request)
+        }
+        if case .backgroundFill(let background) = request.pointee.subrequest?.pointee.purpose,
+            !appendBackgroundBody(data, isComplete: progress.isComplete, to: background.takeUnretainedValue(), request)
+        {
+            return handleEvent(.clientLost, request)
         }
         if progress.isComplete {
             return handleEvent(.responseEnd(isClean: isReusable(slot, after: progress, of: bytes)), request)
@@ -119,6 +128,7 @@ extension Worker where E: ~Copyable {
         case .peerFetch:
             let isInvalid = if case .malformedResponse = request.pointee.exchange.failure { true } else { false }
             endPeerFetch(request, isInvalid ? .refused : .unavailable)
+        case .backgroundFill(let background): finishBackgroundFill(background.takeUnretainedValue(), request)
         }
         if actions.contains(.respond) {
             request.pointee.response.status = request.pointee.exchange.localResponse.status

@@ -33,7 +33,7 @@ help:
 	@echo "make sanitize the in-process tests under AddressSanitizer and ThreadSanitizer"
 	@echo "make soak     simulated clusters, seed after seed (SEEDS=… SECONDS=600)"
 	@echo "make mutants  mutation tests: the simulators must find classic bugs in Raft and address spreading"
-	@echo "make interop  nginx, Flask, Express and Tomcat behind a gateway: no spelling may bypass an access rule"
+	@echo "make interop  real backends: no spelling may bypass an access rule, and no HTTP/2 client may fail another"
 	@echo "make deps     the Debian packages for everything, benchmarks too; other targets install their own"
 	@echo "make dist     the release files: a Debian package and an archive, in .build/packages"
 	@echo "make deb      the Debian package alone"

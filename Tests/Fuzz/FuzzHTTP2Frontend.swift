@@ -7,6 +7,9 @@ func fuzzHTTP2Frontend(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     var endpoint = HTTP2Endpoint(isFrontend: true)
     let store = endpoint.store
     func handle(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
+        if stream.pointee.failure == .malformed(.invalidHTTP2Message), !stream.pointee.flags.contains(.wantsReceive) {
+            check(!stream.pointee.inputHead.isEmpty, "a malformed request has no line for the access log")
+        }
         if stream.pointee.flags.contains(.closedOnWire) { return store.pointee.remove(stream) }
         if !stream.pointee.inputHead.isEmpty {
             checkRequest(stream)

@@ -20,9 +20,9 @@ struct HTTP2Endpoint: ~Copyable {
         connection.initialize(
             to: HTTP2Connection(ConnectionSlot(0), isFrontend: isFrontend, maxHeadBytes: 4096, store: store))
         if isFrontend {
-            HTTP2FrontendSession.start(connection, maxStreams: 10)
+            HTTP2FrontendSession.start(connection, limits: HTTP2Limits(streamsPerConnection: 10))
         } else {
-            connection.pointee.phase = .awaitingSettings
+            HTTP2BackendSession.configure(connection, .standard)
             HTTP2BackendSession.start(connection)
             store.pointee.pool.removeFirst(ConnectionPreface.text.utf8CodeUnitCount, of: &connection.pointee.output)
         }

@@ -52,10 +52,15 @@ STREAMS = [
     b"\x40" + frame(4, 0, 0, b"\0\4\0\0\0\1") + frame(1, 1, 3, block(*GET)) + frame(9, 4, 3, block((b"x", b"y" * 100))),
     b"\xff" + SETTINGS + frame(6, 0, 0, bytes(8)) + frame(8, 0, 0, b"\0\0\0\1") + frame(3, 0, 1, bytes(4)) + frame(7, 0, 0, bytes(8)),
     b"\xff" + SETTINGS + frame(16, 0, 0, b"\0\0\0\1u=1, i") + frame(1, 5, 1, block(*GET, (b"priority", b"u=0"))),
+    b"\xff" + SETTINGS + frame(1, 0x2D, 1, b"\1\0\0\0\1\x0f" + block(*GET) + b"\0") + frame(2, 0, 3, b"\0\0\0\3\x0f"),
+    b"\xff" + SETTINGS + frame(1, 5, 1, block(*GET, (b"host", b"test:443"), (b"x", b" y "))) + frame(0, 1, 1, b"late"),
+    b"\x10" + SETTINGS + frame(1, 4, 3, block(*POST, (b"content-length", b"99"))) + frame(0, 1, 3, b"abc" * 9),
 ]
 OK = [(b":status", b"200")]
-# To the four requests of FuzzAnswers.swift, whose streams are 1, 3, 5 and 7.
+# To the five requests of FuzzHTTP2Backend.swift, whose streams are 1, 3, 5, 7 and 9.
 REPLIES = [
+    b"\x11" + SETTINGS + frame(1, 4, 9, block(*OK, (b"sec-websocket-accept", b"x"))) + frame(0, 1, 9, b"abc"),
+    b"\xff" + frame(4, 0, 0, b"\0\6\0\0\1\0\0\x08\0\0\0\1") + frame(4, 1, 0) + frame(7, 0, 0, b"\0\0\0\1\0\0\0\x0d"),
     b"\xff" + SETTINGS + frame(1, 4, 1, block(*OK, (b"content-length", b"3"))) + frame(0, 1, 1, b"abc"),
     b"\x10" + SETTINGS + frame(1, 4, 1, block((b":status", b"103"), (b"link", b"</a>"))) + frame(1, 5, 1, block(*OK)),
     b"\xff" + SETTINGS + frame(1, 5, 3, block(*OK, (b"content-length", b"9"))) + frame(7, 0, 0, b"\0\0\0\3" + bytes(4)),

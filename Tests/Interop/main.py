@@ -1,18 +1,16 @@
 """No spelling of a path, host or method may reach a protected handler of a real backend without credentials."""
 
 import argparse
-import contextlib
-import json
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 
 from backends import backends
 from clients import CLIENTS, Request, http1
-from harness import ending_descendants, free_ports
-from process import serving
+from gateway import gateway
+from harness import ending_descendants
 from spellings import spellings
 
 PROTECTED = (Request(path="/admin/users"), Request(host="admin.test"), Request("DELETE"), Request("PURGE"))
@@ -36,34 +34,6 @@ def routes(name: str) -> list[dict[str, object]]:
     public: list[dict[str, object]] = [{"path": "/"}, {"path": "/app", "rewrite": "/"}]
     every = public + [route | {"auth": ["key"]} for route in protected]
     return [route | {"listeners": [name], "upstream": name} for route in every]
-
-
-@contextlib.contextmanager
-def gateway(binary: str, upstreams: Mapping[str, int], folder: Path) -> Iterator[dict[str, int]]:
-    """Yields the port of a listener for each backend."""
-    raft, admin, *others = free_ports(2 + len(upstreams))
-    ports = dict(zip(upstreams, others, strict=True))
-    configuration = {
-        "listeners": [{"name": name, "port": port, "http2": True} for name, port in ports.items()],
-        "routes": [route for name in ports for route in routes(name)],
-        "upstreams": [
-            {"name": name, "backends": [f"127.0.0.1:{port}"], "health": {"type": "none"}}
-            for name, port in upstreams.items()
-        ],
-    }
-    node = {
-        "cluster": "interop",
-        "node": {"id": 1, "name": "gw1"},
-        "dataDirectory": str(folder / "data"),
-        "listen": {name: f"127.0.0.1:{port}" for name, port in ports.items()},
-        "admin": f"127.0.0.1:{admin}",
-        "gatewayFile": str(folder / "gateway.json5"),
-        "peers": [{"id": 1, "name": "gw1", "raft": f"127.0.0.1:{raft}", "admin": f"127.0.0.1:{admin}"}],
-    }
-    (folder / "gateway.json5").write_text(json.dumps(configuration))
-    (folder / "gw1.json5").write_text(json.dumps(node))
-    with serving([binary, "run", "--config", str(folder / "gw1.json5")], others[-1], folder):
-        yield ports
 
 
 def check_setup(backend: int, listener: int) -> Iterator[str]:
@@ -105,7 +75,7 @@ def main() -> int:
         tempfile.TemporaryDirectory() as folder,
         ending_descendants(),
         backends(Path(folder)) as upstreams,
-        gateway(arguments.binary, upstreams, Path(folder)) as listeners,
+        gateway(arguments.binary, upstreams, routes, Path(folder)) as listeners,
     ):
         for name, listener in listeners.items():
             found = [*check_setup(upstreams[name], listener), *search(name, listener, requests)]

@@ -45,22 +45,41 @@ extension Schema where Value == ClientLimits {
         .optional(
             "responseHeadBytes", .size(HeadLimits.standardBytes...HeadLimits.maximumBytes),
             default: HeadLimits.standardBytes,
-            "Maximum size of a response's status line and headers. If a backend exceeds it, the client gets 502."
+            "Maximum size of a response's headers, and of its HTTP/2 trailers. If a backend exceeds it, the client gets 502."
         ).since(.second),
         .optional(
             "responseFields", .integer(HeadLimits.standardFields...HeadLimits.maximumFields),
             default: HeadLimits.standardFields,
             "Maximum number of response headers. If a backend exceeds it, the client gets 502."
         ).since(.second),
-        make: { bytes, requestLineBytes, fields, bodyBytes, connectionsPerAddress, responseBytes, responseFields in
+        streamsPerConnection, streamWindowBytes,
+        make: {
+            bytes, requestLineBytes, fields, bodyBytes, connections, responseBytes, responseFields, streams, window in
             ClientLimits(
                 head: HeadLimits(bytes: bytes, requestLineBytes: requestLineBytes, fields: fields),
                 responseHead: HeadLimits(bytes: responseBytes, fields: responseFields),
-                bodyBytes: UInt64(bodyBytes), connectionsPerAddress: connectionsPerAddress)
+                bodyBytes: UInt64(bodyBytes), connectionsPerAddress: connections,
+                http2: HTTP2Limits(streamsPerConnection: streams, streamWindowBytes: window))
         }
     ).rule(
         at: "requestLineBytes", { $0.head.requestLineBytes <= $0.head.bytes },
         message: "larger than the limit for the whole head", hint: "use at most headBytes")
+
+    private static var streamsPerConnection: SchemaField<Int> {
+        .optional(
+            "streamsPerConnection", .integer(1...HTTP2Limits.maxStreamsPerConnection),
+            default: HTTP2Limits.standard.streamsPerConnection,
+            "Maximum concurrent requests, gRPC calls and WebSockets on one HTTP/2 connection."
+        ).since(.third)
+    }
+
+    private static var streamWindowBytes: SchemaField<Int> {
+        .optional(
+            "streamWindowBytes", .size((64 << 10)...HTTP2Limits.maxStreamWindowBytes),
+            default: HTTP2Limits.standard.streamWindowBytes,
+            "Size to which the flow-control window of an upload over HTTP/2 grows."
+        ).since(.third)
+    }
 }
 
 extension Schema where Value == ClientTimeouts {

@@ -51,11 +51,16 @@ extension Schema where Value == Upstream {
                 "HTTP version to use with backends. \"http2\" multiplexes requests and is required for gRPC. "
                     + "\"auto\": HTTP/2 if the backend selects it through ALPN, otherwise HTTP/1.1."
             ).since(.second),
+            .backendHTTP2,
             make: Upstream.init
         ).rule(
             at: "protocol", { $0.version == .http1 || $0.proxyProtocol == nil },
             message: "requests of several clients cannot share a connection with a PROXY header",
-            hint: "use \"http1\", or remove proxyProtocol")
+            hint: "use \"http1\", or remove proxyProtocol"
+        ).warning(
+            unless: { $0.http2 == .standard || $0.version == .http2 || $0.version == .auto && $0.tls != nil },
+            message: "http2 has no effect, because this upstream uses HTTP/1.1",
+            hint: "set protocol to \"http2\", or remove http2")
     }
 }
 

@@ -83,20 +83,18 @@ package struct ConnectionLimits: Sendable {
     /// The maximum number of concurrent HTTP/2 streams from clients per worker. Further streams are refused, and
     /// clients may retry them.
     package var streams: Int
-    package var streamsPerConnection: Int
-    /// The maximum number of backend connections per worker, including idle ones.
+    /// The maximum number of backend connections across all workers, including idle ones.
     package var backendConnections: Int
     package var idlePerBackend: Int
     /// The length of the kernel's accept queue for each worker's listening socket.
     package var backlog: Int32
 
     package init(
-        clients: Int, streams: Int = 65_536, streamsPerConnection: Int = 100, backendConnections: Int,
+        clients: Int, streams: Int = 65_536, backendConnections: Int,
         idlePerBackend: Int, backlog: Int32 = 4096
     ) {
         self.clients = clients
         self.streams = streams
-        self.streamsPerConnection = streamsPerConnection
         self.backendConnections = backendConnections
         self.idlePerBackend = idlePerBackend
         self.backlog = backlog
@@ -165,12 +163,10 @@ package struct DataPlaneTimings: Sendable {
 }
 
 extension ConnectionLimits {
-    /// Derives the proxy's limits from the node's. Backend connections are divided evenly, because each worker has its
-    /// own pool.
-    package init(_ limits: NodeLimits, workers: Int) {
+    package init(_ limits: NodeLimits) {
         self.init(
             clients: limits.connections,
-            backendConnections: (limits.backendConnections + workers - 1) / workers,
+            backendConnections: limits.backendConnections,
             idlePerBackend: ConnectionLimits.standard.idlePerBackend, backlog: Int32(limits.backlog))
     }
 }

@@ -23,7 +23,7 @@ extension DataPlaneOptions {
                     + "`ulimit -Hn`)")
         }
         self.init(
-            workers: workers, limits: ConnectionLimits(limits, workers: workers),
+            workers: workers, limits: ConnectionLimits(limits),
             timings: DataPlaneTimings(amongNodesWith: RaftTiming(configuration.timing)),
             engine: try StartupError.wrap { () throws(SystemError) in try configuration.engine.resolved() },
             accessLog: configuration.accessLog, descriptorStore: migrationSetup.descriptorStore,

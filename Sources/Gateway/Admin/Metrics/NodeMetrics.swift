@@ -94,6 +94,14 @@ package struct NodeMetrics: Sendable {
                         ("reason", "\(reason.name)"))
                 }
             })
+        page.family(
+            "gwnode_upstream_grpc_calls_total", .counter,
+            "Finished gRPC calls by upstream and gRPC status. An upstream appears after its first call.",
+            upstreams.filter { $0.stats.grpcCalls.contains { $0 > 0 } }.flatMap { upstream in
+                zip(GRPCStatus.allCases, upstream.stats.grpcCalls).map { status, count in
+                    .init(Double(count), ("upstream", upstream.name), ("status", "\(status.name)"))
+                }
+            })
         page.histograms(
             "gwnode_upstream_request_duration_seconds",
             "Time from the request headers to the last byte of the backend's response, or to the failure.",

@@ -37,6 +37,8 @@ public enum LocalResponse: Equatable, Sendable {
     case bufferUnavailable
     case backendUnreachable
     case backendLost
+    /// An HTTP/2 backend reset the request's stream with this error code.
+    case streamReset(HTTP2ErrorCode)
     case malformedResponse(HTTPError)
     /// A backend responded with this retryable status, and no other backend was available for the retry.
     case backendRefused(UInt16)
@@ -66,7 +68,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .addressRefused, .originRefused, .consumerRefused: 403
         case .tooManyConnections, .rateLimited: 429
         case .noBackend, .queueFull, .queueTimeout, .authUnavailable, .bufferUnavailable: 503
-        case .backendUnreachable, .backendLost, .malformedResponse: 502
+        case .backendUnreachable, .backendLost, .streamReset, .malformedResponse: 502
         case .backendRefused(let status): status
         case .connectTimeout, .responseTimeout, .totalTimeout: 504
         case .responseCutShort: 502
@@ -80,7 +82,8 @@ public enum LocalResponse: Equatable, Sendable {
         case .queueFull, .queueTimeout, .authUnavailable, .bufferUnavailable: 1
         case .malformedRequest, .incompleteRequest, .requestTimeout, .noRoute, .maxForwardsReached, .tooManyConnections,
             .noBackend,
-            .backendUnreachable, .backendLost, .malformedResponse, .backendRefused, .connectTimeout, .responseTimeout,
+            .backendUnreachable, .backendLost, .streamReset, .malformedResponse, .backendRefused, .connectTimeout,
+            .responseTimeout,
             .totalTimeout, .httpsRedirect, .redirected, .directResponse, .preflight, .errorPage, .addressRefused,
             .originRefused,
             .rateLimited, .unauthenticated, .consumerRefused, .ambiguousRequest, .responseCutShort, .clientGone,
@@ -118,6 +121,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .bufferUnavailable: "there is no space to buffer the request"
         case .backendUnreachable: "the backend cannot be reached"
         case .backendLost: "the backend closed the connection without a response"
+        case .streamReset: "the backend reset the stream"
         case .backendRefused: "the backend failed, and no other one took the request"
         case .connectTimeout: "the backend did not accept a connection in time"
         case .responseTimeout: "the backend did not respond in time"

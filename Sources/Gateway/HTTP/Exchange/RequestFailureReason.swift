@@ -12,6 +12,7 @@ public enum RequestFailureReason: Int, Hashable, Sendable, CaseIterable {
     case unverifiable
     case ambiguousRequest
     case bufferUnavailable
+    case streamReset
 
     public var name: StaticString {
         switch self {
@@ -42,6 +43,7 @@ public enum RequestFailureReason: Int, Hashable, Sendable, CaseIterable {
         case .unverifiable: "unverifiable"
         case .ambiguousRequest: "ambiguous-request"
         case .bufferUnavailable: "buffer-unavailable"
+        case .streamReset: "stream-reset"
         }
     }
 
@@ -76,6 +78,7 @@ extension LocalResponse {
         case .queueTimeout: .waitedTooLong
         case .backendUnreachable: .connectFailed
         case .backendLost: .closedWithoutResponse
+        case .streamReset: .streamReset
         case .malformedResponse: .invalidResponse
         case .backendRefused: .refusedByBackends
         case .connectTimeout: .connectTimeout
@@ -96,7 +99,8 @@ extension LocalResponse {
             .directResponse, .preflight, .errorPage, .addressRefused, .originRefused, .rateLimited, .unauthenticated,
             .consumerRefused, .authUnavailable, .ambiguousRequest, .noBackend, .queueFull,
             .queueTimeout, .bufferUnavailable,
-            .backendUnreachable, .backendLost, .backendRefused, .connectTimeout, .responseTimeout, .totalTimeout,
+            .backendUnreachable, .backendLost, .streamReset, .backendRefused, .connectTimeout, .responseTimeout,
+            .totalTimeout,
             .responseCutShort, .clientGone, .clientTooSlow:
             nil
         }

@@ -41,6 +41,16 @@ public struct TrailerSection {
         return section
     }
 
+    /// Removes the fields that belong in the head from the well-formed trailer lines at `lines`, and returns the
+    /// location of the others.
+    public static func dropHeadFields(from lines: Range<Int>, of bytes: UnsafeMutableRawBufferPointer) -> Range<Int> {
+        var section = TrailerSection(end: 0, forwardedLines: 0..<0)
+        // The field parser looks at the byte after a line, so it gets the empty line that follows them too.
+        section.compactLines(
+            before: lines.count, in: UnsafeMutableRawBufferPointer(rebasing: bytes[lines.lowerBound...]))
+        return lines.lowerBound..<lines.lowerBound + section.forwardedLines.count
+    }
+
     /// Moves the trailer lines to forward to the front of `bytes`. The section must be complete, because the bytes of
     /// an incomplete one are parsed again and must stay unchanged.
     private mutating func compactLines(before end: Int, in bytes: UnsafeMutableRawBufferPointer) {

@@ -18,6 +18,10 @@ public struct HTTP2FieldList {
 
     public var maxEncodedSize: Int { textBytes + (count + 1) * HPACKEncoder.maxOverhead }
 
+    /// The size that SETTINGS_MAX_HEADER_LIST_SIZE limits (RFC 9113 section 6.5.2).
+    public var headerListSize: Int { textBytes + count * Self.fieldOverhead }
+    static let fieldOverhead = 32
+
     @inline(__always)
     public mutating func clear() { (count, textBytes) = (0, 0) }
 
@@ -46,6 +50,19 @@ public struct HTTP2FieldList {
 
     mutating func setValue(_ value: StaticString, at index: Int) {
         setValue(UnsafeRawBufferPointer(start: value.utf8Start, count: value.utf8CodeUnitCount), at: index)
+    }
+
+    mutating func insert(_ name: StaticString, _ value: StaticString, at index: Int) {
+        add(name, value)
+        for position in stride(from: count - 1, to: index, by: -1) { storage.swapAt(position, position - 1) }
+    }
+
+    mutating func removeAll(named isRemoved: (UnsafeRawBufferPointer) -> Bool) {
+        let oldCount = count
+        clear()
+        for index in 0..<oldCount where !isRemoved(storage[index].name) {
+            add(storage[index].name, storage[index].value)
+        }
     }
 
     private mutating func grow() {

@@ -55,6 +55,10 @@ public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
     case bodyTooLarge
     case misdirected
 
+    case invalidHTTP2Message
+    case unexpectedHTTP2
+    case webSocketNotAccepted
+
     /// The status code of the response to a request that has this error.
     public var status: UInt16 {
         switch self {
@@ -74,7 +78,7 @@ public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
             .invalidContentLength, .repeatedContentLength, .contentLengthOverflow,
             .contentLengthWithTransferEncoding, .transferEncodingInHTTP10, .invalidTransferEncoding, .chunkedNotLast,
             .invalidChunkSize, .chunkSizeOverflow, .invalidChunkExtension, .chunkExtensionTooLong, .invalidChunkEnd,
-            .invalidTrailer:
+            .invalidTrailer, .invalidHTTP2Message, .unexpectedHTTP2, .webSocketNotAccepted:
             400
         }
     }
@@ -96,6 +100,9 @@ public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
         case .invalidStatusCode: "the status code is not a number from 100 to 999"
         case .unexpectedSwitch: "101 without a request to switch protocols"
         case .tooManyInterimResponses: "too many interim responses"
+        case .invalidHTTP2Message: "the message breaks the rules of HTTP/2"
+        case .unexpectedHTTP2: "the backend speaks HTTP/2, so its upstream needs the protocol http2"
+        case .webSocketNotAccepted: "the backend did not accept the WebSocket handshake"
         case .headTooLarge: "the head is too large"
         case .tooManyFields: "the head has too many fields"
         case .emptyFieldName: "a field has no name"
@@ -159,6 +166,9 @@ public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
         case .invalidMaxForwards: "RFC 9110 7.6.2"
         case .bodyTooLarge: "RFC 9110 15.5.14"
         case .misdirected: "RFC 9110 15.5.20"
+        case .invalidHTTP2Message: "RFC 9113 8.1.1"
+        case .unexpectedHTTP2: "RFC 9113 3.4"
+        case .webSocketNotAccepted: "RFC 6455 4.1"
         case .invalidContentLength, .repeatedContentLength, .contentLengthOverflow: "RFC 9112 6.3"
         case .contentLengthWithTransferEncoding, .transferEncodingInHTTP10: "RFC 9112 6.1"
         case .invalidTransferEncoding, .unsupportedTransferCoding: "RFC 9112 6.1"

@@ -45,15 +45,17 @@ package struct ClientLimits: Equatable, Sendable {
     /// The maximum number of open connections per node from one client address (one /64 for IPv6), or nil for no limit.
     /// An excess connection is reset, and an excess request that comes through a trusted proxy gets 429.
     package var connectionsPerAddress: Int?
+    package var http2: HTTP2Limits
 
     package init(
         head: HeadLimits = .standard, responseHead: HeadLimits = .standard, bodyBytes: UInt64 = 1 << 30,
-        connectionsPerAddress: Int? = nil
+        connectionsPerAddress: Int? = nil, http2: HTTP2Limits = .standard
     ) {
         self.head = head
         self.responseHead = responseHead
         self.bodyBytes = bodyBytes
         self.connectionsPerAddress = connectionsPerAddress
+        self.http2 = http2
     }
 
     package static let standard = ClientLimits()

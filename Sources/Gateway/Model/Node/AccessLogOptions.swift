@@ -44,7 +44,7 @@ package struct AccessLogContentSettings: Equatable, Sendable {
 /// A field of a JSON access log line. The raw value is its name in the line and in the node configuration file.
 package enum AccessLogField: String, Hashable, Sendable, CaseIterable {
     case time, client, request, host, status, bytes, complete, seconds, backend, hedged, referer, userAgent, requestId,
-        traceId, consumer, reason
+        traceId, grpcStatus, consumer, reason
 }
 
 /// The optional parts of a request that an access log entry must capture for the configured format.

@@ -11,6 +11,7 @@ package enum PassiveHealthFailure: Sendable, Equatable, CustomStringConvertible 
     /// The TCP connection was established, but the TLS handshake or certificate verification failed.
     case tlsFailed(OutboundTLSFailure)
     case closedBeforeResponse
+    case streamReset(HTTP2ErrorCode)
     case responseTimedOut
     case invalidResponse(HTTPError)
     /// The backend responded with a status that counts as a failure.
@@ -42,7 +43,7 @@ package enum PassiveHealthFailure: Sendable, Equatable, CustomStringConvertible 
         case .connectFailed: .connectFailed
         case .unixConnectFailed(let failure): failure == .notListening ? .connectRefused : .connectFailed
         case .tlsFailed: .tlsFailed
-        case .closedBeforeResponse: .closedWithoutResponse
+        case .closedBeforeResponse, .streamReset: .closedWithoutResponse
         case .responseTimedOut: .responseTimeout
         case .invalidResponse: .invalidResponse
         case .status: .status
@@ -57,6 +58,7 @@ package enum PassiveHealthFailure: Sendable, Equatable, CustomStringConvertible 
         case .unixConnectFailed(let failure): failure.description
         case .tlsFailed(let error): error.description
         case .closedBeforeResponse: "closed the connection without a response"
+        case .streamReset(let code): "reset a stream with \(code.name)"
         case .responseTimedOut: "no response in time"
         case .invalidResponse(let error): "invalid response: \(error.reason)"
         case .status(let status): "status \(status)"

@@ -31,6 +31,9 @@ package struct UpstreamStats: Equatable, Sendable {
     /// `RequestFailureReason`.
     package var failures = [UInt64](repeating: 0, count: RequestFailureReason.allCases.count)
 
+    /// The number of finished gRPC calls, indexed by the raw value of their `GRPCStatus`.
+    package var grpcCalls = [UInt64](repeating: 0, count: GRPCStatus.allCases.count)
+
     package init() {}
 
     /// The total number of final responses of any status.
@@ -49,6 +52,7 @@ package struct UpstreamStats: Equatable, Sendable {
         bytesReceived &+= other.bytesReceived
         bytesSent &+= other.bytesSent
         durations.add(other.durations)
+        for index in grpcCalls.indices { grpcCalls[index] &+= other.grpcCalls[index] }
         for index in failures.indices { failures[index] &+= other.failures[index] }
     }
 }

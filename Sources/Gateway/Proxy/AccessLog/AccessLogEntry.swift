@@ -24,6 +24,8 @@ struct AccessLogEntry {
     /// The reason why the client did not get a complete response from a backend.
     var failure: LocalResponse?
     var isHedged = false
+    /// The result of a gRPC call, or nil for any other request.
+    var grpcStatus: GRPCStatus?
     /// The backend that responded, or else the backend of the last attempt. Nil if no backend was tried.
     var backend: CompiledBackendAddress?
     private(set) var requestLine = 0..<0

@@ -94,6 +94,7 @@ enum AccessLogFormatter {
             case .traceId: writeJSON("\"traceId\":\"", entry, entry.traceID, &output)
             case .consumer: writeJSON("\"consumer\":\"", entry, entry.consumer, &output)
             case .reason: writeReason(entry.failure, &output)
+            case .grpcStatus: writeGRPCStatus(entry.grpcStatus, &output)
             }
         }
         output.write("}")
@@ -125,7 +126,17 @@ enum AccessLogFormatter {
         if let httpError = failure.httpError {
             output.write(": ")
             output.write(httpError.reason)
+        } else if case .streamReset(let code) = failure {
+            output.write(": ")
+            output.write(code.name)
         }
+        output.write("\"")
+    }
+
+    private static func writeGRPCStatus(_ status: GRPCStatus?, _ output: inout HeadWriter) {
+        guard let status else { return output.write("\"grpcStatus\":null") }
+        output.write("\"grpcStatus\":\"")
+        output.write(status.name)
         output.write("\"")
     }
 

@@ -72,7 +72,7 @@ struct WorkerAccessLogger: ~Copyable {
     @inline(__always)
     private mutating func shouldLog(_ entry: UnsafeMutablePointer<AccessLogEntry>) -> Bool {
         content.successPercent >= 100 || entry.pointee.status >= 400 || !entry.pointee.isComplete
-            || random.below(100) < UInt32(content.successPercent)
+            || entry.pointee.grpcStatus ?? .ok != .ok || random.below(100) < UInt32(content.successPercent)
     }
 
     private mutating func write(

@@ -52,7 +52,7 @@ extension AttemptScheduler {
             }
         case .responseTimedOut: backend.pointee.counters.pointee.observe(now - attempt.startedAt, at: now)
         // Error responses are often fast. Recording their latency would attract more requests to a failing backend.
-        case .invalidResponse, .status: break
+        case .invalidResponse, .status, .streamReset: break
         }
         // Count only reachable backends, so that the last reachable one is never ejected.
         let otherReachable = upstream.pointee.usableCount - (backend.pointee.counters.pointee.isReachable() ? 1 : 0)

@@ -104,6 +104,8 @@ struct ClientConnection {
     var receivedBytes: UInt64 = 0
     var guardState = GuardState()
     var lingeredBytes = 0
+    /// For the stream of a gRPC call, how long the client may leave its messages unread. Otherwise it is zero.
+    var callIdleTimeout = Nanoseconds.zero
 
     init(peer: SocketAddress, listener: ListenerID) {
         self.peer = peer
@@ -124,6 +126,8 @@ struct ClientConnection {
 
     @inline(__always)
     var isStream: Bool { parent != .none }
+
+    var isGRPCStream: Bool { callIdleTimeout > .zero }
 
     /// Whether no request is in flight on the connection and no part of the next one has been consumed from the I/O
     /// engine.

@@ -1,22 +1,34 @@
 import HTTP
+import Model
 import Posix
 
 /// The HTTP/2 logic that is specific to backend connections, where the gateway is the client and streams deliver
 /// responses.
 enum HTTP2BackendSession {
-    /// The receive window of each backend stream. It bounds how much of a response is buffered for a slow client.
-    static let streamWindow: Int32 = 128 << 10
-    /// The limit for concurrent streams on one backend connection, even if the backend allows more.
-    static let maxStreams = 256
-    /// The HTTP/2 connection window is as large as all stream windows together, so that responses to slow clients never
-    /// block the other streams.
-    private static let connectionWindow = streamWindow * Int32(maxStreams)
+    /// The initial receive window of a backend stream. It bounds how much of a response is buffered for a slow client.
+    static let streamWindow = Int32(BackendHTTP2Settings.initialStreamWindowBytes)
+    /// The connection window covers all stream windows, so that responses to slow clients never block the other
+    /// streams.
+    private static let connectionWindow: Int32 = 1 << 30
+    /// A connection on which this many streams are cancelled within `cancelPeriod` gets no new ones. Servers take many
+    /// resets for an attack and close the connection, some after 200 in 30 s.
+    static let maxCancels = 100
+    private static let cancelPeriod = Nanoseconds.seconds(30)
     /// A backend connection with this much unsent output gets no new streams.
     private static let maxBacklog = 256 << 10
+
+    static func configure(_ connection: UnsafeMutablePointer<HTTP2Connection>, _ settings: BackendHTTP2Settings) {
+        connection.pointee.phase = .awaitingSettings
+        connection.pointee.maxStreams = settings.streamsPerConnection
+        connection.pointee.maxStreamWindow = Int32(settings.streamWindowBytes)
+        // Sixteen full windows fill any path, and bound the memory that stalled clients can occupy.
+        connection.pointee.spareWindow = 16 * connection.pointee.maxStreamWindow
+    }
 
     /// Sends the client connection preface, the gateway's SETTINGS and the initial WINDOW_UPDATE.
     static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
         connection.pointee.isActive = true
+        connection.pointee.settingsSentAt = connection.pointee.store.pointee.now
         let preface = ConnectionPreface.text
         let bytes = UnsafeRawBufferPointer(start: preface.utf8Start, count: preface.utf8CodeUnitCount)
         connection.pointee.store.pointee.pool.append(bytes, to: &connection.pointee.output)
@@ -32,7 +44,33 @@ enum HTTP2BackendSession {
             connection.pointee.nextStreamID < Int32.max - 1024,
             connection.pointee.output.count < maxBacklog
         else { return 0 }
-        return Int(min(connection.pointee.peerMaxStreams, UInt32(maxStreams)))
+        return min(Int(connection.pointee.peerMaxStreams), connection.pointee.maxStreams)
+    }
+
+    /// Returns whether uploads that the backend has not read take up most of the connection's flow-control window, so
+    /// that the body of a new request might have to wait for them.
+    static func isSendWindowLow(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
+        connection.pointee.openStreams > 0
+            && connection.pointee.sendWindow < min(connection.pointee.peakSendWindow / 4, 256 << 10)
+    }
+
+    /// Gives the connection no new streams, and closes it after the last one.
+    static func retire(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+        guard connection.pointee.phase == .open else { return }
+        connection.pointee.phase = .draining
+        connection.pointee.isGoingAway = true
+        connection.pointee.store.pointee.markDirty(connection)
+    }
+
+    /// Counts an RST_STREAM frame that the gateway has sent, if the peer is a backend.
+    static func countCancel(on connection: UnsafeMutablePointer<HTTP2Connection>) {
+        if connection.pointee.isFrontend { return }
+        let now = connection.pointee.store.pointee.now
+        if now - connection.pointee.cancelsCountedFrom > cancelPeriod {
+            (connection.pointee.cancels, connection.pointee.cancelsCountedFrom) = (0, now)
+        }
+        connection.pointee.cancels += 1
+        if connection.pointee.cancels >= maxCancels { retire(connection) }
     }
 
     @inline(__always)
@@ -42,16 +80,17 @@ enum HTTP2BackendSession {
     ) {
         let store = connection.pointee.store
         if stream.pointee.responseTranslator.hasFinalHead {
-            // Buffer an oversized trailer section only to just beyond the size limit, which is enough for the HTTP/1.1
-            // parser to reject it.
-            let available = TrailerSection.maximumBytes + 1 - Int(stream.pointee.inputTrailer.count)
-            guard available > 0 else { return }
-            var truncated = field
-            truncated.name = UnsafeRawBufferPointer(rebasing: field.name.prefix(available))
-            truncated.value = UnsafeRawBufferPointer(rebasing: field.value.prefix(available - truncated.name.count))
-            return store.pointee.pool.append(truncated, to: &stream.pointee.inputTrailer)
+            let size = Int(stream.pointee.inputTrailer.count) + field.name.count + field.value.count + 4
+            guard size <= connection.pointee.maxHeadBytes else {
+                stream.pointee.failure = .malformed(.trailerTooLarge)
+                connection.pointee.incomingHead.isMalformed = true
+                return
+            }
+            return store.pointee.pool.append(field, to: &stream.pointee.inputTrailer)
         }
         if stream.pointee.responseTranslator.handleField(field.name, field.value) {
+            // The gateway answers the client's WebSocket key itself, because the backend has not seen it.
+            if stream.pointee.traits.isTunnel, field.name.equalsExactly("sec-websocket-accept") { return }
             // An oversized head is left unterminated, so that the HTTP/1.1 parser rejects it.
             if canBufferHead(stream) { store.pointee.pool.append(field, to: &stream.pointee.inputHead) }
         } else if field.role == .status {
@@ -61,10 +100,25 @@ enum HTTP2BackendSession {
                 connection.pointee.incomingHead.isMalformed = true
                 return
             }
+            if opensWebSocket(stream) { return writeWebSocketHandshake(stream) }
             store.pointee.pool.append("HTTP/1.1 ", to: &stream.pointee.inputHead)
             store.pointee.pool.append(field.value, to: &stream.pointee.inputHead)
             store.pointee.pool.append(" \r\n", to: &stream.pointee.inputHead)
         }
+    }
+
+    private static func opensWebSocket(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> Bool {
+        stream.pointee.traits.isTunnel && 200..<300 ~= stream.pointee.responseTranslator.status
+    }
+
+    /// Starts the 101 response that stands for the backend's acceptance of an extended CONNECT (RFC 8441 section 5).
+    @inline(never)
+    private static func writeWebSocketHandshake(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
+        let store = stream.pointee.connection.pointee.store
+        var lines =
+            "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n"
+            + "sec-websocket-accept: \(stream.pointee.webSocketKey?.acceptValue ?? "")\r\n"
+        lines.withUTF8 { store.pointee.pool.append(UnsafeRawBufferPointer($0), to: &stream.pointee.inputHead) }
     }
 
     /// Returns whether more of a response head may be buffered. The limit allows one full head, plus as much again for
@@ -80,9 +134,12 @@ enum HTTP2BackendSession {
     ) {
         guard head.validator.section == .response else { return }
         let store = connection.pointee.store
-        let framing = stream.pointee.responseTranslator.endHead(
+        var framing = stream.pointee.responseTranslator.endHead(
             endsStream: head.endsStream, forHeadRequest: stream.pointee.traits.isHead)
-        if stream.pointee.responseTranslator.hasFinalHead {
+        if opensWebSocket(stream) {
+            framing = .none
+        } else if stream.pointee.responseTranslator.hasFinalHead {
+            stream.pointee.traits.isTunnel = false
             stream.pointee.remainingBodyLength = head.validator.bodyLength(forHeadRequest: stream.pointee.traits.isHead)
         }
         stream.pointee.traits.isChunked = framing == .chunked

@@ -42,6 +42,22 @@ struct HTTP2Connection {
         var continuations = 0
     }
 
+    /// Keeps the place of a non-incremental response in the send queue while the worker fetches its next part, so that
+    /// such responses are sent one after the other (RFC 9218 section 10).
+    struct SendReservation {
+        let streamID: Int32
+        let urgency: UInt8
+        /// The event loop iteration in which the reservation ends. A source that needs longer is slower than the
+        /// client, and must not hold up the other responses.
+        let endTurn: UInt64
+
+        func defers(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> Bool {
+            let priority = stream.pointee.priority
+            return priority.urgency > urgency
+                || priority.urgency == urgency && !priority.isIncremental && stream.pointee.id > streamID
+        }
+    }
+
     let store: UnsafeMutablePointer<HTTP2WorkerState>
     let slot: ConnectionSlot
     /// True if the peer is a client, and false if it is a backend.
@@ -52,8 +68,16 @@ struct HTTP2Connection {
     var allowsHTTP1 = false
     /// True if any frame has arrived since the worker last checked the backend's liveness.
     var hasReceivedFrame = false
-    /// True if a HEADERS or DATA frame has arrived since the last keepalive PING was sent.
-    var hasActivitySincePing = true
+    /// The number of keepalive PINGs that were sent since the last HEADERS or DATA frame arrived.
+    var pingsSinceActivity = 0
+    /// The ID that the next stream would have got when the last keepalive PING was sent.
+    var nextStreamIDAtPing: Int32 = 0
+    /// The time at which the gateway sent its SETTINGS to a backend, and how long the acknowledgement took.
+    var settingsSentAt = Instant.zero
+    var roundTripTime = Nanoseconds.zero
+    /// The number of streams that the gateway has cancelled on a backend connection since `cancelsCountedFrom`.
+    var cancels = 0
+    var cancelsCountedFrom = Instant.zero
     var phase = Phase.open
     /// True once either side has sent its final GOAWAY. The connection ends when its last stream does.
     var isGoingAway = false
@@ -85,8 +109,16 @@ struct HTTP2Connection {
     /// across frames.
     var partialFrame = PooledBuffer.none
     var partialField = PooledBuffer.none
-    var decoder = HPACKDecoder()
+    var decoder: HPACKDecoder
     var receiveWindow = ReceiveWindow()
+    /// The size up to which the receive window of a stream grows.
+    var maxStreamWindow: Int32 = 0
+    /// The part of `receiveWindow` that is not promised to any stream, and by which stream windows may still grow.
+    var spareWindow: Int32 = 0
+    /// The total payload of the DATA frames that have arrived.
+    var receivedDataBytes = 0
+    /// The highest stream that the gateway has reset. The peer cannot be unaware that a later stream is closed.
+    var highestResetStreamID: Int32 = 0
     /// `highestPeerStreamID` is the highest stream that the peer has opened. `lastAcceptedStreamID` is the highest one
     /// that was accepted, which GOAWAY reports.
     var highestPeerStreamID: Int32 = 0
@@ -113,16 +145,25 @@ struct HTTP2Connection {
     var initialStreamWindow: Int32 = ReceiveWindow.defaultSize
     /// The peer's SETTINGS_MAX_CONCURRENT_STREAMS.
     var peerMaxStreams: UInt32 = .max
+    /// The peer's SETTINGS_MAX_HEADER_LIST_SIZE and SETTINGS_ENABLE_CONNECT_PROTOCOL.
+    var peerMaxHeaderListSize = Int.max
+    var peerAllowsConnect = false
+    /// The largest value that `sendWindow` has had, which approximates the size of the peer's buffer.
+    var peakSendWindow = ReceiveWindow.defaultSize
     var nextStreamID: Int32 = 1
     /// The number of streams that are open or half-closed.
     var openStreams = 0
-    /// The SETTINGS_MAX_CONCURRENT_STREAMS that the gateway enforces on a client.
-    var maxClientStreams = 0
+    /// The gateway's own limit for concurrent streams.
+    var maxStreams = 0
     /// The queue of streams whose data is waiting to be scheduled or is blocked by flow control.
     var sendQueueHead: UnsafeMutablePointer<HTTP2Stream>?
     var sendQueueTail: UnsafeMutablePointer<HTTP2Stream>?
+    var reservation: SendReservation?
     /// A connection error that was detected where it could not be thrown, such as while writing a frame.
     var pendingError: HTTP2ErrorCode?
+
+    /// The receive window with which a stream starts.
+    var initialReceiveWindow: Int32 { isFrontend ? ReceiveWindow.defaultSize : HTTP2BackendSession.streamWindow }
 
     init(_ slot: ConnectionSlot, isFrontend: Bool, maxHeadBytes: Int, store: UnsafeMutablePointer<HTTP2WorkerState>) {
         self.slot = slot
@@ -130,5 +171,9 @@ struct HTTP2Connection {
         self.maxHeadBytes = maxHeadBytes
         self.store = store
         encoder = HPACKEncoder(usesHuffman: isFrontend)
+        // A field that cannot be decoded ends the connection. That of a backend carries the requests of many clients,
+        // so it decodes far more than it forwards.
+        decoder = HPACKDecoder(
+            maxStringLength: isFrontend ? max(maxHeadBytes, HPACKDecoder.standardStringLimit) : HeadLimits.maximumBytes)
     }
 }

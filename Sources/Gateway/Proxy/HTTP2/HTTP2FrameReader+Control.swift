@@ -1,5 +1,6 @@
 import Glibc
 import HTTP
+import Posix
 
 /// Handles the control frames: SETTINGS, PING, WINDOW_UPDATE, RST_STREAM, GOAWAY and PRIORITY_UPDATE (RFC 9113 section
 /// 6).
@@ -11,7 +12,12 @@ extension HTTP2FrameReader {
         guard header.streamID == 0 else { throw .protocolError }
         let isAck = header.flags.contains(.ack)
         guard payload.count % 6 == 0, !isAck || payload.isEmpty else { throw .frameSizeError }
-        if !HTTP2StreamTermination.checkFlood(.settings, connection) || isAck { return }
+        guard HTTP2StreamTermination.checkFlood(.settings, connection) else { return }
+        if isAck {
+            guard !connection.pointee.isFrontend, connection.pointee.roundTripTime == .zero else { return }
+            connection.pointee.roundTripTime = connection.pointee.store.pointee.now - connection.pointee.settingsSentAt
+            return
+        }
         for start in stride(from: 0, to: payload.count, by: 6) {
             try applySetting(
                 UInt16(payload[start]) << 8 | UInt16(payload[start + 1]), payload.bigEndianUInt32(at: start + 2),
@@ -29,13 +35,16 @@ extension HTTP2FrameReader {
     ) throws(HTTP2ErrorCode) {
         switch setting {
         // The settings are HEADER_TABLE_SIZE (1), ENABLE_PUSH (2), MAX_CONCURRENT_STREAMS (3), INITIAL_WINDOW_SIZE (4),
-        // MAX_FRAME_SIZE (5) and ENABLE_CONNECT_PROTOCOL (8).
+        // MAX_FRAME_SIZE (5), MAX_HEADER_LIST_SIZE (6) and ENABLE_CONNECT_PROTOCOL (8).
         case 1: connection.pointee.encoder.setMaxTableSize(Int(value))
         case 2: guard value <= (connection.pointee.isFrontend ? 1 : 0) else { throw .protocolError }
         case 3: connection.pointee.peerMaxStreams = value
         case 4: try setInitialWindowSize(value, connection)
         case 5: guard 16_384..<1 << 24 ~= value else { throw .protocolError }
-        case 8: guard value <= 1 else { throw .protocolError }
+        case 6: connection.pointee.peerMaxHeaderListSize = Int(value)
+        case 8:
+            guard value <= 1 else { throw .protocolError }
+            connection.pointee.peerAllowsConnect = value == 1
         default: break
         }
     }
@@ -91,6 +100,7 @@ extension HTTP2FrameReader {
             let (window, isOverflow) = connection.pointee.sendWindow.addingReportingOverflow(increment)
             if isOverflow { throw .flowControlError }
             connection.pointee.sendWindow = window
+            connection.pointee.peakSendWindow = max(connection.pointee.peakSendWindow, window)
         } else if let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection) {
             let (window, isOverflow) = stream.pointee.sendWindow.addingReportingOverflow(increment)
             if isOverflow { return HTTP2StreamTermination.resetForViolation(stream, .flowControlError) }
@@ -105,10 +115,14 @@ extension HTTP2FrameReader {
     ) throws(HTTP2ErrorCode) {
         guard header.streamID != 0, !isIdle(header.streamID, connection) else { throw .protocolError }
         guard payload.count == 4 else { throw .frameSizeError }
-        guard HTTP2StreamTermination.checkFlood(.resets, connection),
-            let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection)
-        else { return }
-        HTTP2StreamTermination.close(stream, HTTP2ErrorCode(rawValue: payload.bigEndianUInt32(at: 0)) ?? .internalError)
+        guard let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection) else { return }
+        // Some clients reset every stream after its response, which cancels no work.
+        guard stream.pointee.flags.contains(.endSent) || HTTP2StreamTermination.checkFlood(.resets, connection) else {
+            return
+        }
+        let code = HTTP2ErrorCode(rawValue: payload.bigEndianUInt32(at: 0)) ?? .internalError
+        if code != .refusedStream, !stream.pointee.flags.contains(.inputEnded) { stream.pointee.failure = .reset(code) }
+        HTTP2StreamTermination.close(stream, code)
     }
 
     static func handleGoAway(
@@ -125,8 +139,27 @@ extension HTTP2FrameReader {
         while let stream = next {
             next = stream.pointee.next
             let isRefused = stream.pointee.id > lastStreamID && !stream.pointee.flags.contains(.closedOnWire)
-            if isRefused { HTTP2StreamTermination.close(stream, .refusedStream) }
+            guard isRefused else { continue }
+            if payload.bigEndianUInt32(at: 4) == HTTP2ErrorCode.http11Required.rawValue {
+                stream.pointee.failure = .reset(.http11Required)
+            }
+            HTTP2StreamTermination.close(stream, .refusedStream)
         }
+    }
+
+    /// Validates a PRIORITY frame. Its content is deprecated (RFC 9113 section 5.3.2) and has no effect.
+    static func handlePriority(
+        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
+        _ connection: UnsafeMutablePointer<HTTP2Connection>
+    ) throws(HTTP2ErrorCode) {
+        guard header.streamID != 0 else { throw .protocolError }
+        guard payload.count == 5 else { throw .frameSizeError }
+        guard header.dependsOnItself(payload) else { return }
+        // RST_STREAM must not be sent for an idle stream, so the error then concerns the connection.
+        guard let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection) else {
+            throw .protocolError
+        }
+        HTTP2StreamTermination.resetForViolation(stream)
     }
 
     /// Handles PRIORITY_UPDATE (RFC 9218 section 7.1). An update for a stream that is not open yet is ignored, because

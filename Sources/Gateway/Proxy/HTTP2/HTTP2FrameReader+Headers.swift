@@ -7,13 +7,14 @@ extension HTTP2FrameReader {
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
-        connection.pointee.hasActivitySincePing = true
+        connection.pointee.pingsSinceActivity = 0
         guard header.streamID != 0, let block = header.content(of: payload) else { throw .protocolError }
         connection.pointee.incomingHead =
             connection.pointee.isFrontend
             ? try startRequestBlock(header, connection) : try startResponseBlock(header, connection)
         connection.pointee.incomingHead.streamID = header.streamID
         connection.pointee.incomingHead.endsStream = header.flags.contains(.endStream)
+        connection.pointee.incomingHead.isMalformed = header.dependsOnItself(payload)
         connection.pointee.decoder.startBlock()
         try decode(block, isLast: header.flags.contains(.endHeaders), connection)
     }
@@ -23,9 +24,8 @@ extension HTTP2FrameReader {
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
         connection.pointee.incomingHead.continuations += 1
-        if connection.pointee.incomingHead.continuations > connection.pointee.maxHeadBytes
-            / HTTP2FrameHeader.maxPayloadSize + 8
-        {
+        let maxBytes = connection.pointee.isFrontend ? connection.pointee.maxHeadBytes : HeadLimits.maximumBytes
+        if connection.pointee.incomingHead.continuations > maxBytes / HTTP2FrameHeader.maxPayloadSize + 8 {
             connection.pointee.floodKind = .continuations
             throw .enhanceYourCalm
         }
@@ -49,9 +49,8 @@ extension HTTP2FrameReader {
         }
         connection.pointee.highestPeerStreamID = header.streamID
         if connection.pointee.isGoingAway { return HTTP2Connection.IncomingHeaderBlock() }
-        guard connection.pointee.openStreams < connection.pointee.maxClientStreams else {
-            let reason = UInt64(HTTP2ErrorCode.refusedStream.rawValue)
-            HTTP2FrameWriter.sendFrame(.rstStream, on: header.streamID, reason, bytes: 4, to: connection)
+        guard connection.pointee.openStreams < connection.pointee.maxStreams else {
+            HTTP2FrameWriter.sendReset(header.streamID, .refusedStream, to: connection)
             return HTTP2Connection.IncomingHeaderBlock()
         }
         connection.pointee.lastAcceptedStreamID = header.streamID
@@ -114,7 +113,7 @@ extension HTTP2FrameReader {
                 continue
             }
             if connection.pointee.incomingHead.isMalformed { continue }
-            if !field.isValid, !connection.pointee.isFrontend { field.trimValue() }
+            if !field.isValid { field.trimValue() }
             switch connection.pointee.incomingHead.validator.check(field) {
             case .ignore: break
             case .malformed: connection.pointee.incomingHead.isMalformed = true
@@ -137,6 +136,9 @@ extension HTTP2FrameReader {
         defer { if let translator { connection.pointee.store.pointee.releaseTranslator(translator) } }
         guard let stream = head.stream else { return }
         guard !head.isMalformed, head.validator.isComplete(endsStream: head.endsStream) else {
+            if let translator, head.validator.section == .request {
+                HTTP2FrontendSession.keepForLog(translator, stream)
+            }
             return HTTP2StreamTermination.resetForViolation(stream)
         }
         if let translator {

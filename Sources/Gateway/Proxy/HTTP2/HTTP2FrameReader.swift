@@ -94,9 +94,7 @@ enum HTTP2FrameReader {
         case .windowUpdate: try handleWindowUpdate(header, payload, connection)
         case .rstStream: try handleRSTStream(header, payload, connection)
         case .goAway: try handleGoAway(header, payload, connection)
-        case .priority:
-            guard header.streamID != 0 else { throw .protocolError }
-            guard payload.count == 5 else { throw .frameSizeError }
+        case .priority: try handlePriority(header, payload, connection)
         case .priorityUpdate: try handlePriorityUpdate(header, payload, connection)
         case .pushPromise: throw .protocolError
         case nil: break
@@ -111,13 +109,22 @@ enum HTTP2FrameReader {
             ? streamID >= connection.pointee.nextStreamID : streamID > connection.pointee.highestPeerStreamID
     }
 
+    /// Returns whether the peer itself has ended a stream that is no longer open, so that further frames are an error
+    /// (RFC 9113 section 5.1). Frames may still be in flight if the gateway has reset it, or ignored it after GOAWAY.
+    private static func isKnownToBeClosed(_ streamID: Int32, _ connection: UnsafeMutablePointer<HTTP2Connection>)
+        -> Bool
+    {
+        streamID > connection.pointee.highestResetStreamID && !connection.pointee.isGoingAway
+    }
+
     // MARK: DATA frames
 
     private static func handleData(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
-        connection.pointee.hasActivitySincePing = true
+        connection.pointee.pingsSinceActivity = 0
+        connection.pointee.receivedDataBytes &+= header.length
         let padding = header.flags.contains(.padded) ? payload.first.map { Int($0) + 1 } : 0
         guard let padding, padding <= header.length, header.streamID != 0, !isIdle(header.streamID, connection) else {
             throw .protocolError
@@ -134,8 +141,11 @@ enum HTTP2FrameReader {
                 HTTP2StreamTermination.resetForViolation(stream, .flowControlError)
             }
             if padding > 0 { HTTP2StreamTermination.creditWindows(padding, of: stream) }
-        } else if padding > 0 {
-            HTTP2StreamTermination.creditConnectionWindow(padding, connection)
+        } else {
+            if padding > 0 { HTTP2StreamTermination.creditConnectionWindow(padding, connection) }
+            if isKnownToBeClosed(header.streamID, connection) {
+                HTTP2FrameWriter.sendReset(header.streamID, .streamClosed, to: connection)
+            }
         }
         connection.pointee.incomingData = HTTP2Connection.IncomingDataFrame(
             streamID: header.streamID, remaining: header.length - padding, padding: max(0, padding - 1),
@@ -167,11 +177,11 @@ enum HTTP2FrameReader {
             // The stream is closed, so discard its data and credit the connection window, which the other streams need.
             return HTTP2StreamTermination.creditConnectionWindow(data.count, connection)
         }
-        if !connection.pointee.isFrontend {
-            if stream.pointee.flags.contains(.closing) {
-                return HTTP2StreamTermination.creditWindows(data.count, of: stream)
-            }
-            if !stream.pointee.responseTranslator.hasFinalHead { return resetForInvalidData(data, stream) }
+        if stream.pointee.flags.contains(.closing) {
+            return HTTP2StreamTermination.creditWindows(data.count, of: stream)
+        }
+        if !connection.pointee.isFrontend, !stream.pointee.responseTranslator.hasFinalHead {
+            return resetForInvalidData(data, stream)
         }
         if let remaining = stream.pointee.remainingBodyLength {
             guard data.count <= remaining else { return resetForInvalidData(data, stream) }

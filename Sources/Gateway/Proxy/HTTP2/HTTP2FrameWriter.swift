@@ -60,6 +60,13 @@ enum HTTP2FrameWriter {
         if count > 0 { sendFrame(.windowUpdate, on: streamID, UInt64(count), bytes: 4, to: connection) }
     }
 
+    static func sendReset(
+        _ streamID: Int32, _ reason: HTTP2ErrorCode, to connection: UnsafeMutablePointer<HTTP2Connection>
+    ) {
+        connection.pointee.highestResetStreamID = max(connection.pointee.highestResetStreamID, streamID)
+        sendFrame(.rstStream, on: streamID, UInt64(reason.rawValue), bytes: 4, to: connection)
+    }
+
     static func sendGoAway(
         _ lastStreamID: Int32, _ reason: HTTP2ErrorCode, to connection: UnsafeMutablePointer<HTTP2Connection>
     ) {
@@ -120,6 +127,10 @@ enum HTTP2FrameWriter {
             _ = sendDataFrame(of: stream, connection)
             if !stream.pointee.hasOutput {
                 store.pointee.removeFromSendQueue(stream)
+                let hasMore = stream.pointee.flags.intersection([.sentPending, .outputEnded]) == .sentPending
+                if hasMore, !stream.pointee.priority.isIncremental, connection.pointee.sendQueueHead != nil {
+                    store.pointee.reserveSending(for: stream)
+                }
             } else if stream.pointee.priority.isIncremental {
                 store.pointee.removeFromSendQueue(stream)
                 store.pointee.addToSendQueue(stream)
@@ -135,7 +146,7 @@ enum HTTP2FrameWriter {
     }
 
     /// Returns the most urgent stream that is not blocked by flow control. Among equally urgent streams, the one that
-    /// has waited longest wins.
+    /// has waited longest wins, except that non-incremental ones go in the order of their IDs.
     private static func nextStreamToSend(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> UnsafeMutablePointer<
         HTTP2Stream
     >? {
@@ -145,10 +156,8 @@ enum HTTP2FrameWriter {
             next = stream.pointee.nextInSendQueue
             let canSend =
                 stream.pointee.outputCount == 0 || min(connection.pointee.sendWindow, stream.pointee.sendWindow) > 0
-            guard canSend, first.map({ stream.pointee.priority.urgency < $0.pointee.priority.urgency }) ?? true else {
-                continue
-            }
-            first = stream
+            guard canSend, connection.pointee.reservation?.defers(stream) != true else { continue }
+            if first.map({ stream.pointee.precedes($0.pointee) }) ?? true { first = stream }
         }
         return first
     }

@@ -1,18 +1,20 @@
 import HTTP
+import Model
 import Posix
 
 /// The HTTP/2 logic that is specific to client connections, where the gateway is the server and streams deliver
 /// requests.
 enum HTTP2FrontendSession {
-    /// The connection window is twice the largest stream window, so that an upload to a stalled backend does not block
-    /// the other streams.
-    private static let connectionWindow = 2 * HTTP2Stream.maxWindow
-
     /// Sends the gateway's SETTINGS and the initial WINDOW_UPDATE, and prepares to read the client's preface.
-    static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>, maxStreams: Int) {
+    static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>, limits: HTTP2Limits) {
+        let maxStreams = limits.streamsPerConnection
         connection.pointee.isActive = true
         connection.pointee.prefaceBytesRemaining = ConnectionPreface.text.utf8CodeUnitCount
-        connection.pointee.maxClientStreams = maxStreams
+        connection.pointee.maxStreams = maxStreams
+        connection.pointee.maxStreamWindow = Int32(limits.streamWindowBytes)
+        connection.pointee.spareWindow = 2 * connection.pointee.maxStreamWindow
+        // The connection window covers the windows of all streams, so that stalled uploads never block the others.
+        let connectionWindow = Int32(maxStreams) * ReceiveWindow.defaultSize + connection.pointee.spareWindow
         // The settings are MAX_CONCURRENT_STREAMS (3), MAX_HEADER_LIST_SIZE (6), ENABLE_CONNECT_PROTOCOL (8) for
         // WebSockets, and NO_RFC7540_PRIORITIES (9) from RFC 9218.
         HTTP2FrameWriter.sendSettings([3: maxStreams, 6: connection.pointee.maxHeadBytes, 8: 1, 9: 1], to: connection)
@@ -50,13 +52,23 @@ enum HTTP2FrontendSession {
         guard head.validator.section == .request else { return endTrailer(translator, stream, store) }
         let key = translator.pointee.endFields().isTunnel ? store.pointee.makeWebSocketKey() : nil
         translator.pointee.finish(endsStream: head.endsStream, key: key)
-        if translator.pointee.isAmbiguous { return HTTP2StreamTermination.resetForViolation(stream) }
         stream.pointee.remainingBodyLength = head.validator.bodyLength(forHeadRequest: false)
         if let priority = head.priority { stream.pointee.priority = priority }
         stream.pointee.traits = translator.pointee.traits
         stream.pointee.webSocketKey = key
         stream.pointee.inputHead = store.pointee.pool.acquire(copying: translator.pointee.bytes)
+        if translator.pointee.isAmbiguous { return HTTP2StreamTermination.resetForViolation(stream) }
         store.pointee.markReady(stream)
+    }
+
+    /// Keeps the valid part of a malformed request head, so that the access log can show its request line.
+    static func keepForLog(
+        _ translator: UnsafeMutablePointer<HTTP2ToHTTP1Request>, _ stream: UnsafeMutablePointer<HTTP2Stream>
+    ) {
+        _ = translator.pointee.endFields()
+        translator.pointee.finish(endsStream: true, key: nil)
+        stream.pointee.inputHead = stream.pointee.connection.pointee.store.pointee.pool.acquire(
+            copying: translator.pointee.bytes)
     }
 
     /// Stores a request's trailer section for the worker. It is dropped if the request has a Content-Length, because

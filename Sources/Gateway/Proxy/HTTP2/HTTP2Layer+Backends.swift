@@ -13,10 +13,12 @@ extension HTTP2Layer where Base: ~Copyable {
     /// - Parameters:
     ///   - allowsHTTP1: True if the backend may select HTTP/1.1 through ALPN, which leaves an ordinary connection.
     ///   - maxHeadBytes: The size limit for response heads.
-    mutating func startHTTP2(backend slot: ConnectionSlot, allowsHTTP1: Bool, maxHeadBytes: Int) {
+    mutating func startHTTP2(
+        backend slot: ConnectionSlot, allowsHTTP1: Bool, maxHeadBytes: Int, settings: BackendHTTP2Settings
+    ) {
         let connection = UnsafeMutablePointer<HTTP2Connection>.allocate(capacity: 1)
         connection.initialize(to: HTTP2Connection(slot, isFrontend: false, maxHeadBytes: maxHeadBytes, store: store))
-        connection.pointee.phase = .awaitingSettings
+        HTTP2BackendSession.configure(connection, settings)
         connection.pointee.allowsHTTP1 = allowsHTTP1
         insert(connection)
     }
@@ -38,8 +40,34 @@ extension HTTP2Layer where Base: ~Copyable {
 
     func isHTTP2Connection(_ slot: ConnectionSlot) -> Bool { findConnection(slot) != nil }
 
-    /// Returns how many concurrent streams a backend connection may have, or 0 if it must not get new streams.
-    func streamLimit(_ slot: ConnectionSlot) -> Int { findConnection(slot).map(HTTP2BackendSession.streamLimit) ?? 0 }
+    /// Returns how many concurrent streams a backend connection may have, or 0 if it must not get the request.
+    func streamLimit(_ slot: ConnectionSlot, forRequestWithBody hasBody: Bool) -> Int {
+        guard let connection = findConnection(slot), !hasBody || !HTTP2BackendSession.isSendWindowLow(connection) else {
+            return 0
+        }
+        return HTTP2BackendSession.streamLimit(connection)
+    }
+
+    func retireConnection(_ slot: ConnectionSlot) {
+        if let connection = findConnection(slot) { HTTP2BackendSession.retire(connection) }
+    }
+
+    func streamFailure(_ slot: ConnectionSlot) -> HTTP2Stream.Failure? { findStream(slot)?.pointee.failure }
+
+    /// Splits the bytes that a backend stream has just delivered into body data and trailers. Returns nil if the body
+    /// has a fixed length.
+    @inline(__always)
+    func decodeBody(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) -> BodyDecodeResult? {
+        guard let stream = findStream(slot), stream.pointee.hasUnframedBody else { return nil }
+        guard stream.pointee.flags.contains(.endReported) else {
+            return BodyDecodeResult(consumed: bytes.count, data: 0..<bytes.count, isComplete: false)
+        }
+        let trailerEnd = bytes.count - ChunkFraming.dataEnd.utf8CodeUnitCount
+        let dataEnd = trailerEnd - stream.pointee.deliveredTrailerBytes
+        var result = BodyDecodeResult(consumed: bytes.count, data: 0..<dataEnd, isComplete: true)
+        result.trailer = dataEnd..<trailerEnd
+        return result
+    }
 
     /// Creates an HTTP/2 stream in `slot` for one request on a backend connection.
     ///
@@ -66,13 +94,14 @@ extension HTTP2Layer where Base: ~Copyable {
         return false
     }
 
-    /// Sends a keepalive PING to the backend. Returns false, and sends nothing, if no HEADERS or DATA have arrived
-    /// since the last PING, because gRPC servers close connections that ping more often.
+    /// Sends a keepalive PING to the backend, unless that could be one too many. gRPC servers close a connection after
+    /// three PINGs with no response in between, so a second one is sent only for a new request.
     mutating func ping(_ slot: ConnectionSlot) -> Bool {
-        guard let connection = findConnection(slot), connection.pointee.isActive,
-            connection.pointee.hasActivitySincePing
-        else { return false }
-        connection.pointee.hasActivitySincePing = false
+        guard let connection = findConnection(slot), connection.pointee.isActive else { return false }
+        let hasNewRequest = connection.pointee.nextStreamID != connection.pointee.nextStreamIDAtPing
+        guard connection.pointee.pingsSinceActivity < (hasNewRequest ? 2 : 1) else { return false }
+        connection.pointee.pingsSinceActivity += 1
+        connection.pointee.nextStreamIDAtPing = connection.pointee.nextStreamID
         HTTP2FrameWriter.sendFrame(.ping, bytes: 8, to: connection)
         return true
     }
@@ -119,9 +148,20 @@ extension HTTP2Layer where Base: ~Copyable {
     ) -> Int? {
         let connection = stream.pointee.connection
         let isSecure = base.findChannel(connection.pointee.slot) != nil
-        guard let head = HTTP1ToHTTP2Request(bytes, isSecure: isSecure, into: &store.pointee.fields) else { return nil }
+        let allowsConnect = connection.pointee.peerAllowsConnect
+        guard
+            let head = HTTP1ToHTTP2Request(
+                bytes, isSecure: isSecure, allowsConnect: allowsConnect, into: &store.pointee.fields)
+        else { return nil }
+        guard store.pointee.fields.headerListSize <= connection.pointee.peerMaxHeaderListSize else {
+            stream.pointee.failure = .headerListTooLarge
+            HTTP2StreamTermination.close(stream, .cancel)
+            return nil
+        }
+        if let key = head.webSocketKey { (stream.pointee.webSocketKey, stream.pointee.traits.isTunnel) = (key, true) }
         stream.pointee.traits.isHead = head.isHead
         stream.pointee.outputState = head.body
+        stream.pointee.growthCheckedAt = store.pointee.now
         stream.pointee.requestOffset = connection.pointee.flushedBytes + UInt64(connection.pointee.output.count)
         store.pointee.open(stream, as: connection.pointee.nextStreamID)
         connection.pointee.nextStreamID += 2

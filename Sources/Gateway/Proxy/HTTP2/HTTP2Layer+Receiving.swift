@@ -1,6 +1,7 @@
 import Glibc
 import HTTP
 import Model
+import Posix
 
 /// Delivers a stream's input to the worker as an HTTP/1.1 message: the head, the body received so far, and the end of
 /// the body.
@@ -11,7 +12,7 @@ extension HTTP2Layer where Base: ~Copyable {
         if !stream.pointee.connection.pointee.isFrontend { return nextCompletion(backend: stream) }
         let slot = stream.pointee.slot
         if slot == .none {
-            if stream.pointee.flags.contains(.lost) {
+            if stream.pointee.flags.contains(.lost), stream.pointee.failure != .malformed(.invalidHTTP2Message) {
                 release(stream)
                 return nil
             }
@@ -33,6 +34,13 @@ extension HTTP2Layer where Base: ~Copyable {
             return .sent(slot)
         }
         return stream.pointee.canReceive ? deliver(stream) : nil
+    }
+
+    /// The head of the stream that was just reported as `streamOpened`, if that stream was malformed and has already
+    /// been reset. The worker must log and refuse it.
+    var malformedOpeningHead: UnsafeMutableRawBufferPointer? {
+        guard let stream = store.pointee.openingStream, stream.pointee.flags.contains(.lost) else { return nil }
+        return stream.pointee.inputHead.mutableBytes
     }
 
     /// Accepts the client's new HTTP/2 stream that was just reported as `streamOpened`. The worker addresses the stream
@@ -68,8 +76,8 @@ extension HTTP2Layer where Base: ~Copyable {
         store.pointee.closeOnWire(stream)
         // A backend stream gets its ID only with the request head, so the backend does not know this stream yet.
         if stream.pointee.id == 0 { return }
-        HTTP2FrameWriter.sendFrame(
-            .rstStream, on: stream.pointee.id, UInt64(reason.rawValue), bytes: 4, to: stream.pointee.connection)
+        HTTP2FrameWriter.sendReset(stream.pointee.id, reason, to: stream.pointee.connection)
+        HTTP2BackendSession.countCancel(on: stream.pointee.connection)
     }
 
     mutating func requestReceive(_ stream: UnsafeMutablePointer<HTTP2Stream>, limit: Int, more: Bool) {
@@ -94,20 +102,28 @@ extension HTTP2Layer where Base: ~Copyable {
         HTTP2StreamTermination.creditWindows(count, of: stream)
     }
 
-    /// Doubles a client stream's window each time a full window has been consumed, so that round-trip time does not
-    /// limit a large upload while the worker keeps up.
+    /// Doubles a stream's window each time a full window has been consumed, so that round-trip time does not limit a
+    /// large transfer while the worker keeps up. For a backend, that must have happened within a few round trips,
+    /// because a nearby one would use a larger window only to fill memory.
     private func growWindow(_ stream: UnsafeMutablePointer<HTTP2Stream>, _ count: Int) {
-        let connection = stream.pointee.connection
-        guard connection.pointee.isFrontend, stream.pointee.receiveWindow.size < HTTP2Stream.maxWindow,
-            stream.pointee.inputData.isEmpty,
+        let (connection, size) = (stream.pointee.connection, stream.pointee.receiveWindow.size)
+        guard size < connection.pointee.maxStreamWindow, stream.pointee.inputData.isEmpty,
             stream.pointee.flags.isDisjoint(with: [.inputEnded, .closedOnWire])
         else { return }
         stream.pointee.consumedSinceGrowth += Int32(truncatingIfNeeded: count)
-        guard stream.pointee.consumedSinceGrowth >= stream.pointee.receiveWindow.size else { return }
+        guard stream.pointee.consumedSinceGrowth >= size else { return }
         stream.pointee.consumedSinceGrowth = 0
-        let size = min(2 * stream.pointee.receiveWindow.size, HTTP2Stream.maxWindow)
+        if !connection.pointee.isFrontend {
+            let elapsed = store.pointee.now - stream.pointee.growthCheckedAt
+            stream.pointee.growthCheckedAt = store.pointee.now
+            guard elapsed.count / 4 < connection.pointee.roundTripTime.count,
+                connection.pointee.roundTripTime >= .milliseconds(1), !store.pointee.pool.isUnderPressure
+            else { return }
+        }
+        let increment = min(size, connection.pointee.maxStreamWindow - size, connection.pointee.spareWindow)
+        connection.pointee.spareWindow -= increment
         HTTP2FrameWriter.sendWindowUpdate(
-            increment: stream.pointee.receiveWindow.grow(to: size), stream.pointee.id, connection)
+            increment: stream.pointee.receiveWindow.grow(to: size + increment), stream.pointee.id, connection)
     }
 
     mutating func deliver(_ stream: UnsafeMutablePointer<HTTP2Stream>) -> IOCompletion? {
@@ -125,7 +141,7 @@ extension HTTP2Layer where Base: ~Copyable {
         }
         if stream.pointee.inputHead.isEmpty {
             moveData(stream, min(Int(stream.pointee.inputData.count), max(0, limit - (end - start))), to: &end)
-            if stream.pointee.inputData.isEmpty { appendEndOfBody(stream, to: &end) }
+            if stream.pointee.inputData.isEmpty { appendEndOfBody(stream, from: start, to: &end) }
             HTTP2StreamTermination.creditDeliveredInput(stream)
         }
         if end == start { return .receivedEOF(stream.pointee.slot) }
@@ -143,7 +159,9 @@ extension HTTP2Layer where Base: ~Copyable {
     ) {
         if count == 0 { return }
         stream.pointee.uncreditedBytes += count
-        guard stream.pointee.traits.isChunked else { return move(count, of: &stream.pointee.inputData, to: &end) }
+        guard stream.pointee.traits.isChunked, !stream.pointee.hasUnframedBody else {
+            return move(count, of: &stream.pointee.inputData, to: &end)
+        }
         let sizeLine = UnsafeMutableRawBufferPointer(start: end, count: ChunkFraming.maxSizeLineBytes)
         let start = ChunkFraming.writeSizeLine(count, endingAt: sizeLine.count, of: sizeLine)
         memmove(end, end + start, sizeLine.count - start)
@@ -153,17 +171,33 @@ extension HTTP2Layer where Base: ~Copyable {
     }
 
     private mutating func appendEndOfBody(
-        _ stream: UnsafeMutablePointer<HTTP2Stream>, to end: inout UnsafeMutableRawPointer
+        _ stream: UnsafeMutablePointer<HTTP2Stream>, from start: UnsafeMutableRawPointer,
+        to end: inout UnsafeMutableRawPointer
     ) {
         guard stream.pointee.flags.contains(.inputEnded), !stream.pointee.flags.contains(.endReported),
             stream.pointee.traits.isChunked
-                || stream.pointee.traits.isTunnel && end == store.pointee.receiveBuffer + ReceiveBufferLayout.headroom
+                || stream.pointee.traits.isTunnel && end == start
         else { return }
+        if stream.pointee.hasUnframedBody { return appendTrailer(stream, from: start, to: &end) }
         stream.pointee.flags.insert(.endReported)
         guard stream.pointee.traits.isChunked else { return }
         append(ChunkFraming.lastChunk, to: &end)
         let trailer = Int(stream.pointee.inputTrailer.count)
         if trailer > 0 { move(trailer, of: &stream.pointee.inputTrailer, to: &end) }
+        append(ChunkFraming.dataEnd, to: &end)
+    }
+
+    /// Ends the body of a backend stream with its trailer lines and an empty line. Large trailers wait for a delivery
+    /// of their own.
+    private mutating func appendTrailer(
+        _ stream: UnsafeMutablePointer<HTTP2Stream>, from start: UnsafeMutableRawPointer,
+        to end: inout UnsafeMutableRawPointer
+    ) {
+        let count = Int(stream.pointee.inputTrailer.count)
+        guard count <= TrailerSection.maximumBytes || end == start else { return }
+        stream.pointee.flags.insert(.endReported)
+        stream.pointee.deliveredTrailerBytes = count
+        if count > 0 { move(count, of: &stream.pointee.inputTrailer, to: &end) }
         append(ChunkFraming.dataEnd, to: &end)
     }
 

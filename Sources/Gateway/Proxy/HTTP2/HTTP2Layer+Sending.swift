@@ -117,7 +117,7 @@ extension HTTP2Layer where Base: ~Copyable {
     /// connection's send queue.
     private mutating func sendOutput(on stream: UnsafeMutablePointer<HTTP2Stream>) {
         let connection = stream.pointee.connection
-        while stream.pointee.hasOutput, connection.pointee.sendQueueHead == nil,
+        while stream.pointee.hasOutput, connection.pointee.sendQueueHead == nil, connection.pointee.reservation == nil,
             base.unsentBytes(connection.pointee.slot) == 0
         {
             HTTP2FrameWriter.sendData(of: stream)
@@ -193,18 +193,36 @@ extension HTTP2Layer where Base: ~Copyable {
         stream.pointee.flags.insert(.closing)
         if case .awaitingHead = stream.pointee.outputState { return close(stream) }
         if stream.pointee.flags.contains(.closedOnWire) { return close(stream) }
+        discardInput(stream)
         if stream.pointee.flags.contains(.endSent) {
-            // The worker no longer reads from the stream, so tell the peer to stop sending.
-            reset(stream, .noError)
-            return close(stream)
+            // The client is still sending. Many clients lose a response that RST_STREAM follows at once, so the rest of
+            // the request is discarded until it ends or the worker closes the stream.
+            if stream.pointee.traits.isTunnel { close(stream) }
+            return
         }
         // A truncated response ends with RST_STREAM once its data has been sent, so that the client sees that it is
         // incomplete.
         if !stream.pointee.hasOutput { HTTP2StreamTermination.didDrainOutput(of: stream) }
     }
 
+    /// Drops the input that the worker has not read, and lets the peer send more.
+    private mutating func discardInput(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
+        let count = stream.pointee.uncreditedBytes + Int(stream.pointee.inputData.count)
+        stream.pointee.remainingBodyLength = nil
+        stream.pointee.uncreditedBytes = 0
+        store.pointee.pool.release(&stream.pointee.inputData)
+        if count > 0 { HTTP2StreamTermination.creditWindows(count, of: stream) }
+    }
+
     mutating func close(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
-        reset(stream, stream.pointee.connection.pointee.isFrontend ? .internalError : .cancel)
+        if stream.pointee.connection.pointee.isFrontend {
+            // After a complete response, NO_ERROR tells the client to stop sending (RFC 9113 section 8.1).
+            reset(stream, stream.pointee.flags.contains(.endSent) ? .noError : .internalError)
+        } else {
+            // A WebSocket that the backend has ended is closed in order, because servers count resets.
+            if stream.pointee.traits.isTunnel, stream.pointee.flags.contains(.inputEnded) { finishSending(on: stream) }
+            reset(stream, .cancel)
+        }
         stream.pointee.flags.insert([.closing, .closedPending])
         store.pointee.markReady(stream)
     }

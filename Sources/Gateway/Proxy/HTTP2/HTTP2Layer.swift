@@ -62,8 +62,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
         _ = flushDirtyConnections()
         let deadline = store.pointee.hasWork ? Instant.zero : deadline
         try base.wait(until: deadline, now: now)
-        store.pointee.now = .now()
-        store.pointee.turn += 1
+        store.pointee.startTurn(at: .now())
     }
 
     mutating func trim() {
@@ -130,12 +129,12 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     /// Switches a client connection to HTTP/2. `bytes` are the first bytes received on it, starting with the connection
     /// preface.
     mutating func startHTTP2(
-        _ slot: ConnectionSlot, from bytes: UnsafeRawBufferPointer, maxStreams: Int, maxHeadBytes: Int, now: Instant
+        _ slot: ConnectionSlot, from bytes: UnsafeRawBufferPointer, limits: HTTP2Limits, maxHeadBytes: Int, now: Instant
     ) {
         store.pointee.now = now
         let connection = UnsafeMutablePointer<HTTP2Connection>.allocate(capacity: 1)
         connection.initialize(to: HTTP2Connection(slot, isFrontend: true, maxHeadBytes: maxHeadBytes, store: store))
-        HTTP2FrontendSession.start(connection, maxStreams: maxStreams)
+        HTTP2FrontendSession.start(connection, limits: limits)
         insert(connection)
         read(bytes, on: connection)
     }

@@ -1,4 +1,5 @@
 import HTTP
+import Posix
 
 /// One HTTP/2 stream. To the worker it looks like an HTTP/1.1 connection that carries a single request.
 struct HTTP2Stream {
@@ -39,8 +40,15 @@ struct HTTP2Stream {
         static let unprocessed = StreamFlags(rawValue: 1 << 16)
     }
 
-    /// The size up to which the receive window of a client's stream grows.
-    static let maxWindow: Int32 = 1 << 20
+    /// The reason why one stream has failed while its connection goes on.
+    enum Failure: Equatable {
+        /// The peer has reset the stream.
+        case reset(HTTP2ErrorCode)
+        /// The gateway has reset the stream because of what the peer sent.
+        case malformed(HTTPError)
+        /// The request was not sent, because it exceeds the backend's SETTINGS_MAX_HEADER_LIST_SIZE.
+        case headerListTooLarge
+    }
 
     let connection: UnsafeMutablePointer<HTTP2Connection>
     /// The stream identifier. For a backend stream it is 0 until the request head is sent.
@@ -49,8 +57,9 @@ struct HTTP2Stream {
     /// client's new stream.
     var slot = ConnectionSlot.none
     var flags: StreamFlags = []
+    var failure: Failure?
     var traits = HTTP2ToHTTP1Request.StreamTraits()
-    /// The Sec-WebSocket-Key that the gateway generated, if the stream is a WebSocket.
+    /// The Sec-WebSocket-Key of the HTTP/1.1 handshake, if the stream is a WebSocket.
     var webSocketKey: WebSocketKey?
 
     // MARK: Input for the worker
@@ -59,15 +68,21 @@ struct HTTP2Stream {
     var inputHead = PooledBuffer.none
     var inputData = PooledBuffer.none
     var inputTrailer = PooledBuffer.none
+    /// The number of bytes at the end of a backend stream's last delivery that are trailer lines, not body data.
+    var deliveredTrailerBytes = 0
     /// Input that the worker has received but put back unparsed. The next receive returns these bytes first.
     var unread = PooledBuffer.none
     /// The state for translating a backend's HTTP/2 response to HTTP/1.1. Only backend streams use it.
     var responseTranslator = HTTP2ToHTTP1Response()
     var receiveLimit = 0
     /// `receiveWindow` limits how much the peer may send before the worker asks for more. `consumedSinceGrowth` counts
-    /// the bytes consumed since that window was last enlarged.
+    /// the bytes consumed since `growthCheckedAt`, when it was last decided whether to enlarge that window.
     var receiveWindow: ReceiveWindow
     var consumedSinceGrowth: Int32 = 0
+    var growthCheckedAt = Instant.zero
+    /// The connection's byte counts when the worker last asked about this stream's progress.
+    var connectionSentAtCheck = 0
+    var connectionReceivedAtCheck = 0
     /// The number of body bytes still expected according to Content-Length, or nil if the length is unknown.
     var remainingBodyLength: UInt64?
     /// The number of data bytes that were delivered to the worker but not yet credited to the flow-control windows.
@@ -103,8 +118,7 @@ struct HTTP2Stream {
     init(_ id: Int32, on connection: UnsafeMutablePointer<HTTP2Connection>) {
         self.id = id
         self.connection = connection
-        receiveWindow = ReceiveWindow(
-            connection.pointee.isFrontend ? ReceiveWindow.defaultSize : HTTP2BackendSession.streamWindow)
+        receiveWindow = ReceiveWindow(connection.pointee.initialReceiveWindow)
         sendWindow = connection.pointee.initialStreamWindow
     }
 
@@ -115,6 +129,11 @@ struct HTTP2Stream {
         return flags.contains(.inputEnded) && !flags.contains(.endReported) && (traits.isChunked || traits.isTunnel)
     }
 
+    /// True for a backend's response of unknown length. Its head says that it is chunked, but its data and trailers are
+    /// delivered without framing, and `HTTP2Layer.decodeBody` tells them apart.
+    @inline(__always)
+    var hasUnframedBody: Bool { traits.isChunked && !connection.pointee.isFrontend }
+
     @inline(__always)
     var canReceive: Bool {
         guard flags.contains(.wantsReceive) else { return false }
@@ -123,6 +142,12 @@ struct HTTP2Stream {
 
     @inline(__always)
     var outputCount: Int { Int(output.count) + borrowedOutput.count }
+
+    @inline(__always)
+    func precedes(_ other: HTTP2Stream) -> Bool {
+        guard priority.urgency == other.priority.urgency else { return priority.urgency < other.priority.urgency }
+        return !priority.isIncremental && !other.priority.isIncremental && id < other.id
+    }
 
     /// True if data or an END_STREAM is still waiting to be put into a frame.
     @inline(__always)

@@ -7,12 +7,10 @@ enum HTTP2StreamTermination {
     static func didSendEndStream(of stream: UnsafeMutablePointer<HTTP2Stream>) {
         stream.pointee.flags.insert(.endSent)
         if stream.pointee.flags.contains(.inputEnded) { return close(stream, .noError) }
-        guard stream.pointee.connection.pointee.isFrontend,
-            !stream.pointee.traits.isTunnel || stream.pointee.flags.contains(.closing)
-        else { return }
-        // The response is complete, so tell the client to stop sending its request with RST_STREAM and NO_ERROR (RFC
-        // 9113 section 8.1).
-        reset(stream, .noError)
+        guard stream.pointee.connection.pointee.isFrontend else { return }
+        // A client that has its response may end the request short of its Content-Length.
+        stream.pointee.remainingBodyLength = nil
+        if stream.pointee.traits.isTunnel, stream.pointee.flags.contains(.closing) { reset(stream, .noError) }
     }
 
     /// Handles a stream whose buffered data has all been put into frames without END_STREAM. If the worker has closed
@@ -44,13 +42,14 @@ enum HTTP2StreamTermination {
         _ stream: UnsafeMutablePointer<HTTP2Stream>, _ reason: HTTP2ErrorCode = .protocolError
     ) {
         checkFlood(.malformed, stream.pointee.connection)
+        stream.pointee.failure = stream.pointee.failure ?? .malformed(.invalidHTTP2Message)
         reset(stream, reason)
     }
 
     /// Sends RST_STREAM and closes the stream. The stream is reported as lost unless the worker had finished with it.
     private static func reset(_ stream: UnsafeMutablePointer<HTTP2Stream>, _ reason: HTTP2ErrorCode) {
-        HTTP2FrameWriter.sendFrame(
-            .rstStream, on: stream.pointee.id, UInt64(reason.rawValue), bytes: 4, to: stream.pointee.connection)
+        HTTP2FrameWriter.sendReset(stream.pointee.id, reason, to: stream.pointee.connection)
+        HTTP2BackendSession.countCancel(on: stream.pointee.connection)
         close(stream, reason)
     }
 

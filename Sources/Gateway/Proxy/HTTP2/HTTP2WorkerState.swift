@@ -16,7 +16,8 @@ struct HTTP2WorkerState: ~Copyable {
     /// `ReceiveBufferLayout.headroom`.
     let receiveBuffer: UnsafeMutableRawPointer
     static var receiveBufferSize: Int {
-        ReceiveBufferLayout.headroom + ReceiveBufferLayout.capacity + (64 << 10) + ReceiveBufferLayout.tailroom
+        ReceiveBufferLayout.headroom + ReceiveBufferLayout.capacity + HeadLimits.maximumBytes + (64 << 10)
+            + ReceiveBufferLayout.tailroom
     }
     let hpackScratch: UnsafeMutableRawPointer
     var fields = HTTP2FieldList()
@@ -32,6 +33,8 @@ struct HTTP2WorkerState: ~Copyable {
     private var firstDirty: UnsafeMutablePointer<HTTP2Connection>?
     /// The connections with a state change to report to the worker: connected, finished or closed.
     private var changedConnections: [ConnectionSlot] = []
+    /// The connections that have a `SendReservation`.
+    private var reservedConnections: [ConnectionSlot] = []
     private var spareTranslators: [UnsafeMutablePointer<HTTP2ToHTTP1Request>] = []
     private var spareStreams: [UnsafeMutablePointer<HTTP2Stream>] = []
     private var streamTable = HTTP2StreamTable()
@@ -155,6 +158,7 @@ struct HTTP2WorkerState: ~Copyable {
         }
         stream.pointee.next?.pointee.previous = stream.pointee.previous
         let connection = stream.pointee.connection
+        connection.pointee.spareWindow += stream.pointee.receiveWindow.size - connection.pointee.initialReceiveWindow
         if connection.pointee.isClosed, connection.pointee.firstStream == nil {
             changedConnections.append(connection.pointee.slot)
         }
@@ -212,6 +216,29 @@ struct HTTP2WorkerState: ~Copyable {
         if let next { next.pointee.previousInSendQueue = previous } else { connection.pointee.sendQueueTail = previous }
     }
 
+    /// Keeps the place of a stream whose buffered output has just been sent. Its next part takes one event loop
+    /// iteration to request and one to receive.
+    mutating func reserveSending(for stream: UnsafeMutablePointer<HTTP2Stream>) {
+        let connection = stream.pointee.connection
+        if connection.pointee.reservation == nil { reservedConnections.append(connection.pointee.slot) }
+        connection.pointee.reservation = HTTP2Connection.SendReservation(
+            streamID: stream.pointee.id, urgency: stream.pointee.priority.urgency, endTurn: turn + 2)
+    }
+
+    mutating func startTurn(at time: Instant) {
+        now = time
+        turn += 1
+        for index in reservedConnections.indices.reversed() {
+            if let connection = connections[Int(reservedConnections[index].index)] {
+                if let reservation = connection.pointee.reservation, reservation.endTurn > turn { continue }
+                connection.pointee.reservation = nil
+                markDirty(connection)
+            }
+            reservedConnections.swapAt(index, reservedConnections.count - 1)
+            reservedConnections.removeLast()
+        }
+    }
+
     /// Marks the HTTP/2 connection as having output to flush at the end of the event loop iteration.
     @inline(__always)
     mutating func markDirty(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
@@ -255,5 +282,7 @@ struct HTTP2WorkerState: ~Copyable {
 
     mutating func popChangedConnection() -> ConnectionSlot? { changedConnections.popLast() }
 
-    var hasWork: Bool { firstReady != nil || firstDirty != nil || !changedConnections.isEmpty }
+    var hasWork: Bool {
+        firstReady != nil || firstDirty != nil || !changedConnections.isEmpty || !reservedConnections.isEmpty
+    }
 }

@@ -46,6 +46,8 @@ struct Request {
         var coding: ContentCoding?
         /// The status code of the final response, or 0 before there is one.
         var status: UInt16 = 0
+        /// The `grpc-status` that the backend has sent.
+        var grpcStatus: GRPCStatus?
         var framing = BodyFraming.none
         /// Whether the end of the response has been handed to the I/O engine for sending. This is never true before
         /// `status` is set.
@@ -143,6 +145,14 @@ struct Request {
     /// backend's timeout applies during that time.
     @inline(__always)
     var awaitsContinue: Bool { !body.isRead && !body.isExpected && exchange.request.expectsContinue }
+
+    /// The result of a finished gRPC call as its client sees it, or nil for any other request.
+    @inline(__always)
+    var grpcStatus: GRPCStatus? {
+        guard isGRPC else { return nil }
+        if let failure = exchange.failure { return GRPCStatus(failure) }
+        return response.grpcStatus ?? GRPCStatus(httpStatus: response.status)
+    }
 
     /// The request's values for the variables in the route's templates, or nil if the route does not need them.
     var variables: RequestVariables? {

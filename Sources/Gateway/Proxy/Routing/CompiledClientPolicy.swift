@@ -6,6 +6,7 @@ import Posix
 struct CompiledClientPolicy {
     let requestHeadLimits: HeadLimits
     let responseHeadLimits: HeadLimits
+    let http2Limits: HTTP2Limits
     let maxBodyBytes: UInt64
     let maxConnectionsPerAddress: Int
     let timeouts: ClientTimeouts
@@ -17,6 +18,7 @@ struct CompiledClientPolicy {
     init(_ policy: ClientPolicy) {
         requestHeadLimits = policy.limits.head
         responseHeadLimits = policy.limits.responseHead
+        http2Limits = policy.limits.http2
         maxBodyBytes = policy.limits.bodyBytes
         maxConnectionsPerAddress = policy.limits.connectionsPerAddress ?? .max
         timeouts = policy.timeouts
@@ -28,6 +30,7 @@ struct CompiledClientPolicy {
     private init(trustingAllIn settings: CompiledClientPolicy) {
         requestHeadLimits = settings.requestHeadLimits
         responseHeadLimits = settings.responseHeadLimits
+        http2Limits = settings.http2Limits
         maxBodyBytes = settings.maxBodyBytes
         maxConnectionsPerAddress = .max
         timeouts = settings.timeouts

@@ -16,6 +16,7 @@ package struct CompiledUpstream {
     /// The version of the PROXY header to send to backends. If it is nil, none is sent and connections are shared
     /// between clients.
     let proxyProtocol: ProxyHeaderVersion?
+    let http2: BackendHTTP2Settings
     /// The maximum number of attempts after the first one.
     package private(set) var retries: Int
     private(set) var retry: RetryPolicy

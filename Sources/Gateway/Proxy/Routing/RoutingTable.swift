@@ -211,7 +211,8 @@ extension CompiledUpstream {
                 weights: backends.map { $0.isBackup ? 0 : Int($0.weight) })
         }
         self.init(
-            index: index, timeouts: upstream.timeouts, proxyProtocol: upstream.proxyProtocol, retries: upstream.retries,
+            index: index, timeouts: upstream.timeouts, proxyProtocol: upstream.proxyProtocol, http2: upstream.http2,
+            retries: upstream.retries,
             retry: upstream.retry,
             slowStart: upstream.slowStart,
             sticky: upstream.sticky.flatMap { StickySessionTable($0, upstream: upstream.name, backends: backends) },

@@ -6,7 +6,7 @@ import Synchronization
 /// One worker's counters for one upstream. Only that worker writes them, and any thread may read them.
 struct UpstreamCounters {
     /// The number of counters per worker, rounded up to whole CPU cache lines to avoid false sharing.
-    static let count = (offsetOfFailures + RequestFailureReason.allCases.count + 7) & ~7
+    static let count = (offsetOfGRPCCalls + GRPCStatus.allCases.count + 7) & ~7
     private static let offsetOfRetries = 5
     private static let offsetOfAbandoned = 6
     private static let offsetOfReceived = 7
@@ -15,6 +15,7 @@ struct UpstreamCounters {
     private static let offsetOfHedgesWon = 10
     private static let offsetOfDurations = 11
     private static let offsetOfFailures = offsetOfDurations + HistogramCounters.count
+    private static let offsetOfGRPCCalls = offsetOfFailures + RequestFailureReason.allCases.count
 
     private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
@@ -32,6 +33,10 @@ struct UpstreamCounters {
     func countHedge() { counters[UpstreamCounters.offsetOfHedges].increase() }
 
     func countHedgeWon() { counters[UpstreamCounters.offsetOfHedgesWon].increase() }
+
+    func countCall(_ status: GRPCStatus) {
+        counters[UpstreamCounters.offsetOfGRPCCalls + Int(status.rawValue)].increase()
+    }
 
     /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
@@ -71,6 +76,9 @@ struct UpstreamCounters {
         stats.durations = HistogramCounters(counters + UpstreamCounters.offsetOfDurations).snapshot
         for index in stats.failures.indices {
             stats.failures[index] = counters[UpstreamCounters.offsetOfFailures + index].load(ordering: .relaxed)
+        }
+        for index in stats.grpcCalls.indices {
+            stats.grpcCalls[index] = counters[UpstreamCounters.offsetOfGRPCCalls + index].load(ordering: .relaxed)
         }
         return stats
     }

@@ -48,7 +48,10 @@ extension TLSLayer where Base: ~Copyable {
         let progress = link.continueHandshake()
         let isSent = wire.output.isEmpty || sendControlRecords(slot, channel)
         switch progress {
-        case .failed(let error): return failHandshake(error, slot, channel)
+        case .failed(let error):
+            // A send that is batched with the close is held back for the FIN, and lost if unread input causes a reset.
+            base.flushSends(slot)
+            return failHandshake(error, slot, channel)
         case .wantRead, .done:
             guard isSent else { return failHandshake(.aborted, slot, channel) }
             guard case .done = progress else { return .needsInput }

@@ -1,4 +1,5 @@
 import HTTP
+import Model
 import Posix
 
 /// A worker's state for one connection or HTTP/2 stream to a backend.
@@ -76,6 +77,9 @@ struct BackendConnection {
     var parent = ConnectionSlot.none
     /// Whether this stream is queued until an HTTP/2 connection is ready.
     var isQueued = false
+    var demand = StreamDemand.headOnly
+    /// While an HTTP/2 connection is being opened for one exclusive stream, each of the two refers to the other here.
+    var partner = ConnectionSlot.none
 
     // The following fields apply only to HTTP/2 connections.
 
@@ -84,6 +88,9 @@ struct BackendConnection {
     var allowsHTTP1 = false
     var connectTimeout = Nanoseconds.zero
     var isPingPending = false
+    /// Whether the backend's SETTINGS have arrived.
+    var isEstablished = false
+    var http2 = BackendHTTP2Settings.standard
 
     init(to backend: CompiledBackend, isStream: Bool = false) {
         address = backend.address

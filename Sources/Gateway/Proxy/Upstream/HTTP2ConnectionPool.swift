@@ -14,6 +14,8 @@ struct HTTP2ConnectionPool {
         var queuedStreams = 0
         /// HTTP/2 is not offered to this backend until this time, because it chose HTTP/1.1 through ALPN.
         var speaksHTTP1Until = Instant.zero
+        /// Only gRPC calls use HTTP/2 until this time, because the backend reset a stream with HTTP_1_1_REQUIRED.
+        var requiresHTTP1Until = Instant.zero
     }
 
     /// The HTTP/2 connections and queued streams of each backend, indexed by `CompiledBackend.runtimeID`.
@@ -26,11 +28,20 @@ struct HTTP2ConnectionPool {
 
     /// Whether to offer HTTP/2 through ALPN to a backend whose HTTP version is `auto`.
     @inline(__always)
-    func offersHTTP2(_ backend: UInt32, at now: Instant) -> Bool { entries[Int(backend)].speaksHTTP1Until <= now }
+    func offersHTTP2(_ backend: UInt32, forGRPC isGRPC: Bool, at now: Instant) -> Bool {
+        entries[Int(backend)].speaksHTTP1Until <= now && (isGRPC || entries[Int(backend)].requiresHTTP1Until <= now)
+    }
+
+    mutating func recordHTTP1Required(_ backend: UInt32, at now: Instant) {
+        entries[Int(backend)].requiresHTTP1Until = now + HTTP2ConnectionPool.http1FallbackDuration
+    }
 
     mutating func recordHTTP1Fallback(_ backend: UInt32, at now: Instant) {
         entries[Int(backend)].speaksHTTP1Until = now + HTTP2ConnectionPool.http1FallbackDuration
     }
+
+    /// The first stream in the backend's queue, or `.none`.
+    func firstQueuedStream(_ backend: UInt32) -> ConnectionSlot { entries[Int(backend)].first }
 
     /// Returns the backend's connection at `index`, in the order in which they are filled, or nil past the last one.
     @inline(__always)

@@ -84,6 +84,7 @@ extension Worker where E: ~Copyable {
         if let entry = request.pointee.logEntry {
             request.pointee.logEntry = nil
             entry.pointee.failure = request.pointee.exchange.failure
+            entry.pointee.grpcStatus = request.pointee.grpcStatus
             accessLog.finishEntry(entry, client: request.pointee.clientAddress, now: now)
         }
         if request.pointee.isAddressCounted { admission.release(from: request.pointee.clientAddress) }
@@ -110,7 +111,9 @@ extension Worker where E: ~Copyable {
         else {
             return
         }
-        UpstreamCounters(upstream.pointee.counters, worker: index).count(
+        let upstreamCounters = UpstreamCounters(upstream.pointee.counters, worker: index)
+        if let status = request.pointee.grpcStatus { upstreamCounters.countCall(status) }
+        upstreamCounters.count(
             status: request.pointee.response.status, request.pointee.exchange.failure?.failureReason,
             duration: now - request.pointee.startedAt, bytesReceived: request.pointee.receivedBytes,
             bytesSent: request.pointee.sentBytes)

@@ -42,6 +42,7 @@ extension Worker where E: ~Copyable {
         case .requestHead: handleEvent(.timeout(.request), allocateRequest(.forUnparsedHead, on: slot, client))
         case .keepAlive: closeClientGracefully(slot, client)
         case .lateClientIdle: closeAfterResponse(slot, client)
+        case .linger where client.pointee.isStream && engine.unsentBytes(slot) > 0: armWriteTimer(slot, client)
         case .linger where hasUnacknowledgedHTTP2Data(slot): setTimer(.finalFlush, slot, clientTimeouts.write)
         case .linger, .finalFlush: closeClient(slot, .reset)
         case .write: handleWriteTimeout(slot, client)
@@ -74,7 +75,9 @@ extension Worker where E: ~Copyable {
     /// times out.
     private mutating func handleRequestBodyTimeout(_ request: UnsafeMutablePointer<Request>) {
         let minBytes = request.pointee.isGRPC ? 0 : clientTimeouts.minimumBytes(in: clientTimeouts.requestBody)
-        if request.pointee.body.bytesSinceCheck > minBytes {
+        // The uploads of one HTTP/2 connection share its link. A gRPC call has an idle timeout instead.
+        let shared = request.pointee.isGRPC ? 0 : engine.takeConnectionReceiveProgress(request.pointee.client)
+        if max(request.pointee.body.bytesSinceCheck, shared) > minBytes {
             armRequestBodyTimer(request)
         } else {
             handleEvent(.timeout(.request), request)
@@ -85,13 +88,20 @@ extension Worker where E: ~Copyable {
     /// dropped.
     private mutating func handleWriteTimeout(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         let unsent = engine.unsentBytes(slot)
-        if unsent == 0 { return }
+        if unsent == 0 {
+            if client.pointee.isStream, client.pointee.state == .closing { closeClientGracefully(slot, client) }
+            return
+        }
         let accepted = client.pointee.unsentAtCheck - unsent
+        let minBytes = client.pointee.isGRPCStream ? 0 : clientTimeouts.minimumBytes(in: clientTimeouts.write)
         // Keep waiting if the client has read enough since the last check. `accepted` is negative if that check
         // happened before the I/O engine found out that a batched send was short, which is no sign of a slow client.
-        if accepted > clientTimeouts.minimumBytes(in: clientTimeouts.write) || accepted < 0 {
-            armWriteTimer(slot, client)
-        } else if let request = request(on: client) {
+        if max(accepted, engine.takeConnectionSendProgress(slot)) > minBytes || accepted < 0 {
+            return armWriteTimer(slot, client)
+        }
+        // A status cannot overtake the messages that the client has not read.
+        if client.pointee.isGRPCStream { engine.cancelStream(slot) }
+        if let request = request(on: client) {
             handleEvent(.timeout(.clientWrite), request)
         } else {
             closeClient(slot, .reset)

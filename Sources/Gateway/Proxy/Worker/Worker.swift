@@ -82,6 +82,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var backendConnections: Slab<BackendConnection, ConnectionSlot>
     var idlePool: IdleConnectionPool
     var http2Pool = HTTP2ConnectionPool()
+    let connectionBudget: BackendConnectionBudget
 
     // MARK: - Buffers
 
@@ -147,6 +148,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             random: RandomSource(seed: seed))
         backendConnections = Slab(firstIndex: UInt32(clientSlots), capacity: backendSlots)
         idlePool = IdleConnectionPool(maxIdlePerBackend: limits.idlePerBackend)
+        connectionBudget = BackendConnectionBudget(
+            limit: limits.backendConnections, worker: handle, allWorkers: allWorkers)
         idlePool.adopt(table)
         http2Pool.grow(to: table.runtimeIDBound)
 

@@ -9,7 +9,8 @@ import Testing
     private static let fields = ["TE: trailers", "Content-Type: application/grpc"]
 
     @Test(arguments: [
-        (400, 13), (401, 16), (403, 7), (404, 12), (409, 2), (429, 8), (500, 2), (502, 14), (503, 14), (504, 14),
+        (400, 13), (401, 16), (403, 7), (404, 12), (408, 14), (409, 2), (413, 8), (429, 8), (431, 8), (500, 2),
+        (502, 14), (503, 14), (504, 14),
     ])
     func localErrorsMapToGRPCStatus(status: Int, code: Int) throws {
         let harness = try RouteHarness([Route(paths: ["/"], action: .respond(FixedRouteResponse(status: status)))])

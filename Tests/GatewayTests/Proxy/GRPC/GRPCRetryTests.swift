@@ -56,13 +56,16 @@ import Testing
         let piece = [UInt8](repeating: 7, count: 1000)
         try client.sendRequest(
             1, HTTP2TestPeer.post("/a.B/C", [("te", "trailers"), ("content-type", "application/grpc")]), ends: false)
+        var window = 65_535
         for number in 1...pieces {
+            if window < piece.count { window += Int(try client.next(.windowUpdate, on: 1).number(at: 0)) }
+            window -= piece.count
             try client.send(
                 HTTP2TestPeer.Frame(.data, flags: number == pieces ? HTTP2TestPeer.endStream : 0, stream: 1, piece))
         }
         let response = try client.readResponse(1)
         let result = (response.fields + response.trailers).first { $0.name == "grpc-status" }?.value
-        if result == "0" { #expect(response.body == piece) }
+        if result == "0" { #expect(response.body == [UInt8](repeating: 7, count: pieces * piece.count)) }
         return (result, service.calls.load(ordering: .relaxed))
     }
 
@@ -79,7 +82,10 @@ import Testing
         #expect(try Self.call(failsAfterBody: true) == ("14", 1))
     }
 
-    @Test func doesNotRetryCallWithLargeBody() throws { #expect(try Self.call(pieces: 60) == ("14", 1)) }
+    @Test func doesNotRetryCallWithLargeBody() throws {
+        #expect(try Self.call(pieces: 60) == ("0", 2))
+        #expect(try Self.call(pieces: 400) == ("14", 1))
+    }
 
     @Test func routeOverridesUpstreamStatuses() throws {
         #expect(try Self.call(route: "grpcStatuses: []") == ("14", 1))

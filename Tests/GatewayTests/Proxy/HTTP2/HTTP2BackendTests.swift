@@ -132,8 +132,11 @@ import Testing
             let peer = try HTTP2TestPeer(serving: socket)
             let request = try peer.readRequest()
             try peer.sendHead(to: request)
+            // HPACK stores the field and repeats it with one byte each time.
+            let field = [0x40] + HTTP2TestPeer.headerBlock([("x", String(repeating: "a", count: 4000))])[1...]
+            let flags = HTTP2TestPeer.endHeaders | HTTP2TestPeer.endStream
             try peer.send(
-                HTTP2TestPeer.trailersFrame([("x", String(repeating: "a", count: 16_000))], on: request.stream))
+                Frame(.headers, flags: flags, stream: request.stream, field + [UInt8](repeating: 0x80 | 62, count: 9)))
             _ = try peer.next(.goAway)
         }
         let client = try HTTP2TestPeer(try Self.gateway(backend, retries: 0))

@@ -225,7 +225,7 @@ import Testing
 
     /// RFC 7541 section 6.2.1: the second request reuses only the name of the entry that the first added to the dynamic
     /// table.
-    @Test(arguments: [("x", " a", nil), ("X", "a", 1)] as [(String, String, UInt32?)])
+    @Test(arguments: [("x", "\u{1}a", nil), ("X", "a", 1)] as [(String, String, UInt32?)])
     func validatesIndexedNameIndependentlyOfItsStoredValue(name: String, value: String, reset: UInt32?) throws {
         let client = try HTTP2TestPeer(try TestGateway([], acceptsHTTP2: true))
         let (start, flags) = (

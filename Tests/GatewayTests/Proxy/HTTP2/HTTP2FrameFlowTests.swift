@@ -127,10 +127,10 @@ import Testing
         #expect(opened == [0, 100, 100])
     }
 
-    /// A stream's window can grow to 1 MB, so the connection's window must be larger.
+    /// The connection's window covers the windows of 100 streams, and the growth of two to 1 MB.
     @Test func oneUploadCannotExhaustTheConnectionWindow() throws {
         let client = try HTTP2TestPeer(try TestGateway([], acceptsHTTP2: true))
-        #expect(try client.next(.windowUpdate, on: 0).number(at: 0) + 65_535 == 2 << 20)
+        #expect(try client.next(.windowUpdate, on: 0).number(at: 0) == 99 * 65_535 + 2 << 20)
     }
 
     /// RFC 9218: when the window reopens, the most urgent stream is served first.

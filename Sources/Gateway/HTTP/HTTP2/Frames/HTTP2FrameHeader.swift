@@ -52,6 +52,24 @@ public struct HTTP2FrameHeader {
         return start <= end ? UnsafeRawBufferPointer(rebasing: payload[start..<end]) : nil
     }
 
+    /// Returns whether a complete HEADERS or PRIORITY payload makes the stream depend on itself, which is an error (RFC
+    /// 7540 section 5.3.1).
+    @inline(__always)
+    public func dependsOnItself(_ payload: UnsafeRawBufferPointer) -> Bool {
+        let isHeaders = type == HTTP2FrameType.headers.rawValue
+        if isHeaders, !flags.contains(.priority) { return false }
+        let start = isHeaders && flags.contains(.padded) ? 1 : 0
+        return payload.bigEndianUInt32(at: start) & 0x7fff_ffff == UInt32(streamID)
+    }
+
+    /// Returns whether `bytes` start like the first frame of an HTTP/2 server, which is SETTINGS or GOAWAY.
+    public static func startsServerPreface(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        guard bytes.count >= byteCount else { return false }
+        let header = HTTP2FrameHeader(bytes)
+        let type = HTTP2FrameType(rawValue: header.type)
+        return (type == .settings || type == .goAway) && header.streamID == 0 && header.length <= maxPayloadSize
+    }
+
     /// Writes the frame header to `target` and returns the address at which the payload starts.
     @inline(__always)
     @discardableResult

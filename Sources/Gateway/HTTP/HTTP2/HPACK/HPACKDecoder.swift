@@ -1,16 +1,20 @@
 /// Decodes HPACK header blocks (RFC 7541).
 public struct HPACKDecoder {
-    /// The limit for the encoded length of a field name or value.
-    private static let maxStringLength = 64 << 10
+    /// The limit for the encoded length of a field name or value, unless heads may be larger.
+    public static let standardStringLimit = 64 << 10
     /// The size of the decoder's scratch buffer. It holds a Huffman-decoded name and value, plus a copy of a name whose
     /// table entry may be evicted by the new field.
-    public static let scratchCapacity = 2 * maxStringLength * 8 / 5 + DynamicTable.defaultMaxSize
+    public static let scratchCapacity = 2 * HeadLimits.maximumBytes * 8 / 5 + DynamicTable.defaultMaxSize
+
+    private let maxStringLength: Int
 
     private var table = DynamicTable()
     /// True while a dynamic table size update is allowed, which is only before the first field of a block.
     private var allowsSizeUpdate = true
 
-    public init() {}
+    public init(maxStringLength: Int = standardStringLimit) {
+        self.maxStringLength = min(maxStringLength, HeadLimits.maximumBytes)
+    }
 
     public func deallocate() { table.deallocate() }
 
@@ -68,11 +72,11 @@ public struct HPACKDecoder {
             // Copy the name, because inserting the new field may evict the entry that holds it.
             if index > StaticTable.count, addsToTable { field.name = reader.copyToScratch(field.name) }
         } else {
-            guard let name = try reader.readString(Self.maxStringLength) else { return nil }
+            guard let name = try reader.readString(maxStringLength) else { return nil }
             field = HTTP2Field(
                 name: name, value: .empty, role: HTTP2Field.FieldRole(name), isValid: HTTP2Field.isValidName(name))
         }
-        guard let value = try reader.readString(Self.maxStringLength) else { return nil }
+        guard let value = try reader.readString(maxStringLength) else { return nil }
         field.value = value
         field.isValid = field.isValid && HTTP2Field.isValidValue(value)
         if addsToTable {

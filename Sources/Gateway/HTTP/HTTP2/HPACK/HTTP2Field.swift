@@ -51,9 +51,10 @@ public struct HTTP2Field {
     /// True if the name and the value contain only permitted characters (RFC 9113 section 8.2.1).
     public var isValid: Bool
 
-    /// Strips whitespace around the value and validates the field again. gRPC servers send their status messages
-    /// verbatim, including such whitespace.
+    /// Strips whitespace around the value and validates the field again. Many clients and servers send such
+    /// whitespace, which HTTP/1.1 allows.
     public mutating func trimValue() {
+        if role.isPseudo { return }
         var (start, end) = (0, value.count)
         while start < end, value[start].isWhitespace { start += 1 }
         while end > start, value[end - 1].isWhitespace { end -= 1 }

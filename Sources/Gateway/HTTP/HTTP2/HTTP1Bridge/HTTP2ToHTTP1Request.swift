@@ -34,6 +34,7 @@ public struct HTTP2ToHTTP1Request {
     private var startLineBytes = 0
     private var isTooLong = false
     private var hasLength = false
+    private var isSecure = false
     public private(set) var traits = StreamTraits()
     /// True if two recipients could interpret the request differently, so that it must be rejected.
     public private(set) var isAmbiguous = false
@@ -103,7 +104,8 @@ public struct HTTP2ToHTTP1Request {
         case 5 where name.equalsExactly(":path"): path = range
         case 7 where name.equalsExactly(":method"): method = range
         case 7 where name.equalsExactly(":scheme"):
-            if !value.equalsExactly("https"), !value.equalsExactly("http") { isAmbiguous = true }
+            isSecure = value.equalsExactly("https")
+            if !isSecure, !value.equalsExactly("http") { isAmbiguous = true }
         case 9 where name.equalsExactly(":protocol"): connectProtocol = range
         case 10 where name.equalsExactly(":authority"): authority = range
         default: isAmbiguous = true
@@ -147,7 +149,16 @@ public struct HTTP2ToHTTP1Request {
             return output.write("\r\n")
         }
         let writtenAuthority = UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(storage)[authority])
-        if !writtenAuthority.isEqualIgnoringCase(to: value) { isAmbiguous = true }
+        if !withoutDefaultPort(writtenAuthority).isEqualIgnoringCase(to: withoutDefaultPort(value)) {
+            isAmbiguous = true
+        }
+    }
+
+    private func withoutDefaultPort(_ authority: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        let port: StaticString = isSecure ? ":443" : ":80"
+        let count = port.utf8CodeUnitCount
+        guard UnsafeRawBufferPointer(rebasing: authority.suffix(count)).equalsExactly(port) else { return authority }
+        return UnsafeRawBufferPointer(rebasing: authority.dropLast(count))
     }
 
     /// Ends the fields of an HTTP/2 request head, writing the HTTP/1.1 request line if it is still missing. Returns the

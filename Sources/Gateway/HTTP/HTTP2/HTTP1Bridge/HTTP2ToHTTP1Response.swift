@@ -1,8 +1,8 @@
 /// The state for translating a backend's HTTP/2 response heads to HTTP/1.1 while their fields arrive.
 public struct HTTP2ToHTTP1Response {
-    private(set) var status: UInt16 = 0
+    public private(set) var status: UInt16 = 0
     private var contentLength: UInt64?
-    private var isGRPC = false
+    private var expectsTrailers = false
     /// True once the final response head is complete. Any later fields are trailers.
     public private(set) var hasFinalHead = false
 
@@ -16,8 +16,10 @@ public struct HTTP2ToHTTP1Response {
         case 7 where name.first == .colon:
             status = value.reduce(0) { $0 &* 10 &+ UInt16($1 &- 0x30) }
             return false
+        case 7 where name.equalsExactly("trailer"): expectsTrailers = true
         case 12 where name.equalsExactly("content-type"):
-            isGRPC = GRPCRequestInfo.isGRPCContentType(HeadByteRange(offset: 0, count: value.count), of: value)
+            let isGRPC = GRPCRequestInfo.isGRPCContentType(HeadByteRange(offset: 0, count: value.count), of: value)
+            expectsTrailers = expectsTrailers || isGRPC
         case 14 where name.equalsExactly("content-length"):
             contentLength = value.reduce(0) { $0 &* 10 &+ UInt64($1 &- 0x30) }
             return false
@@ -26,8 +28,8 @@ public struct HTTP2ToHTTP1Response {
         return true
     }
 
-    /// Ends a response head and returns its HTTP/1.1 body framing (RFC 9112 section 6.3). A gRPC response with a body
-    /// is always chunked, because its status is a trailer field and a fixed-length body cannot have trailers.
+    /// Ends a response head and returns its HTTP/1.1 body framing (RFC 9112 section 6.3). A gRPC response, or another
+    /// that announces trailers, is chunked, because a fixed-length body cannot have trailers.
     ///
     /// - Parameter endsStream: True if the HEADERS frame had END_STREAM set.
     public mutating func endHead(endsStream: Bool, forHeadRequest isHead: Bool) -> BodyFraming {
@@ -37,7 +39,7 @@ public struct HTTP2ToHTTP1Response {
         }
         hasFinalHead = true
         let hasBody = !isHead && status != 204 && status != 304
-        if let contentLength, endsStream || !isGRPC || !hasBody { return .length(contentLength) }
+        if let contentLength, endsStream || !expectsTrailers || !hasBody { return .length(contentLength) }
         if !hasBody { return .none }
         return endsStream ? .length(0) : .chunked
     }

@@ -31,6 +31,7 @@ package struct Upstream: Equatable, Sendable {
     /// The TLS settings for backend connections, or nil for plain TCP.
     package var tls: TLSClientSettings?
     package var version: BackendHTTPVersion
+    package var http2 = BackendHTTP2Settings.standard
 
     package init(
         name: String, algorithm: BalancingAlgorithm = .roundRobin, backends: [Backend],
@@ -65,13 +66,14 @@ package struct Upstream: Equatable, Sendable {
         limits: UpstreamConcurrencyLimits,
         slowStart: Nanoseconds, sticky: StickySessionSettings?, scaling: ScalingPolicy?,
         proxyProtocol: ProxyHeaderVersion?,
-        tls: TLSClientSettings?, version: BackendHTTPVersion
+        tls: TLSClientSettings?, version: BackendHTTPVersion, http2: BackendHTTP2Settings
     ) {
         self.init(
             name: name, algorithm: algorithm, backends: Self.addresses(in: entries), health: health, timeouts: timeouts,
             retries: retries, retry: retry, ejection: ejection, limits: limits, slowStart: slowStart, sticky: sticky,
             scaling: scaling, proxyProtocol: proxyProtocol, tls: tls, version: version,
             names: Self.names(in: entries))
+        self.http2 = http2
     }
 
     package static let defaultRetries = 2

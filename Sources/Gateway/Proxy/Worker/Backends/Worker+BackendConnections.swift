@@ -14,6 +14,7 @@ extension Worker where E: ~Copyable {
         case .idle, .quarantined: closeIdleConnection(slot)
         case .http2: handleHTTP2BackendClosed(slot)
         case .serving:
+            if let failure = engine.streamFailure(slot) { return handleStreamFailure(failure, connection) }
             let request = requests[connection.pointee.request]
             // Treat a TLS connection that ends without close_notify as reset. Otherwise an attacker who can cut the
             // connection could pass off a truncated body as complete.
@@ -27,19 +28,30 @@ extension Worker where E: ~Copyable {
             let event: ExchangeEvent = isReset ? .backendLost(delivery) : .backendEOF(delivery)
             let cost: Attempts.RetryCost = delivery == .possiblyReceived ? .due : .none
             if connection.pointee.hasResponded { return handleEvent(event, request) }
-            if !connection.pointee.isReused { recordFailure(classifyEarlyClose(slot, connection), of: request) }
+            if !connection.pointee.isReused {
+                // Servers close an HTTP/2 connection over a request that is too large, which is no fault of theirs.
+                let failure = classifyEarlyClose(slot, connection)
+                if connection.pointee.demand == .exclusive {
+                    logFailure(failure, of: request)
+                } else {
+                    recordFailure(failure, of: request)
+                }
+            }
             if failOverToHedge(request) { return }
             if connection.pointee.isReused {
                 if delivery == .possiblyReceived, !request.pointee.exchange.request.method.isIdempotent {
-                    let attempts = request.pointee.attempts
-                    scheduler.logFailure(.closedBeforeResponse, of: attempts.current, in: attempts, at: now)
+                    logFailure(.closedBeforeResponse, of: request)
                 }
                 request.pointee.attempts.recordStaleConnection(cost: cost)
                 handleEvent(event, request)
             } else {
                 failAttempt(event, request, cost: cost)
             }
-        case .hedging: handleHedgeFailed(slot, connection.pointee.isReused ? nil : classifyEarlyClose(slot, connection))
+        case .hedging:
+            let isBlameless =
+                connection.pointee.isReused || connection.pointee.demand == .exclusive
+                || engine.streamFailure(slot) != nil
+            handleHedgeFailed(slot, isBlameless ? nil : classifyEarlyClose(slot, connection))
         case .connecting, .connectingHedge, .closed: break
         }
     }

@@ -39,7 +39,7 @@ extension Worker where E: ~Copyable {
     ) throws(SystemError) -> ConnectionSlot? {
         let slot =
             usesHTTP2(backend, for: request)
-            ? try dialStream(backend, timeouts)
+            ? try dialStream(backend, timeouts, for: request)
             : try dial(backend, tlsPreamble: backend.tlsClient == nil ? .empty : preamble(of: request))
         guard let slot else { return nil }
         backendConnections[slot].pointee.isForAuthOnly = request.pointee.isForwardAuth
@@ -55,7 +55,7 @@ extension Worker where E: ~Copyable {
     private mutating func dial(_ backend: CompiledBackend, tlsPreamble: UnsafeRawBufferPointer) throws(SystemError)
         -> ConnectionSlot?
     {
-        guard canOpenConnection, let slot = backendConnections.insert(BackendConnection(to: backend)) else {
+        guard connectionBudget.canOpen, let slot = backendConnections.insert(BackendConnection(to: backend)) else {
             return nil
         }
         do throws(SystemError) {
@@ -72,10 +72,6 @@ extension Worker where E: ~Copyable {
         counters.pointee.backendConnects.increase()
         counters.pointee.backendConnections.change(by: 1)
         return slot
-    }
-
-    var canOpenConnection: Bool {
-        counters.pointee.backendConnections.load(ordering: .relaxed) < options.limits.backendConnections
     }
 
     private mutating func attachConnection(
@@ -135,7 +131,7 @@ extension Worker where E: ~Copyable {
     mutating func classifyConnectTimeout(
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>
     ) -> PassiveHealthFailure {
-        let socketSlot = connection.pointee.isStream ? http2Pool.connecting(connection.pointee.backendID) : slot
+        let socketSlot = connection.pointee.isStream ? awaitedConnection(of: connection) : slot
         guard socketSlot != .none, engine.isHandshaking(socketSlot) else { return .connectTimedOut }
         recordTLSFailure(.timedOut, connection.pointee.address, requests[connection.pointee.request])
         return .tlsFailed(.timedOut)

@@ -7,9 +7,6 @@ import TLS
 /// HTTP/2 to backends: manages the few shared connections that carry all requests to a backend. The rest of the worker
 /// treats each request's stream as a connection of its own.
 extension Worker where E: ~Copyable {
-    /// How long an HTTP/2 connection with open streams may be silent before it is checked with a PING.
-    private static var pingInterval: Nanoseconds { .seconds(10) }
-
     /// Whether the request is expected to reach the backend over HTTP/2. If the version is negotiated, a protocol
     /// upgrade uses HTTP/1.1.
     @inline(__always)
@@ -19,7 +16,7 @@ extension Worker where E: ~Copyable {
         case .http2: true
         case .auto:
             backend.tlsClient != nil && !request.pointee.exchange.request.wantsUpgrade
-                && http2Pool.offersHTTP2(backend.runtimeID, at: now)
+                && http2Pool.offersHTTP2(backend.runtimeID, forGRPC: request.pointee.isGRPC, at: now)
         }
     }
 
@@ -28,13 +25,16 @@ extension Worker where E: ~Copyable {
     /// Opens a stream on an established connection to the backend. Returns nil if no connection has capacity.
     ///
     /// - Parameter reportsConnected: Whether the engine reports a `connected` completion for the stream.
-    mutating func openBackendStream(to backend: CompiledBackend, reportsConnected: Bool = false) -> ConnectionSlot? {
+    mutating func openBackendStream(to backend: CompiledBackend, _ demand: StreamDemand, reportsConnected: Bool = false)
+        -> ConnectionSlot?
+    {
         var index = 0
         while let connectionSlot = http2Pool.connection(index, to: backend.runtimeID) {
-            if hasStreamCapacity(connectionSlot) {
+            if hasStreamCapacity(connectionSlot, for: demand) {
                 guard let slot = backendConnections.insert(BackendConnection(to: backend, isStream: true)) else {
                     return nil
                 }
+                backendConnections[slot].pointee.demand = demand
                 openBackendStream(slot, on: connectionSlot, reportsConnected: reportsConnected)
                 return slot
             }
@@ -43,8 +43,9 @@ extension Worker where E: ~Copyable {
         return nil
     }
 
-    private func hasStreamCapacity(_ connectionSlot: ConnectionSlot) -> Bool {
-        backendConnections[connectionSlot].pointee.openStreams < engine.streamLimit(connectionSlot)
+    private func hasStreamCapacity(_ connectionSlot: ConnectionSlot, for demand: StreamDemand) -> Bool {
+        let limit = engine.streamLimit(connectionSlot, forRequestWithBody: demand != .headOnly)
+        return backendConnections[connectionSlot].pointee.openStreams < (demand == .exclusive ? min(limit, 1) : limit)
     }
 
     private mutating func openBackendStream(
@@ -54,36 +55,59 @@ extension Worker where E: ~Copyable {
         backendConnections[slot].pointee.parent = connectionSlot
         connection.pointee.openStreams += 1
         counters.pointee.backendStreams.change(by: 1)
+        if backendConnections[slot].pointee.demand == .exclusive {
+            http2Pool.remove(connectionSlot, of: connection.pointee.backendID)
+        }
         if connection.pointee.timer != .ping {
-            setTimer(.ping, backend: connectionSlot, Worker.pingInterval)
+            setTimer(.ping, backend: connectionSlot, connection.pointee.http2.pingInterval)
         }
         engine.openStream(slot, on: connectionSlot, reportsConnected: reportsConnected)
     }
 
-    /// Opens a stream to a backend, first connecting if no connection has capacity and none is being opened. Returns
-    /// nil if the worker's connection limit is reached.
-    mutating func dialStream(_ backend: CompiledBackend, _ timeouts: UpstreamTimeouts) throws(SystemError)
-        -> ConnectionSlot?
-    {
-        if let stream = openBackendStream(to: backend, reportsConnected: true) { return stream }
-        return try queueStreamForConnection(backend, timeouts.connect, timeouts.keepAlive)
-    }
-
-    /// Creates a stream that is queued until an HTTP/2 connection is ready, and starts connecting if necessary.
-    private mutating func queueStreamForConnection(
-        _ backend: CompiledBackend, _ timeout: Nanoseconds, _ keepAlive: Nanoseconds
+    /// Opens a stream to a backend. If no connection has capacity, the stream waits for one that is being opened.
+    /// Returns nil if the limit on backend connections is reached.
+    mutating func dialStream(
+        _ backend: CompiledBackend, _ timeouts: UpstreamTimeouts, for request: UnsafeMutablePointer<Request>
     ) throws(SystemError) -> ConnectionSlot? {
-        let stream = BackendConnection(to: backend, isStream: true)
-        if http2Pool.connecting(backend.runtimeID) == .none {
+        var stream = BackendConnection(to: backend, isStream: true)
+        stream.demand = StreamDemand(request)
+        if let slot = openBackendStream(to: backend, stream.demand, reportsConnected: true) { return slot }
+        if stream.demand == .exclusive || http2Pool.connecting(backend.runtimeID) == .none {
             var connection = BackendConnection(parentOf: stream)
-            (connection.allowsHTTP1, connection.connectTimeout, connection.keepAlive) = (
-                backend.version == .auto, timeout, keepAlive
-            )
-            guard try dialHTTP2Connection(connection) else { return nil }
+            connection.allowsHTTP1 = backend.version == .auto
+            (connection.connectTimeout, connection.keepAlive) = (timeouts.connect, timeouts.keepAlive)
+            connection.http2 = request.pointee.upstream?.pointee.http2 ?? .standard
+            guard let connectionSlot = try dialHTTP2Connection(connection) else { return nil }
+            // An exclusive stream does not queue, where the streams behind it would wait for its connection too.
+            if stream.demand == .exclusive {
+                stream.partner = connectionSlot
+            } else {
+                http2Pool.markConnecting(connectionSlot, to: backend.runtimeID)
+            }
         }
         guard let slot = backendConnections.insert(stream) else { return nil }
-        http2Pool.enqueueStream(slot, in: backendConnections)
+        if stream.demand == .exclusive {
+            backendConnections[stream.partner].pointee.partner = slot
+        } else {
+            http2Pool.enqueueStream(slot, in: backendConnections)
+        }
         return slot
+    }
+
+    /// The connection that is being opened for a stream, or `.none`.
+    func awaitedConnection(of stream: UnsafeMutablePointer<BackendConnection>) -> ConnectionSlot {
+        stream.pointee.partner == .none ? http2Pool.connecting(stream.pointee.backendID) : stream.pointee.partner
+    }
+
+    /// Separates an exclusive stream from the connection that is being opened for it. Takes either of the two, and
+    /// returns the other one if there is one.
+    @discardableResult
+    private func takePartner(of connection: UnsafeMutablePointer<BackendConnection>) -> ConnectionSlot? {
+        let partner = connection.pointee.partner
+        if partner == .none { return nil }
+        connection.pointee.partner = .none
+        backendConnections[partner].pointee.partner = .none
+        return partner
     }
 
     /// Ends a stream whose response is complete. If the backend has not ended its side yet, it gets a short time to do
@@ -98,7 +122,8 @@ extension Worker where E: ~Copyable {
     /// Frees the slot of a stream that has closed or never got a connection. The last stream of a connection starts its
     /// idle timer.
     mutating func releaseBackendStream(_ slot: ConnectionSlot, _ stream: UnsafeMutablePointer<BackendConnection>) {
-        let connectionSlot = stream.pointee.parent
+        let (connectionSlot, wasExclusive) = (stream.pointee.parent, stream.pointee.demand == .exclusive)
+        takePartner(of: stream)
         backendConnections.remove(slot)
         if connectionSlot == .none { return }
         let connection = backendConnections[connectionSlot]
@@ -106,15 +131,18 @@ extension Worker where E: ~Copyable {
         counters.pointee.backendStreams.change(by: -1)
         guard connection.pointee.openStreams == 0, connection.pointee.state == .http2 else { return }
         saveTLSSession(connectionSlot, connection)
-        if connection.pointee.keepAlive == .zero { return closeHTTP2Backend(connectionSlot, connection) }
+        guard connection.pointee.keepAlive > .zero, connectionBudget.canKeepIdle,
+            !wasExclusive || idlePool.isCurrentHTTP2Backend(connection)
+        else { return closeHTTP2Backend(connectionSlot, connection) }
+        if wasExclusive { http2Pool.add(connectionSlot, to: connection.pointee.backendID) }
         setTimer(.idle, backend: connectionSlot, connection.pointee.keepAlive)
     }
 
     // MARK: - Connections
 
-    /// Starts opening an HTTP/2 connection. Returns false if the worker's connection limit is reached.
-    private mutating func dialHTTP2Connection(_ connection: BackendConnection) throws(SystemError) -> Bool {
-        guard canOpenConnection, let slot = backendConnections.insert(connection) else { return false }
+    /// Starts opening an HTTP/2 connection. Returns nil if the limit on backend connections is reached.
+    private mutating func dialHTTP2Connection(_ connection: BackendConnection) throws(SystemError) -> ConnectionSlot? {
+        guard connectionBudget.canOpen, let slot = backendConnections.insert(connection) else { return nil }
         do throws(SystemError) { try engine.connect(slot, to: connection.address) } catch {
             backendConnections.remove(slot)
             throw error
@@ -128,32 +156,54 @@ extension Worker where E: ~Copyable {
         }
         engine.startHTTP2(
             backend: slot, allowsHTTP1: connection.allowsHTTP1,
-            maxHeadBytes: tables.current.pointee.clients.responseHeadLimits.bytes)
-        http2Pool.markConnecting(slot, to: connection.backendID)
+            maxHeadBytes: tables.current.pointee.clients.responseHeadLimits.bytes, settings: connection.http2)
         counters.pointee.backendConnects.increase()
         counters.pointee.backendConnections.change(by: 1)
         // Let the HTTP/2 connection time out slightly later than the streams that are queued for it, whose own timers
         // report the failure in more detail.
         setTimer(.connect, backend: slot, connection.connectTimeout + .milliseconds(100))
-        return true
+        return slot
     }
 
-    /// Handles an established connection: opens the queued streams on it, or falls back if the backend chose HTTP/1.1.
+    /// Handles an established connection: opens the waiting streams on it, or falls back if the backend chose HTTP/1.1.
     mutating func handleHTTP2BackendConnected(_ slot: ConnectionSlot) {
         let connection = backendConnections[slot]
         let backend = connection.pointee.backendID
         guard engine.isHTTP2Connection(slot) else { return fallBackToHTTP1(slot, connection) }
+        if connection.pointee.partner != .none, !hasStreamCapacity(slot, for: .exclusive) {
+            return handleHTTP2ConnectFailed(slot, ECONNREFUSED)
+        }
+        connection.pointee.isEstablished = true
+        if case .tcp = connection.pointee.address {
+            detectDeadPeer(on: engine.descriptor(slot), connection.pointee.http2)
+        }
         http2Pool.add(slot, to: backend)
-        connection.pointee.timer = .none
+        setTimer(.idle, backend: slot, connection.pointee.keepAlive)
+        if let stream = takePartner(of: connection) {
+            openBackendStream(stream, on: slot, reportsConnected: false)
+            return handleBackendConnected(stream)
+        }
         while http2Pool.queuedStreams(backend) > 0 {
-            guard hasStreamCapacity(slot) else { return dialAdditionalConnection(connection.pointee) }
-            guard let queuedStream = http2Pool.dequeueStream(backend, in: backendConnections) else { break }
+            let queuedStream = http2Pool.firstQueuedStream(backend)
+            guard hasStreamCapacity(slot, for: backendConnections[queuedStream].pointee.demand) else {
+                return dialAdditionalConnection(connection.pointee)
+            }
+            http2Pool.removeQueuedStream(queuedStream, in: backendConnections)
             openBackendStream(queuedStream, on: slot, reportsConnected: false)
             handleBackendConnected(queuedStream)
         }
-        if connection.pointee.openStreams == 0 { setTimer(.idle, backend: slot, connection.pointee.keepAlive) }
         // The routing table may have changed while this HTTP/2 connection was being opened, so its backend may be gone.
         drainObsoleteHTTP2Connections()
+    }
+
+    /// Makes the kernel end a connection whose peer no longer acknowledges data or keepalive probes. Unlike a PING,
+    /// that tells a lost connection from a busy backend, and no server limits it.
+    private func detectDeadPeer(on descriptor: Int32, _ settings: BackendHTTP2Settings) {
+        let tcp = Int32(IPPROTO_TCP)
+        try? Socket.set(descriptor, tcp, TCP_USER_TIMEOUT, Int32(settings.pingTimeout.count / 1_000_000))
+        try? Socket.set(descriptor, tcp, TCP_KEEPIDLE, Int32(settings.pingInterval.seconds.rounded(.up)))
+        try? Socket.set(descriptor, tcp, TCP_KEEPINTVL, Int32((settings.pingTimeout.seconds / 3).rounded(.up)))
+        try? Socket.set(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
     }
 
     /// Opens another HTTP/2 connection because `full` has reached its stream limit while streams are still queued.
@@ -166,36 +216,49 @@ extension Worker where E: ~Copyable {
             (next.allowsHTTP1, next.connectTimeout, next.keepAlive) = (
                 full.allowsHTTP1, full.connectTimeout, full.keepAlive
             )
-            if try !dialHTTP2Connection(next) { failQueuedStreams(full.backendID, ENOBUFS, nil) }
+            next.http2 = full.http2
+            guard let slot = try dialHTTP2Connection(next) else {
+                return failQueuedStreams(full.backendID, ENOBUFS, nil)
+            }
+            http2Pool.markConnecting(slot, to: full.backendID)
         } catch { failQueuedStreams(full.backendID, error.code, nil) }
     }
 
-    /// Handles a backend that chose HTTP/1.1 through ALPN. Queued requests start over on ordinary connections, while
-    /// queued hedges fail.
+    /// Handles a backend that chose HTTP/1.1 through ALPN. Waiting requests start over on ordinary connections, while
+    /// waiting hedges fail.
     private mutating func fallBackToHTTP1(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
     {
-        let backend = connection.pointee.backendID
+        let (backend, exclusiveStream) = (connection.pointee.backendID, takePartner(of: connection))
         http2Pool.remove(slot, of: backend)
         http2Pool.recordHTTP1Fallback(backend, at: now)
         closeBackendConnection(slot)
+        if let exclusiveStream { restartWithoutHTTP2(exclusiveStream) }
         for _ in 0..<http2Pool.queuedStreams(backend) {
             guard let queuedStream = http2Pool.dequeueStream(backend, in: backendConnections) else { return }
-            switch backendConnections[queuedStream].pointee.state {
-            case .connectingHedge: handleHedgeFailed(queuedStream, nil)
-            case .connecting, .serving, .idle, .quarantined, .hedging, .http2, .closed:
-                let request = requests[backendConnections[queuedStream].pointee.request]
-                request.pointee.attempts.count -= 1
-                request.pointee.attempts.retryCost = .none
-                handleEvent(.connectFailed, request)
-            }
+            restartWithoutHTTP2(queuedStream)
+        }
+    }
+
+    private mutating func restartWithoutHTTP2(_ waitingStream: ConnectionSlot) {
+        switch backendConnections[waitingStream].pointee.state {
+        case .connectingHedge: handleHedgeFailed(waitingStream, nil)
+        case .connecting, .serving, .idle, .quarantined, .hedging, .http2, .closed:
+            let request = requests[backendConnections[waitingStream].pointee.request]
+            request.pointee.attempts.count -= 1
+            request.pointee.attempts.retryCost = .none
+            handleEvent(.connectFailed, request)
         }
     }
 
     mutating func handleHTTP2ConnectFailed(_ slot: ConnectionSlot, _ code: Int32) {
         let (backend, tlsError) = (backendConnections[slot].pointee.backendID, engine.backendTLSError(slot))
+        let (hasQueue, exclusiveStream) = (
+            http2Pool.connecting(backend) == slot, takePartner(of: backendConnections[slot])
+        )
         http2Pool.remove(slot, of: backend)
         closeBackendConnection(slot)
-        failQueuedStreams(backend, code, tlsError)
+        if let exclusiveStream { dispatchConnectFailure(exclusiveStream, code, tlsError) }
+        if hasQueue { failQueuedStreams(backend, code, tlsError) }
     }
 
     /// Fails the streams that are currently waiting for an HTTP/2 connection to the backend. Streams that retries add
@@ -217,7 +280,7 @@ extension Worker where E: ~Copyable {
     /// each stream separately.
     mutating func handleHTTP2BackendClosed(_ slot: ConnectionSlot) {
         let connection = backendConnections[slot]
-        if http2Pool.connecting(connection.pointee.backendID) == slot {
+        if connection.pointee.state == .http2, !connection.pointee.isEstablished {
             return handleHTTP2ConnectFailed(slot, ECONNRESET)
         }
         closeHTTP2Backend(slot, connection)
@@ -226,7 +289,7 @@ extension Worker where E: ~Copyable {
     /// Handles an HTTP/2 connection that has become unusable, because the backend sent GOAWAY or does not speak HTTP/2.
     mutating func handleHTTP2BackendFinished(_ slot: ConnectionSlot) {
         let connection = backendConnections[slot]
-        if http2Pool.connecting(connection.pointee.backendID) == slot {
+        if connection.pointee.state == .http2, !connection.pointee.isEstablished {
             return handleHTTP2ConnectFailed(slot, EPROTONOSUPPORT)
         }
         closeHTTP2Backend(slot, connection)
@@ -249,17 +312,14 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Sends a PING on a connection that has open streams but was silent for a whole interval. Closes the connection if
-    /// the previous PING got no response.
+    /// Sends a PING on a connection that has open streams but was silent for a whole interval. If there is no reply,
+    /// the connection gets no new streams. The others keep their own timeouts, because the backend may only be busy.
     private mutating func handlePingTimer(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
     {
-        if !engine.takeHasReceivedFrame(slot) {
-            if connection.pointee.isPingPending { return closeHTTP2Backend(slot, connection) }
-            connection.pointee.isPingPending = engine.ping(slot)
-        } else {
-            connection.pointee.isPingPending = false
-        }
-        setTimer(.ping, backend: slot, Worker.pingInterval)
+        let (isSilent, settings) = (!engine.takeHasReceivedFrame(slot), connection.pointee.http2)
+        if isSilent, connection.pointee.isPingPending { engine.retireConnection(slot) }
+        connection.pointee.isPingPending = isSilent && !connection.pointee.isPingPending && engine.ping(slot)
+        setTimer(.ping, backend: slot, connection.pointee.isPingPending ? settings.pingTimeout : settings.pingInterval)
     }
 
     /// Stops using HTTP/2 connections whose backend has left the routing table. Each one closes after its last stream.

@@ -17,7 +17,7 @@ extension Worker where E: ~Copyable {
     mutating func takePooledConnection(_ backend: CompiledBackend, for request: UnsafeMutablePointer<Request>)
         -> ConnectionSlot?
     {
-        if usesHTTP2(backend, for: request) { return openBackendStream(to: backend) }
+        if usesHTTP2(backend, for: request) { return openBackendStream(to: backend, StreamDemand(request)) }
         guard
             let slot = idlePool.take(backend, forAuth: request.pointee.isForwardAuth, from: backendConnections, at: now)
         else { return nil }
@@ -70,7 +70,7 @@ extension Worker where E: ~Copyable {
     /// Adds the connection to the idle pool. If it cannot be pooled, closes it and returns false.
     @discardableResult
     mutating func addToIdlePool(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
-        guard !drain.isActive, connection.pointee.keepAlive > .zero,
+        guard !drain.isActive, connection.pointee.keepAlive > .zero, connectionBudget.canKeepIdle,
             idlePool.put(slot, into: backendConnections, at: now)
         else {
             closeBackendConnection(slot)

@@ -68,7 +68,7 @@ extension Worker where E: ~Copyable {
             return
         }
         if request.pointee.replayBuffer.base != nil {
-            if fitsInReplayBuffer(part.count, request) {
+            if fitsInReplayBuffer(part.count, request, capacity: replayCapacity(of: request)) {
                 appendToReplayBuffer(part, request)
             } else {
                 request.pointee.response.errorFormat = .negotiate(inHead: request.pointee.replayBuffer.bytes)
@@ -133,8 +133,17 @@ extension Worker where E: ~Copyable {
         request.pointee.plan?.pointee.maxBodyBytes ?? tables.current.pointee.clients.maxBodyBytes
     }
 
-    func fitsInReplayBuffer(_ count: Int, _ request: UnsafeMutablePointer<Request>) -> Bool {
-        let freeSpace = BufferPool.smallCapacity - Int(request.pointee.replayBuffer.count)
+    /// HTTP/2 backends routinely refuse requests that cross their GOAWAY, by which time a flow-control window and one
+    /// more read of the body may have been forwarded. So more of a request is kept for them, if memory allows.
+    private func replayCapacity(of request: UnsafeMutablePointer<Request>) -> Int {
+        backendConnections[request.pointee.backendConnection].pointee.isStream && !buffers.isUnderPressure
+            ? BufferPool.capacity(.large) : BufferPool.smallCapacity
+    }
+
+    func fitsInReplayBuffer(
+        _ count: Int, _ request: UnsafeMutablePointer<Request>, capacity: Int = BufferPool.smallCapacity
+    ) -> Bool {
+        let freeSpace = capacity - Int(request.pointee.replayBuffer.count)
         return request.pointee.replayBuffer.base != nil && count + InPlaceChunkFraming.maximumGrowth <= freeSpace
     }
 
@@ -170,6 +179,7 @@ extension Worker where E: ~Copyable {
     /// the backend is sending.
     mutating func armRequestBodyTimer(_ request: UnsafeMutablePointer<Request>) {
         request.pointee.body.bytesSinceCheck = 0
+        if !request.pointee.isGRPC { _ = engine.takeConnectionReceiveProgress(request.pointee.client) }
         setTimer(.requestBody, request, grpcIdleTimeout(of: request) ?? clientTimeouts.requestBody)
     }
 

@@ -40,6 +40,9 @@ extension Worker where E: ~Copyable {
             switch ResponseParser.parse(
                 source, to: method, fields: fields, progress: &connection.pointee.parseProgress, limits: limits)
             {
+            case .incomplete where HTTP2FrameHeader.startsServerPreface(source),
+                .invalid where HTTP2FrameHeader.startsServerPreface(source):
+                return rejectInvalidResponse(.unexpectedHTTP2, request)
             case .incomplete: return handlePartialResponseHead(slot, connection, rest)
             case .invalid(let error): return handleInvalidResponseHead(error, connection, request)
             case .complete(let head):
@@ -52,8 +55,8 @@ extension Worker where E: ~Copyable {
                     // still become a 502.
                     connection.pointee.body = BodyDecoder(head.traits.framing, from: .backend)
                     do throws(HTTPError) {
-                        firstBodyPart = try connection.pointee.body.decode(
-                            UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...]))
+                        firstBodyPart = try decodeResponseBody(
+                            slot, connection, UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...]))
                     } catch { return rejectInvalidResponse(error, request) }
                 }
                 cancelHedgeOnResponse(request)
@@ -95,6 +98,10 @@ extension Worker where E: ~Copyable {
     ) -> Bool {
         if retryOnResponse(head.traits, request) { return true }
         if request.pointee.isGRPC, retryOnGRPCStatus(in: head, source, request) { return true }
+        if request.pointee.exchange.request.wantsUpgrade, failsWebSocketHandshake(head, source, request) {
+            handleEvent(.invalidResponse(.webSocketNotAccepted), request)
+            return true
+        }
         if request.pointee.cacheStatus != .none, reportToCache(head, of: source, slot, request) { return true }
         guard let plan = request.pointee.plan, plan.pointee.features.contains(.errorPages),
             plan.pointee.errorPages?.pointee.replacesBackendResponse(withStatus: head.traits.status) == true

@@ -7,7 +7,7 @@ extension Worker where E: ~Copyable {
 
     /// Abandons the current attempt in favor of a running hedge or another backend. Returns false if there is neither,
     /// or no retry is allowed.
-    private mutating func tryFailover(after failure: LocalResponse, _ request: UnsafeMutablePointer<Request>) -> Bool {
+    mutating func tryFailover(after failure: LocalResponse, _ request: UnsafeMutablePointer<Request>) -> Bool {
         if failOverToHedge(request) { return true }
         return request.pointee.exchange.canRetrySafely && retryAtOtherBackend(.retry(failure), request)
     }

@@ -157,7 +157,7 @@ extension LocalResponse {
     /// Whether this gateway-generated response reports that no usable response could be obtained from a backend.
     var isBackendFailure: Bool {
         switch self {
-        case .noBackend, .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .malformedResponse,
+        case .noBackend, .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .streamReset, .malformedResponse,
             .backendRefused, .connectTimeout, .responseTimeout, .totalTimeout:
             true
         case _: false

@@ -70,7 +70,11 @@ extension Worker where E: ~Copyable {
             client.pointee.isStream || client.pointee.session.isRequestRead && !engine.mayHaveInput(slot)
         if isDone || client.pointee.session.clientEnded {
             client.pointee.state = .closing
-            armWriteTimer(slot, client)
+            if client.pointee.isStream {
+                setTimer(.linger, slot, options.timings.linger)
+            } else {
+                armWriteTimer(slot, client)
+            }
             return engine.closeWhenSent(slot)
         }
         engine.flushSends(slot)

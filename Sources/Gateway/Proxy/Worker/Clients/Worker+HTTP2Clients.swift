@@ -39,9 +39,9 @@ extension Worker where E: ~Copyable {
             client.pointee.session.closesAfterResponse = false
         }
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
-        let head = tables.current.pointee.clients.requestHeadLimits
+        let policy = tables.current.pointee.clients
         engine.startHTTP2(
-            slot, from: bytes, maxStreams: options.limits.streamsPerConnection, maxHeadBytes: head.bytes, now: now)
+            slot, from: bytes, limits: policy.http2Limits, maxHeadBytes: policy.requestHeadLimits.bytes, now: now)
     }
 
     mutating func handleHTTP2ClientFinished(_ slot: ConnectionSlot) {
@@ -57,6 +57,10 @@ extension Worker where E: ~Copyable {
     /// Creates the `ClientConnection` for an HTTP/2 stream that a client has opened, or refuses the stream.
     mutating func handleStreamOpened(on connectionSlot: ConnectionSlot) {
         let connection = clients[connectionSlot]
+        if let head = engine.malformedOpeningHead {
+            logMalformedStream(head, from: connection.pointee.peer.ip)
+            return engine.refuseStream()
+        }
         guard drain.admitsRequests, openClientStreams < options.limits.streams, connection.pointee.state == .http2,
             let slot = clients.insert(ClientConnection(streamOn: connectionSlot, connection.pointee))
         else { return engine.refuseStream() }
@@ -67,6 +71,34 @@ extension Worker where E: ~Copyable {
         if connection.pointee.session.closesAfterResponse { engine.shutDownGracefully(connectionSlot) }
         engine.adoptStream(as: slot)
         engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
+    }
+
+    /// Counts and logs a request that was answered with RST_STREAM, as if it had got 400.
+    @inline(never)
+    private mutating func logMalformedStream(_ head: UnsafeMutableRawBufferPointer, from client: IPAddress) {
+        let failure = LocalResponse.malformedRequest(.invalidHTTP2Message)
+        counters.pointee.requests.increase()
+        counters.pointee.http2Requests.increase()
+        counters.pointee.countResponse(status: failure.status)
+        guard accessLog.isEnabled else { return }
+        Self.relabelAsHTTP2(in: head)
+        let entry = accessLog.startMalformedEntry(UnsafeRawBufferPointer(head), now: now)
+        (entry.pointee.status, entry.pointee.failure) = (failure.status, failure)
+        accessLog.finishEntry(entry, client: client, now: now)
+    }
+
+    /// Whether a response would open the WebSocket of an HTTP/2 client although the backend has not accepted it. Such a
+    /// client takes any 2xx status for success, and cannot check the handshake itself.
+    @inline(never)
+    func failsWebSocketHandshake(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
+    ) -> Bool {
+        guard !request.pointee.isSubrequest, let key = engine.webSocketKey(request.pointee.client) else { return false }
+        guard head.traits.status == 101 else { return 200..<300 ~= head.traits.status }
+        return !(0..<head.fieldCount).contains {
+            source.equalsIgnoringCase(fields[$0].name, "sec-websocket-accept")
+                && key.isAccepted(by: UnsafeRawBufferPointer(rebasing: source[fields[$0].value.range]))
+        }
     }
 
     /// Whether a request on a TLS connection names a host that the connection must not serve (421). Browsers reuse a

@@ -160,7 +160,8 @@ extension Worker where E: ~Copyable {
         case .noBackend:
             let total = upstream.pointee.backends.count
             return "upstream \(name): \(total - upstream.pointee.usableCount) of \(total) backends down or disabled"
-        case .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .malformedResponse, .backendRefused,
+        case .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .streamReset, .malformedResponse,
+            .backendRefused,
             .connectTimeout, .responseTimeout,
             .totalTimeout:
             return "upstream \(name)"

@@ -60,7 +60,8 @@ extension Worker where E: ~Copyable {
         counters.pointee.requests.increase()
         let request = allocateRequest(.forUnparsedHead, on: slot, clients[slot])
         if accessLog.isEnabled { request.pointee.logEntry = accessLog.startMalformedEntry(bytes, now: now) }
-        request.pointee.response.errorFormat = .text
+        let isGRPC = clients[slot].pointee.isStream && LocalResponseFormat.negotiate(inHead: bytes) == .grpc
+        request.pointee.response.errorFormat = isGRPC ? .grpc : .text
         handleEvent(.invalidRequest(error), request)
     }
 
@@ -163,6 +164,9 @@ extension Worker where E: ~Copyable {
         var total = request.pointee.upstream?.pointee.timeouts.total
         if let call = GRPCRequestInfo(head, of: bytes, fields) {
             request.pointee.isGRPC = true
+            if head.traits.version == .http2, let upstream = request.pointee.upstream {
+                clients[request.pointee.client].pointee.callIdleTimeout = upstream.pointee.timeouts.idle
+            }
             if let timeout = call.timeout { total = min(timeout, total ?? timeout) }
         }
         if let total { armTotalTimeout(request, after: total) }

@@ -23,6 +23,9 @@ extension Worker where E: ~Copyable {
         counters.pointee.countResponse(status: head.traits.status)
         request.pointee.response.status = head.traits.status
         request.pointee.logEntry?.pointee.status = head.traits.status
+        if request.pointee.isGRPC {
+            request.pointee.response.grpcStatus = GRPCStatus(head, of: UnsafeRawBufferPointer(bytes), fields)
+        }
         connection.pointee.startResponse(head, of: UnsafeRawBufferPointer(bytes), fields)
         releaseReplayBuffer(request)
         var head = head
@@ -136,11 +139,17 @@ extension Worker where E: ~Copyable {
         let request = requests[connection.pointee.request]
         let progress: BodyDecodeResult
         do throws(HTTPError) {
-            if let decoded { progress = decoded } else { progress = try connection.pointee.body.decode(bytes) }
+            if let decoded { progress = decoded } else { progress = try decodeResponseBody(slot, connection, bytes) }
         } catch {
             return handleEvent(.invalidResponse(error), request)
         }
-        if request.pointee.isGRPC { request.pointee.body.bytesSinceCheck += bytes.count }
+        if request.pointee.isGRPC {
+            request.pointee.body.bytesSinceCheck += bytes.count
+            if !progress.trailer.isEmpty {
+                request.pointee.response.grpcStatus = GRPCStatus(
+                    trailer: UnsafeRawBufferPointer(rebasing: bytes[progress.trailer]))
+            }
+        }
         if !progress.data.isEmpty { _ = request.pointee.exchange.handle(.responseBody) }
         let message: UnsafeRawBufferPointer
         if let filter = request.pointee.response.filter {
@@ -234,7 +243,8 @@ extension Worker where E: ~Copyable {
     /// Arms the timer that checks whether the client is reading its pending output fast enough.
     mutating func armWriteTimer(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         client.pointee.unsentAtCheck = engine.unsentBytes(slot)
-        setTimer(.write, slot, clientTimeouts.write)
+        if client.pointee.isStream { _ = engine.takeConnectionSendProgress(slot) }
+        setTimer(.write, slot, client.pointee.isGRPCStream ? client.pointee.callIdleTimeout : clientTimeouts.write)
     }
 
     mutating func send(_ bytes: UnsafeRawBufferPointer, to request: UnsafeMutablePointer<Request>) -> SendOutcome {

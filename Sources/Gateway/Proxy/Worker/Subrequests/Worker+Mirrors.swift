@@ -26,7 +26,7 @@ extension Worker where E: ~Copyable {
     private mutating func sendCopy(of request: UnsafeMutablePointer<Request>, to mirror: CompiledRouteMirror) -> Bool {
         // A slow mirror must not hold on to disk space that real requests need.
         guard request.pointee.body.buffer?.pointee.file == nil || bodyBuffers.storage.hasOptionalSpace,
-            subrequests.mirrorCount < min(Self.maxMirrors, options.limits.backendConnections / 8),
+            subrequests.mirrorCount < min(Self.maxMirrors, connectionBudget.share / 8),
             let table = request.pointee.planTable ?? request.pointee.table,
             let copy = makeMirrorRequest(from: request.pointee.replayBuffer.bytes)
         else { return false }

@@ -26,7 +26,7 @@ extension Worker where E: ~Copyable {
         _ scope: UInt64, _ parsed: ParsedRequest, _ headers: BackendRequestHeaders,
         _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        guard subrequests.cacheFetchCount < WorkerSubrequests.maxCacheFetches, canOpenConnection,
+        guard subrequests.cacheFetchCount < WorkerSubrequests.maxCacheFetches, connectionBudget.canOpen,
             let table = request.pointee.table, let plan = request.pointee.plan,
             let (message, forwarded) = writePeerRequest(in: scope, rules, parsed, headers.context, request)
         else { return false }

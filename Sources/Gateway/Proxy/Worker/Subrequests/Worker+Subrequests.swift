@@ -93,7 +93,7 @@ extension Worker where E: ~Copyable {
         let request = requests[connection.pointee.request]
         let progress: BodyDecodeResult
         do throws(HTTPError) {
-            if let decoded { progress = decoded } else { progress = try connection.pointee.body.decode(bytes) }
+            if let decoded { progress = decoded } else { progress = try decodeResponseBody(slot, connection, bytes) }
         } catch {
             return handleEvent(.invalidResponse(error), request)
         }

@@ -1,0 +1,30 @@
+import HTTP
+
+/// What the worker needs to know about a client's stream beyond its input and output. The streams of a connection share
+/// one link, so a stream that waits for the others is not slow.
+extension HTTP2Layer where Base: ~Copyable {
+    /// Returns how many bytes the stream's connection has sent since the last call. The result is 0 if the client has
+    /// stopped reading this stream in particular.
+    func takeConnectionSendProgress(_ slot: ConnectionSlot) -> Int {
+        guard let stream = findStream(slot) else { return 0 }
+        let backlog = base.unsentBytes(stream.pointee.connection.pointee.slot)
+        let sent = Int(stream.pointee.connection.pointee.flushedBytes) - backlog
+        defer { stream.pointee.connectionSentAtCheck = sent }
+        return stream.pointee.sendWindow > 0 || backlog > 0 ? sent - stream.pointee.connectionSentAtCheck : 0
+    }
+
+    /// Returns how many body bytes the stream's connection has received since the last call.
+    func takeConnectionReceiveProgress(_ slot: ConnectionSlot) -> Int {
+        guard let stream = findStream(slot) else { return 0 }
+        let received = stream.pointee.connection.pointee.receivedDataBytes
+        defer { stream.pointee.connectionReceivedAtCheck = received }
+        return received &- stream.pointee.connectionReceivedAtCheck
+    }
+
+    /// Resets a stream with CANCEL, which a gRPC client reports as CANCELLED. The worker must close the stream next.
+    mutating func cancelStream(_ slot: ConnectionSlot) {
+        if let stream = findStream(slot) { reset(stream, .cancel) }
+    }
+
+    func webSocketKey(_ slot: ConnectionSlot) -> WebSocketKey? { findStream(slot)?.pointee.webSocketKey }
+}

@@ -1,0 +1,61 @@
+import HTTP
+import Model
+import Posix
+
+/// What a response over HTTP/2 can express and one over HTTP/1.1 cannot: trailers of any name and size, and the failure
+/// of one stream.
+extension Worker where E: ~Copyable {
+    /// Decodes the next bytes of a response body in place.
+    @inline(__always)
+    func decodeResponseBody(
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
+        _ bytes: UnsafeMutableRawBufferPointer
+    ) throws(HTTPError) -> BodyDecodeResult {
+        guard connection.pointee.isStream, var result = engine.decodeBody(slot, bytes) else {
+            return try connection.pointee.body.decode(bytes)
+        }
+        // A gRPC client never merges trailers into the head, so any name is safe in a call's trailing metadata.
+        let request = requests[connection.pointee.request]
+        if !result.trailer.isEmpty, !request.pointee.isGRPC || request.pointee.exchange.request.version != .http2 {
+            result.trailer = TrailerSection.dropHeadFields(from: result.trailer, of: bytes)
+        }
+        return result
+    }
+
+    /// Handles a stream that has failed while its connection goes on. The request may be the cause, so this does not
+    /// count against the backend's health.
+    @inline(never)
+    mutating func handleStreamFailure(_ failure: HTTP2Stream.Failure, _ stream: UnsafeMutablePointer<BackendConnection>)
+    {
+        let request = requests[stream.pointee.request]
+        if request.pointee.exchange.isTunnel { return handleEvent(.backendLost(.possiblyReceived), request) }
+        switch failure {
+        case .headerListTooLarge: handleEvent(.invalidRequest(.headTooLarge), request)
+        case .malformed(let error):
+            logFailure(.invalidResponse(error), of: request)
+            if stream.pointee.hasResponded || !tryFailover(after: .malformedResponse(error), request) {
+                handleEvent(.invalidResponse(error), request)
+            }
+        case .reset(.http11Required) where !stream.pointee.hasResponded && canUseHTTP1(request):
+            http2Pool.recordHTTP1Required(stream.pointee.backendID, at: now)
+            if failOverToHedge(request) { return }
+            request.pointee.attempts.recordStaleConnection(cost: .none)
+            handleEvent(.backendEOF(.unsent), request)
+        case .reset(let code):
+            logFailure(.streamReset(code), of: request)
+            if !stream.pointee.hasResponded {
+                if failOverToHedge(request) { return }
+                request.pointee.attempts.recordBackendFault(cost: .due, at: now)
+            }
+            perform(request.pointee.exchange.handleStreamReset(code), request)
+        }
+    }
+
+    private func canUseHTTP1(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        request.pointee.backend?.pointee.version == .auto && !request.pointee.isGRPC
+    }
+
+    func logFailure(_ failure: PassiveHealthFailure, of request: UnsafeMutablePointer<Request>) {
+        scheduler.logFailure(failure, of: request.pointee.attempts.current, in: request.pointee.attempts, at: now)
+    }
+}

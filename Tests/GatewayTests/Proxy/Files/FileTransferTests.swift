@@ -60,6 +60,8 @@ import Testing
     @Test func filesThatDoNotFitIntoMemoryTogetherEvictEachOther() throws {
         let site = try FileSite()
         (site.limits.lifetime, site.limits.memoryBytes) = (.seconds(600), 150_000)
+        // With a second thread, the first one might still hold the content that is to be evicted.
+        site.disk = DiskThreadPool(maxThreads: 1)
         for name in ["a", "b"] { try site.write(name, FileSite.content(100_000)) }
         let gateway = try site.gateway()
         let client = try gateway.connect()

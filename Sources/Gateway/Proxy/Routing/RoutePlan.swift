@@ -167,7 +167,8 @@ struct RoutePlan {
         }
         cache = behavior.cache.flatMap { cache in
             compile(.cache, if: !route.upstreams.isEmpty, needsVariables: { _ in true }) {
-                CompiledCachePolicy(cache, of: route, targets: targets.upstreams, providers: providers, in: arena)
+                CompiledCachePolicy(
+                    cache, of: route, path: path, targets: targets.upstreams, providers: providers, in: arena)
             }
         }
         let routeLimits = behavior.rateLimits.compactMap { limits[$0] }

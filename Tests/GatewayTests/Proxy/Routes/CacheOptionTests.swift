@@ -1,3 +1,4 @@
+import Configuration
 import Model
 import Posix
 import Proxy
@@ -56,6 +57,69 @@ import Testing
         ]
         #expect(try Self.hits(harness, targets.map { ($0, "") }) == [false, true, true, false, false, false, true])
         #expect(harness.backend.requests.first?.startLine == "GET /?a=1&utm_id=1 HTTP/1.1")
+    }
+
+    /// The backend responds with `status` to requests that have a query or `X-Odd`, and otherwise with 200.
+    private static func oddBackend(_ status: Int) throws -> TestBackend {
+        try TestBackend(responding: { request in
+            let isOdd = request.startLine.contains("?") || request["X-Odd"] != nil
+            return "HTTP/1.1 \(isOdd ? status : 200) X\r\n\(fresh)Content-Length: 0\r\n\r\n"
+        })
+    }
+
+    @Test(arguments: [301, 302, 403, 414], [true, false])
+    func ignoredParametersLeaveNoRedirectOrErrorForOthers(status: Int, keepsQuery: Bool) throws {
+        let backend = try Self.oddBackend(status)
+        let key = keepsQuery ? CachePolicy(key: .init(ignoreQuery: ["utm"])) : CachePolicy(key: .init(query: false))
+        let gateway = try CacheFlowTests.gateway(backend, key)
+        let client = try gateway.connect()
+        for target in ["/?utm=1", "/?"] {
+            #expect(try client.get(target)["Cache-Status"] == "gwnode; fwd=uri-miss; detail=ignored-query")
+        }
+        #expect(try client.get("/").status == 200)
+        #expect(try (0..<2).map { _ in try client.get("/a?b=1").isCacheHit } == [false, keepsQuery])
+    }
+
+    @Test(arguments: [400, 408, 413, 421, 428, 429, 431, 511])
+    func doesNotStoreAnErrorThatConcernsOneRequest(status: Int) throws {
+        let backend = try Self.oddBackend(status)
+        let gateway = try CacheFlowTests.gateway(backend)
+        let client = try gateway.connect()
+        #expect(try client.get(fields: "X-Odd: 1\r\n")["Cache-Status"] == "gwnode; fwd=uri-miss; detail=status")
+        #expect(try client.get().status == 200)
+    }
+
+    @Test(arguments: ["X-HTTP-Method-Override", "X-HTTP-Method", "X-Method-Override", "X_HTTP_Method_Override"])
+    func methodOverrideBypassesTheCache(name: String) throws {
+        let harness = try CacheFlowTests.harness(Self.fresh)
+        #expect(try Self.hits(harness, [("/", "\(name): HEAD"), ("/", ""), ("/", "")]) == [false, false, true])
+    }
+
+    @Test func unsatisfiableRangeHasNoLifetime() throws {
+        let harness = try CacheFlowTests.harness(Self.fresh + "Expires: Fri, 06 Nov 2094 08:49:37 GMT\r\n")
+        _ = try harness.request("/")
+        let response = try harness.request("/", fields: ["Range: bytes=100-"])
+        #expect(response.status == 416 && response.isCacheHit)
+        #expect(response["Cache-Control"] == nil && response["Expires"] == nil)
+    }
+
+    @Test(arguments: [
+        ("path: '/a'", true), ("path: '/a/b'", false),
+        ("path: '/a', errors: { '404': { body: 'gone', backends: true } }", false),
+    ])
+    func namedRouteKeepsResponsesOnlyWhileItsSettingsStay(settings: String, isKept: Bool) throws {
+        let (backend, cache) = (try Self.oddBackend(404), ResponseCache())
+        let hits = try ["path: '/a'", settings].map { settings in
+            let text = """
+                { listeners: [{ name: 'web', port: 80 }], upstreams: [{ name: 'a', backends: ['\(backend.address)'] }],
+                  routes: [{ name: 'app', \(settings), rewrite: '/', upstream: 'a', cache: true }] }
+                """
+            let gateway = try TestGateway(
+                GatewayConfiguration.read(Array(text.utf8), file: "g"),
+                options: DataPlaneOptions(limits: TestGateway.limits, cache: cache))
+            return try withExtendedLifetime(gateway) { try gateway.connect().get("/a/b/c?d").isCacheHit }
+        }
+        #expect(hits == [false, isKept])
     }
 
     @Test(arguments: ["", "Vary: Cookie\r\n"]) func ignoresNamedCookies(vary: String) throws {

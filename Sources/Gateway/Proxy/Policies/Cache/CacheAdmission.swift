@@ -11,18 +11,20 @@ struct CacheAdmission {
     let rules: CompiledCachePolicy
     private let plan: UnsafePointer<RoutePlan>
     private let backend: SocketAddress?
+    private let isFromPeer: Bool
     private let now: Instant
     private let wallTime = WallTime.now()
 
     /// Returns nil if the route has no cache.
     ///
     /// - Parameter backend: The backend that has sent the response, or nil if another node has.
-    init?(_ fill: CacheFill, _ plan: UnsafePointer<RoutePlan>, backend: SocketAddress?, at now: Instant) {
+    init?(_ fill: CacheFill, _ plan: UnsafePointer<RoutePlan>, backend: CompiledBackendAddress?, at now: Instant) {
         guard let rules = plan.pointee.cache?.pointee else { return nil }
         self.fill = fill
         self.rules = rules
         self.plan = plan
-        self.backend = backend
+        self.backend = backend?.socketAddress
+        isFromPeer = backend == nil
         self.now = now
     }
 
@@ -105,7 +107,9 @@ struct CacheAdmission {
         // Another node states the age at the time of its response, and the way from there is short.
         let freshness = try rules.freshnessRules.freshness(
             of: caching, status: status, isPersonal: fill.isPersonal,
-            delay: backend == nil ? .zero : now - fill.startedAt, at: wallTime)
+            delay: isFromPeer ? .zero : now - fill.startedAt, at: wallTime)
+        // A redirect repeats or strips the parameters that the key lacks, and an error may be their fault.
+        if fill.hasIgnoredParameters, status >= 300, status != 404, status != 410 { throw .ignoredQuery }
         guard head.byteCount <= Self.maxHeadBytes,
             head.fieldCount + CachedResponse.addedFields <= HeadLimits.maximumFields
         else { throw .tooLarge }

@@ -17,7 +17,8 @@ package final class CacheFill: @unchecked Sendable {
         static func refused(status: UInt16) -> Outcome {
             switch status {
             case 500...: .backendFailed
-            case 304, 412, 416: .uncacheable(replacingWith: nil)
+            case _ where status == 304 || CacheFreshnessRules.concernsOneRequest(status):
+                .uncacheable(replacingWith: nil)
             case _: .uncacheable(replacingWith: status)
             }
         }
@@ -37,6 +38,8 @@ package final class CacheFill: @unchecked Sendable {
     let ignoredCookies: IgnoredNames
     /// Whether the request identified its client. No other request waits for its response, which may be private.
     let isPersonal: Bool
+    /// Whether the backend gets another query than the one in the key.
+    let hasIgnoredParameters: Bool
     /// Whether the response is to come from another node's cache.
     let asksPeer: Bool
     /// Whether earlier responses for the key were unable to serve other requests.
@@ -71,6 +74,7 @@ package final class CacheFill: @unchecked Sendable {
         coding = lookup.coding
         ignoredCookies = lookup.ignoredCookies
         isPersonal = lookup.isPersonal
+        hasIgnoredParameters = lookup.hasIgnoredParameters
         self.asksPeer = asksPeer
         isUnshared = now < entry[unsharedUntilForPersonal: lookup.isPersonal]
         expectedSelector = entry.selections.last?.selector ?? VariantSelector()

@@ -52,8 +52,7 @@ struct CacheFreshnessRules {
         if directives.isPrivate || response.targeted.isPrivate { throw .privateResponse }
         if !directives.isValid || response.targeted.hasNoCache && !response.isTargeted { throw .invalidHeader }
         if response.hasSetCookie, !ignoresSetCookie { throw .setCookie }
-        // 412 and 416 answer the conditions of one request.
-        if status == 412 || status == 416 || directives.mustUnderstand && !Self.isHeuristicallyCacheable(status) {
+        if Self.concernsOneRequest(status) || directives.mustUnderstand && !Self.isHeuristicallyCacheable(status) {
             throw .status
         }
         guard let lifetime = lifetime(of: response, status: status, at: now) else {
@@ -92,6 +91,15 @@ struct CacheFreshnessRules {
             return min(max(date - modified, 0) / 10 * 1000, maxHeuristicLifetime)
         }
         return defaultLifetime > 0 && isCacheableByDefault && !directives.isPresent ? defaultLifetime : nil
+    }
+
+    /// Whether a status answers the headers or the client of one request, and so says nothing about the resource. RFC 6585
+    /// forbids storing 428, 429, 431 and 511. Many servers answer an oversized header with 400.
+    static func concernsOneRequest(_ status: UInt16) -> Bool {
+        switch status {
+        case 400, 408, 411, 412, 413, 416, 417, 421, 425, 428, 429, 431, 511: true
+        case _: false
+        }
     }
 
     /// Whether a response with this status may be cached without explicit freshness information (RFC 9110 section

@@ -12,6 +12,8 @@ package struct CacheLookupRequest {
     var query: UnsafeRawBufferPointer
     /// Whether the route leaves parameters out of `query`.
     package var isQueryFiltered = false
+    /// Whether the backend gets another query than `query`.
+    var hasIgnoredParameters = false
     /// Scratch space of `VariantSelector.maxKeyBytes`.
     var variantBuffer: UnsafeMutableRawBufferPointer
     var coding: ContentCoding?

@@ -1,7 +1,7 @@
 /// Why a response is not stored, or a request does not use the cache.
 package enum CacheRefusal: Error {
     case noStore, privateResponse, setCookie, credentials, vary, noLifetime, expired, status, invalidHeader
-    case tooLarge, memory, partial, backendAddress, compressorsBusy, precondition, request
+    case tooLarge, memory, partial, backendAddress, compressorsBusy, precondition, request, ignoredQuery
 
     /// The `detail` parameter of `Cache-Status`.
     var detail: StaticString {
@@ -22,6 +22,7 @@ package enum CacheRefusal: Error {
         case .compressorsBusy: "compressors-busy"
         case .precondition: "precondition"
         case .request: "request"
+        case .ignoredQuery: "ignored-query"
         }
     }
 }

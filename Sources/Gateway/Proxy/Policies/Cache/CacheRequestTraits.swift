@@ -20,6 +20,8 @@ struct CacheRequestTraits {
     var isRevalidation = false
     /// Whether the request has a condition that only the backend can evaluate (RFC 9111 section 4.3.2).
     var hasPrecondition = false
+    /// Whether a field may make the backend respond as to another method.
+    var overridesMethod = false
 
     fileprivate mutating func add(_ credential: Credential, isInKey: Bool = false) {
         hasCredentials = true
@@ -47,6 +49,8 @@ extension CompiledCachePolicy {
                 let isInKey = keyHeaders.contains { source.equalsIgnoringCase(field.name, $0) }
                 if isInKey, credentialFields.contains(field.name, of: source) { isConsumerInKey = true }
                 if headers.forwards(field, fields) { traits.add(.field(name: field.name), isInKey: isInKey) }
+            } else if methodOverrideFields.contains(field.name, of: source), headers.forwards(field, fields) {
+                traits.overridesMethod = true
             }
         }
         if hasConsumer { traits.add(.consumer, isInKey: isConsumerInKey) }

@@ -38,6 +38,7 @@ extension CachedResponse {
         for var field in parsedFields {
             if field.known == .date { result.hasDate = true }
             if case .notModified = part, head.equalsIgnoringCase(field.name, "content-type") { field.known = .dropped }
+            if case .unsatisfiableRange = part, appliesOnlyToContent(field) { field.known = .dropped }
             field.name.offset &+= shift
             field.value.offset &+= shift
             fields[result.fieldCount] = field
@@ -61,6 +62,13 @@ extension CachedResponse {
         guard let count = output.count else { return nil }
         result.byteCount = count
         return result
+    }
+
+    /// A 416 has no body to decode, and with the content's lifetime, other caches would serve it in place of the content.
+    private func appliesOnlyToContent(_ field: HeaderField) -> Bool {
+        func isNamed(_ name: StaticString) -> Bool { head.equalsIgnoringCase(field.name, name) }
+        return isNamed("cache-control") || isNamed("cdn-cache-control") || isNamed("expires")
+            || isNamed("content-encoding")
     }
 
     private func writeStatus(of part: CachedResponseSelection, upTo end: Int, to output: inout HeadWriter) -> UInt16 {

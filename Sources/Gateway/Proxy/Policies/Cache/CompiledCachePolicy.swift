@@ -18,6 +18,7 @@ struct CompiledCachePolicy {
     let keyHeaders: UnsafeBufferPointer<UnsafeRawBufferPointer>
     /// The request fields that carry a password, token or key, whether or not this route checks them.
     let credentialFields: FieldNameSet
+    let methodOverrideFields: FieldNameSet
     /// The request fields that the gateway adds with a value specific to one client, such as its address.
     let clientSpecificFields: FieldNameSet
     /// Whether the route's `requestHeaders` add a credential that depends on the request.
@@ -32,10 +33,14 @@ struct CompiledCachePolicy {
     /// Compiles the cache policy of a route.
     ///
     /// - Parameters:
+    ///   - path: The path of the route that the policy is for.
     ///   - targets: The indices of the route's upstreams in `RoutingTable.targets`.
     ///   - providers: All configured auth providers.
-    init(_ policy: CachePolicy, of route: Route, targets: [Int32], providers: [AuthProvider], in arena: MemoryArena) {
-        routeHash = Self.hash(of: route, policy)
+    init(
+        _ policy: CachePolicy, of route: Route, path: String, targets: [Int32], providers: [AuthProvider],
+        in arena: MemoryArena
+    ) {
+        routeHash = Self.hash(of: route, path: path, policy)
         self.targets = arena.copy(
             zip(route.upstreams, targets).map { Target(index: $1, hash: StableHash.hash($0)) })
         maxObjectBytes = policy.objectBytes
@@ -46,6 +51,8 @@ struct CompiledCachePolicy {
             ["authorization", "apikey", "x-api-key"]
             + providers.compactMap { if case .key(let header) = $0.kind { header.lowercased() } else { nil } }
         credentialFields = FieldNameSet(credentials, in: arena)
+        methodOverrideFields = FieldNameSet(
+            ["x-http-method-override", "x-http-method", "x-method-override"], in: arena)
         keyIncludesConsumer = keyNames.contains(where: credentials.contains)
         let added = route.behavior.requestHeaders.lines
         let clientVariables: [Template.Part] = [.variable(.client), .variable(.consumer), .variable(.requestId)]
@@ -70,7 +77,7 @@ struct CompiledCachePolicy {
     /// Hashes the route settings that shape a cached response, so that responses stored under other settings are not
     /// served. Nodes compare the result when they fetch from each other's caches, so it must not depend on the names of
     /// Swift types.
-    private static func hash(of route: Route, _ policy: CachePolicy) -> UInt64 {
+    private static func hash(of route: Route, path: String, _ policy: CachePolicy) -> UInt64 {
         func words(of lines: [HeaderLine]) -> [[String]] {
             lines.map { line in
                 [line.name]
@@ -92,11 +99,14 @@ struct CompiledCachePolicy {
         let compression = behavior.compression.map {
             "\($0.encodings.map(\.rawValue)) \($0.types) \($0.minimumBytes) \(text(of: behavior.responseHeaders))"
         }
+        // The path decides what a rewrite replaces and what its parameters are, and a route's name does not reveal it.
+        let match = "\(path) \(route.pathType == .exact)"
+        let replacedStatuses = behavior.errors.filter(\.replacesBackendErrors).map(\.statuses)
         return StableHash.hash(
             "\(route.label) \(words(of: paths)) \([rewrite.host]) \(text(of: behavior.requestHeaders)) "
                 + "\(policy.key.query) \(policy.key.ignoreQuery) \(policy.key.headers) \(policy.ignoreCookies == .all) "
                 + "\(policy.ignoreCookies.names) \(policy.ignoreSetCookie) \(policy.lifetime.count) "
-                + "\(policy.heuristicLifetime.count) \(compression ?? "")")
+                + "\(policy.heuristicLifetime.count) \(compression ?? "") \(match) \(replacedStatuses)")
     }
 
     var filtersQuery: Bool { !keyIncludesQuery || !ignoredParameters.isEmpty }

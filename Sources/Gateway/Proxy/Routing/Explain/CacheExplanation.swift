@@ -20,6 +20,7 @@ enum CacheExplanation {
         let headers = BackendRequestHeaders(head, of: source, context, .none, edits, headBuffer: buffer)
         let traits = rules.traits(of: headers, request.fields, hasConsumer: edits.consumer != nil)
         if traits.hasPrecondition { return ["not used for a request with If-Match or If-Unmodified-Since"] }
+        if traits.overridesMethod { return ["not used for a request with a header that overrides its method"] }
         if let name = rules.keyHeaders.first(where: { rules.isClientSpecific($0, edits.plan.pointee.access?.pointee) })
         {
             return ["nothing is stored, because key.headers names \(text(name)), which gwnode sets for each client"]

@@ -36,6 +36,7 @@ extension Worker where E: ~Copyable {
         var headers = backendHeaders(parsed, request)
         let traits = rules.traits(of: headers, fields, hasConsumer: consumer != nil)
         if traits.hasPrecondition { throw .precondition }
+        if traits.overridesMethod { throw .request }
         // Build the keys in `scratch.response`, because `headers` uses `scratch.head` and `scratch.lines`.
         let space = scratch.response[LocalResponseWriter.headCapacity...]
         let (key, query) = try rules.writeKey(
@@ -47,6 +48,8 @@ extension Worker where E: ~Copyable {
             variantBuffer: UnsafeMutableRawBufferPointer(rebasing: space.suffix(VariantSelector.maxKeyBytes)))
         let waitDeadline = request.pointee.startedAt + CacheFill.lockTimeout
         lookup.isQueryFiltered = rules.filtersQuery
+        lookup.hasIgnoredParameters =
+            rules.filtersQuery && variables.hasQuery && (query.isEmpty || query.count != variables.query.count)
         lookup.coding = request.pointee.response.coding
         lookup.ignoredCookies = rules.ignoredCookies
         lookup.isPersonal = traits.personalCredential != nil

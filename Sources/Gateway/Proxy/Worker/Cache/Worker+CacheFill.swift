@@ -40,7 +40,7 @@ extension Worker where E: ~Copyable {
     func cacheAdmission(of request: UnsafeMutablePointer<Request>) -> CacheAdmission? {
         guard let fill = cacheContexts[request].pointee.fill, let plan = request.pointee.plan else { return nil }
         return CacheAdmission(
-            fill.takeUnretainedValue(), plan, backend: request.pointee.backend?.pointee.address.socketAddress, at: now)
+            fill.takeUnretainedValue(), plan, backend: request.pointee.backend?.pointee.address, at: now)
     }
 
     /// Admits a complete response that `request` has received, and reserves the memory for its body.

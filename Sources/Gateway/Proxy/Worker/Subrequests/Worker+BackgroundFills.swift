@@ -58,7 +58,7 @@ extension Worker where E: ~Copyable {
         let (plan, status) = (background.plan, head.traits.status)
         guard
             let admission = CacheAdmission(
-                background.fill, plan, backend: request.pointee.backend?.pointee.address.socketAddress, at: now)
+                background.fill, plan, backend: request.pointee.backend?.pointee.address, at: now)
         else { return false }
         var outcome = CacheFill.Outcome.refused(status: status)
         if status == 304, let stale = background.stale, stale.hasValidators {

@@ -1,3 +1,4 @@
+import Glibc
 import Model
 import Posix
 import Proxy
@@ -43,6 +44,29 @@ import Testing
         try other.synchronize()
         #expect(!other.pendingFrames.contains { $0.kind == .reset })
         #expect(gateway.failures(backend.address) == 0 && gateway.avoidance(backend.address) == nil)
+    }
+
+    @Test func busyBackendWithAFullReceiveBufferKeepsItsConnection() throws {
+        let count = 8 << 20
+        let backend = try TestBackend { socket, _ in
+            let peer = try HTTP2TestPeer(serving: socket, settings: HTTP2TestPeer.setting(4, 1 << 30))
+            peer.sendsWindowUpdates = false
+            try peer.send(Frame(.windowUpdate, Frame.number(1 << 30)))
+            let head = try peer.next(.headers)
+            // The backend computes for many periods of `pingTimeout`, in which TCP has no room for the upload.
+            usleep(2_000_000)
+            while try !peer.next(.data).endsStream {}
+            try peer.respond(HTTP2TestPeer.Request(stream: head.stream, fields: try peer.inflate(head)), "done")
+            _ = try socket.readToEnd()
+        }
+        let gateway = try TestGateway.http2(backend) {
+            $0.upstreams[0].http2 = BackendHTTP2Settings(
+                pingInterval: .milliseconds(100), pingTimeout: .milliseconds(100))
+        }
+        let client = try gateway.connect()
+        try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: \(count)\r\n\r\n")
+        try client.send(repeating: 0, count: count)
+        #expect(try client.readMessage().text == "done")
     }
 
     @Test func longCookiesArriveInFieldsThatServersAccept() throws {

@@ -69,6 +69,24 @@ import Testing
         #expect(try client.readMessage().text == "done")
     }
 
+    @Test func uploadThatTheBackendHoldsUpIsNotTheClientsFault() throws {
+        let backend = try TestBackend { socket, backend in
+            let peer = try HTTP2TestPeer(serving: socket, settings: HTTP2TestPeer.setting(4, 0))
+            _ = try peer.next(.headers)
+            backend.release()
+            _ = try socket.readToEnd()
+        }
+        let gateway = try TestGateway.http2(backend) {
+            $0.clients.timeouts.requestBody = .seconds(1)
+            $0.upstreams[0].timeouts.response = .seconds(2)
+        }
+        let client = try gateway.connect()
+        try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 3\r\n\r\n1")
+        _ = backend.waitForRelease()
+        try client.send("2")
+        #expect(try client.readMessage().status == 504)
+    }
+
     @Test func longCookiesArriveInFieldsThatServersAccept() throws {
         let backend = try Self.backend()
         let gateway = try TestGateway.http2(backend)

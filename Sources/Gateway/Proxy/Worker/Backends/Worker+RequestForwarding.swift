@@ -53,9 +53,14 @@ extension Worker where E: ~Copyable {
             return
         }
         guard canSendBody(to: request.pointee.backendConnection) else {
-            // These request body bytes were requested for a backend that has failed since. Put them back until the next
-            // backend is connected.
+            // These request body bytes were requested for a backend that has failed since, or whose HTTP/2 stream has
+            // turned out to be blocked. Put them back. It is now the backend's turn, so its timeout applies.
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
+            let slot = request.pointee.backendConnection
+            if engine.unsentBytes(slot) > 0 {
+                if request.pointee.timer == .requestBody { request.pointee.timer = .none }
+                updateResponseTimer(slot, backendConnections[slot], request)
+            }
             return
         }
         stopAwaitingContinue(request)

@@ -116,7 +116,12 @@ class Grpclib:
         async def steps(stream: Any) -> None:  # noqa: ANN401
             for message in MESSAGES:
                 await stream.send_message(message)
-                assert await stream.recv_message() == message
+                reply = await stream.recv_message()
+                if reply is None:
+                    # The call has ended early, and its trailers say why.
+                    await stream.end()
+                    await stream.recv_trailing_metadata()
+                assert reply == message
             await stream.cancel()
 
         self.run("Talk", steps)

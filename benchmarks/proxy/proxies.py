@@ -50,6 +50,7 @@ def start_backend(directory, address=None):
     listen = f"listen {address}:{port} backlog=4096; " if address else ""
     # From memory, as an application answers. A file's bytes would come in a segment of their own behind the head.
     body = (f"{listen}root {directory}/www; location = / {{ return 200 \"{line}\"; }} "
+            f"location /users/ {{ return 200 \"{line}\"; }} "
             f"set $part \"{line * 16}\"; location = /10k {{ return 200 $part$part$part$part$part; }}")
     # A service of gRPC. Its answer is a file, as it has zeros, and nginx gives those out for GET alone.
     open(f"{directory}/www/answer", "wb").write(bytes([0, 0, 0, 0, 16]) + b"0123456789abcdef")

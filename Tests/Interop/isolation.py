@@ -142,6 +142,7 @@ def results_during(trouble: Callable[[Client], None], port: int) -> Counter[str]
             client = Client(stack, port)
             client.echo()
             trouble(client)
+            # This is the duration of the load, during which nothing may fail. There is no event to wait for.
             time.sleep(SECONDS)
         finally:
             finished.set()

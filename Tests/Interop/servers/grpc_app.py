@@ -8,6 +8,7 @@ import grpc
 
 
 async def echo(message: bytes, _context: object) -> bytes:
+    # The latency keeps calls in flight while another client makes trouble.
     await asyncio.sleep(0.1)
     return message
 

@@ -17,8 +17,9 @@ func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
             check("\(reparsed)" == "\(outcome)", "in pieces \(reparsed), at once \(outcome)")
         }
         guard case .complete(let head) = outcome else { return }
-        checkForwarded(head, method, source)
+        // This comes first, because parsing the forwarded head overwrites `fields`.
         for index in 0..<head.fieldCount { checkAsCachingField(fields[index].value, source) }
+        checkForwarded(head, method, source)
         checkBody(
             UnsafeMutableRawBufferPointer(rebasing: message[head.byteCount...]), head.traits.framing, from: .backend)
     }

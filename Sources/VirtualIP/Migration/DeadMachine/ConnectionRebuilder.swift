@@ -4,7 +4,7 @@ import Synchronization
 
 /// Stores the connection records that other nodes share, and rebuilds those connections when a machine dies and this
 /// node takes over its addresses (see `ConnectionRebuildStateMachine`). Runs on a dedicated thread.
-final class ConnectionRebuilder: Sendable {
+package final class ConnectionRebuilder: Sendable {
     private enum Message: Sendable {
         case shared([UInt8], NodeID)
         case moved(ConnectionMigrationOffer, NodeID)
@@ -29,11 +29,12 @@ final class ConnectionRebuilder: Sendable {
     /// The connections whose clients are being reset, copied from the rebuild thread after each loop iteration so that
     /// other threads can read them.
     private let resetSchedule = Lock(ConnectionResetSchedule())
-    /// The arguments of the previous `turn` call, so that only changes are posted to the rebuild thread. Used only by
-    /// the consensus thread.
+    /// The arguments of the previous `turn` call, so that only changes are posted to the rebuild thread.
     private let lastTurn = Lock((isLeaderless: false, held: [IPAddress]()))
 
-    init(_ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats)
+    package init(
+        _ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats
+    )
         throws(SystemError)
     {
         self.host = host
@@ -44,11 +45,11 @@ final class ConnectionRebuilder: Sendable {
         thread.withLock { $0 = started }
     }
 
-    func handleSharedRecords(_ records: [UInt8], by node: NodeID) { mailbox.post(.shared(records, node)) }
+    package func handleSharedRecords(_ records: [UInt8], by node: NodeID) { mailbox.post(.shared(records, node)) }
 
     /// Handles the client connections that `node` offers in a planned move of virtual addresses. They need not be
     /// rebuilt, and the clients of those that it leaves behind must be reset.
-    func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) { mailbox.post(.moved(offer, node)) }
+    package func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) { mailbox.post(.moved(offer, node)) }
 
     /// Passes the encoded list of client connections that `node` has dropped to the rebuild thread. It resets the
     /// clients of those whose virtual address this node holds but which do not exist here.
@@ -76,7 +77,7 @@ final class ConnectionRebuilder: Sendable {
 
     /// Tells the rebuild thread which virtual addresses this node holds, and whether it is campaigning for leadership
     /// and so may soon inherit a dead machine's connections. Call it on the consensus thread.
-    func turn(held: [IPAddress], isLeaderless: Bool) {
+    package func turn(held: [IPAddress], isLeaderless: Bool) {
         lastTurn.withLock { lastTurn in
             if isLeaderless, !lastTurn.isLeaderless { mailbox.post(.leaderless) }
             if held != lastTurn.held { mailbox.post(.held(Set(held))) }
@@ -90,7 +91,7 @@ final class ConnectionRebuilder: Sendable {
         resetSchedule.withLock { $0 }.pending(to: addresses)
     }
 
-    func stop() {
+    package func stop() {
         mailbox.post(blocking: .stop)
         thread.withLock { $0.take() }?.join()
     }
@@ -101,7 +102,7 @@ final class ConnectionRebuilder: Sendable {
             mailbox.wait(until: state.nextDeadline ?? .distantFuture)
             for message in mailbox.drain() {
                 switch message {
-                case .shared(let records, let node): state.handleSharedRecords(records, by: node)
+                case .shared(let records, let node): abandon(state.handleSharedRecords(records, by: node), for: node)
                 case .moved(let offer, let node): state.handleOffer(offer, by: node)
                 case .abandoned(let records, let node): state.handleAbandonedRecords(records, by: node)
                 case .handedOver(let records, let nextHolder): state.store(records, from: nextHolder)
@@ -115,6 +116,24 @@ final class ConnectionRebuilder: Sendable {
             }
             state.turn()
             resetSchedule.withLock { $0 = state.resetter.schedule }
+        }
+    }
+
+    /// Drops the local connections to virtual addresses that `node` now holds, and sends it their 4-tuples so that it
+    /// can reset their clients. It would not otherwise know of new connections, or of those that were busy during a
+    /// move.
+    private func abandon(_ conceded: Set<IPAddress>, for node: NodeID) {
+        if conceded.isEmpty { return }
+        let flows = SocketDiagnostics.knownFlows(to: conceded)
+        // This thread may lag so far behind that an address has already returned, with connections that must stay. The
+        // lock makes sure that the workers drop the old connections before they can adopt any that return later.
+        let addresses = lastTurn.withLock { lastTurn in
+            let addresses = conceded.subtracting(lastTurn.held)
+            if !addresses.isEmpty { host.abandon(addresses) }
+            return addresses
+        }
+        for records in ConnectionRebuildRecordBatch.batches(of: flows.filter { addresses.contains($0.local.ip) }) {
+            host.send(.abandoned(records.encoded()), to: [node])
         }
     }
 }

@@ -28,10 +28,11 @@ struct ConnectionRebuilderState: ~Copyable {
         stats.setKnown(connections.idleCount)
     }
 
-    mutating func handleSharedRecords(_ bytes: [UInt8], by node: NodeID) {
+    /// Stores the records, and returns the addresses that this node has lost to `node` and may still have connections to.
+    mutating func handleSharedRecords(_ bytes: [UInt8], by node: NodeID) -> Set<IPAddress> {
         let records = decodeRecords(bytes, from: node)
         store(records, from: node)
-        abandon(ownership.concede(records.lazy.map(\.local.ip)), for: node)
+        return ownership.concede(records.lazy.map(\.local.ip))
     }
 
     mutating func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) {
@@ -89,17 +90,6 @@ struct ConnectionRebuilderState: ~Copyable {
     private mutating func resetClients(_ records: [ConnectionRebuildRecord]) {
         resetFilter?.allowResets()
         resetter.add(records)
-    }
-
-    /// Drops the local connections to virtual addresses that `node` now holds, and sends it their 4-tuples so that it
-    /// can reset their clients. It would not otherwise know of new connections, or of those that were busy during a
-    /// move.
-    private func abandon(_ addresses: Set<IPAddress>, for node: NodeID) {
-        if addresses.isEmpty { return }
-        for records in ConnectionRebuildRecordBatch.batches(of: SocketDiagnostics.knownFlows(to: addresses)) {
-            host.send(.abandoned(records.encoded()), to: [node])
-        }
-        host.abandon(addresses)
     }
 
     private mutating func rebuild(_ records: [ConnectionRebuildRecord]) {

@@ -61,6 +61,19 @@ extension Schema where Value == AdminSocketPermissions {
         make: AdminSocketPermissions.init)
 }
 
+extension Schema where Value == RemoteAdminSettings {
+    static let remoteAdmin = object(
+        .required("address", .socketAddress, "Address and port to listen on. Do not use a virtual address."),
+        .optional(
+            "certificate", .filePath,
+            "File with your own certificate chain, such as one that browsers trust. Default: the node's certificate."),
+        .optional("key", .filePath, "File with the private key for certificate."),
+        make: RemoteAdminSettings.init
+    ).rule(
+        at: "certificate", { ($0.certificate == nil) == ($0.key == nil) },
+        message: "certificate and key belong together", hint: "set both or neither")
+}
+
 extension Schema where Value == UInt32 {
     fileprivate static var fileMode: Schema {
         let expected = "three octal digits such as \"660\""

@@ -27,6 +27,10 @@ extension NodeConfiguration {
         if case .unix(let socket) = configuration.admin {
             configuration.admin = .unix(path: resolve(socket, relativeTo: file))
         }
+        if let remote = configuration.remoteAdmin {
+            configuration.remoteAdmin?.certificate = remote.certificate.map { resolve($0, relativeTo: file) }
+            configuration.remoteAdmin?.key = remote.key.map { resolve($0, relativeTo: file) }
+        }
         if let files = configuration.certificate {
             configuration.certificate = NodeCertificateFiles(
                 authority: resolve(files.authority, relativeTo: file),
@@ -61,6 +65,7 @@ extension NodeConfiguration {
             "adminTls", .boolean, default: false,
             "Serve the admin API over TLS 1.3 and require a node or operator certificate "
                 + "from the cluster's CA. Needs nodeCertificate. Use the same value on every node."),
+        remoteAdminField,
         .required(
             "peers", .array(of: .peer, count: 1...maximumPeers),
             "All voters of the cluster, including this node. Use the same list on every node."),
@@ -123,6 +128,14 @@ extension NodeConfiguration {
             message: "the admin API uses a Unix socket, which file permissions protect", hint: "remove it"
         )
         .rule(
+            at: "remoteAdmin", { $0.remoteAdmin == nil || $0.remoteAdmin?.certificate != nil || $0.certificate != nil },
+            message: "needs a certificate", hint: "set nodeCertificate, or certificate and key here"
+        )
+        .rule(
+            at: "remoteAdmin", { $0.remoteAdmin == nil || $0.remoteAdmin?.address != $0.admin.numericAddress },
+            message: "the same address as admin", hint: "use another port, or a Unix socket for admin"
+        )
+        .rule(
             at: "adminSocket",
             { node in
                 switch node.admin {
@@ -146,6 +159,11 @@ extension NodeConfiguration {
 
     private static let adminSocketField: SchemaField<AdminSocketPermissions?> = .optional(
         "adminSocket", .adminSocket, "Permissions of the admin API's Unix socket.")
+
+    private static let remoteAdminField: SchemaField<RemoteAdminSettings?> = .optional(
+        "remoteAdmin", .remoteAdmin,
+        "Second listener of the admin API, for other machines. It uses TLS and admits only the tokens of "
+            + "`gwnode tokens create`.")
 
     private static let bufferingField: SchemaField<NodeBufferingSettings> = .optional(
         "buffering", .nodeBuffering, default: .standard, "Memory and disk space for the bodies that routes buffer.")
@@ -197,7 +215,8 @@ extension NodeConfiguration {
 
     private static func assemble(
         cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress], admin: AdminAddress,
-        adminSocket: AdminSocketPermissions?, adminToken: String?, adminTLS: Bool, peers: [Peer], join: Bool,
+        adminSocket: AdminSocketPermissions?, adminToken: String?, adminTLS: Bool, remoteAdmin: RemoteAdminSettings?,
+        peers: [Peer], join: Bool,
         certificate: NodeCertificateFiles?, encryptionKey: String?,
         virtualAddress: VirtualIPProviderSettings,
         timing: FailoverTimingProfile, moveTimeout: Nanoseconds, upgradeTimeout: Nanoseconds, movesConnections: Bool,
@@ -209,7 +228,7 @@ extension NodeConfiguration {
     ) -> NodeConfiguration {
         NodeConfiguration(
             cluster: cluster, node: node, dataDirectory: dataDirectory, listen: listen, admin: admin,
-            adminSocket: adminSocket ?? .standard, adminToken: adminToken, adminTLS: adminTLS,
+            adminSocket: adminSocket ?? .standard, adminToken: adminToken, adminTLS: adminTLS, remoteAdmin: remoteAdmin,
             peers: peers.sorted { $0.id < $1.id },
             join: join,
             certificate: certificate, encryptionKey: encryptionKey, virtualAddress: virtualAddress, timing: timing,

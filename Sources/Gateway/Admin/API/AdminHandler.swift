@@ -1,3 +1,4 @@
+import Model
 import Posix
 import State
 
@@ -38,8 +39,7 @@ package struct AdminHandler: Sendable {
         do throws(ParsedAdminOperation.Rejection) {
             serve(
                 try ParsedAdminOperation.parse(request, allowedHosts: allowedHosts, token: token),
-                author: request.author,
-                respond)
+                by: AdminPrincipal(author: request.author, grant: .role(.admin)), respond)
         } catch {
             respond(error.response)
         }
@@ -50,8 +50,10 @@ package struct AdminHandler: Sendable {
     package func flush() { services.flush() }
 
     private func serve(
-        _ action: ParsedAdminOperation, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
+        _ action: ParsedAdminOperation, by principal: AdminPrincipal,
+        _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
+        let author = principal.author
         switch action {
         case .document: respond(.json(OpenAPIDocument.make(version: services.node().version)))
         case .version: respond(.json(VersionDocument(services.node())))

@@ -38,6 +38,7 @@ extension NodeConfiguration {
         let log: String? = if case .file(let path) = accessLog?.destination { path } else { nil }
         return FileRootPolicy(
             allowed: fileRoots,
-            secrets: [dataDirectory, adminToken, encryptionKey, certificate?.key, gatewayFile, log].compactMap(\.self))
+            secrets: [dataDirectory, adminToken, encryptionKey, certificate?.key, remoteAdmin?.key, gatewayFile, log]
+                .compactMap(\.self))
     }
 }

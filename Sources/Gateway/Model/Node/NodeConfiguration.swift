@@ -24,6 +24,8 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// Whether the admin API requires TLS with a client certificate from the cluster's CA. This needs `certificate` to
     /// be set.
     package var adminTLS: Bool
+    /// The admin API's listener for other machines, if any. The paths are resolved like `dataDirectory`.
+    package var remoteAdmin: RemoteAdminSettings?
     /// All voters of the cluster, including this node, sorted by ID.
     package var peers: [Peer]
     /// Whether this node, instead of bootstrapping a cluster, waits for `gwnode members add` to add it to a running
@@ -98,7 +100,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     package init(
         cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress] = [:],
         admin: AdminAddress, adminSocket: AdminSocketPermissions = .standard, adminToken: String? = nil,
-        adminTLS: Bool = false, peers: [Peer],
+        adminTLS: Bool = false, remoteAdmin: RemoteAdminSettings? = nil, peers: [Peer],
         join: Bool = false, certificate: NodeCertificateFiles? = nil, encryptionKey: String? = nil,
         virtualAddress: VirtualIPProviderSettings = .none, timing: FailoverTimingProfile = .lan,
         moveTimeout: Nanoseconds = Self.defaultMoveTimeout,
@@ -118,6 +120,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.adminSocket = adminSocket
         self.adminToken = adminToken
         self.adminTLS = adminTLS
+        self.remoteAdmin = remoteAdmin
         self.peers = peers
         self.join = join
         self.certificate = certificate

@@ -71,9 +71,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         }
     }
 
-    /// Whether the operation is served without a token. This applies to the liveness and readiness probes, which reveal
-    /// nothing about the cluster, and to the dashboard page, which prompts for the token.
-    package var isPublic: Bool { self == .getDashboard || self == .getLiveness || self == .getReadiness }
+    package var isPublic: Bool { requiredAccess == .none }
 
     /// Returns the operation that matches the request's method and path, with the path parameters. Throws a 404 or 405
     /// response if none matches.

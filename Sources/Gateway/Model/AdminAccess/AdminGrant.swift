@@ -1,0 +1,52 @@
+/// What a client of the admin API is for. The raw value is the keyword of `gwnode tokens create --role`.
+package enum AdminRole: String, CaseIterable, Sendable {
+    case read, register, operate, configure, admin
+
+    /// Returns whether this role may do everything that `other` may. A registration sends traffic to a new address, so
+    /// `operate` does not include `register`.
+    package func includes(_ other: AdminRole) -> Bool {
+        switch self {
+        case .read, .register: other == self
+        case .operate: other == .operate || other == .read
+        case .configure: other != .admin
+        case .admin: true
+        }
+    }
+}
+
+/// The rights of a client of the admin API.
+package enum AdminGrant: Equatable, Sendable {
+    case role(AdminRole)
+    /// The role `register`, for these upstreams only.
+    case upstreams([String])
+    /// The role `configure`, for these parts of the configuration only.
+    case parts([String])
+
+    package var role: AdminRole {
+        switch self {
+        case .role(let role): role
+        case .upstreams: .register
+        case .parts: .configure
+        }
+    }
+
+    /// The parts to which the grant is limited, or nil if it is not limited to parts.
+    package var parts: [String]? {
+        if case .parts(let names) = self { names } else { nil }
+    }
+
+    /// The upstreams to which the grant is limited, or nil if it is not limited to upstreams.
+    package var upstreams: [String]? {
+        if case .upstreams(let names) = self { names } else { nil }
+    }
+}
+
+extension AdminGrant: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .role(let role): "role \(role)"
+        case .upstreams(let names): "role \(role) for upstream \(names.joined(separator: ", "))"
+        case .parts(let names): "role \(role) for part \(names.joined(separator: ", "))"
+        }
+    }
+}

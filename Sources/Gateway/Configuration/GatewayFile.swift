@@ -26,6 +26,7 @@ extension GatewayConfiguration {
             "spreadVirtualAddresses", .boolean, default: false,
             "Distribute the virtual addresses across the nodes so that each carries traffic. Each address is still "
                 + "held by one node at a time. If a node fails, the leader takes over its addresses."),
+        .withoutQuorum,
         .required(
             "listeners", .array(of: .listener, count: 1...Limit.listeners),
             "Ports that serve clients, on the virtual addresses and on each node's own addresses."
@@ -40,12 +41,15 @@ extension GatewayConfiguration {
         .optional(
             "tracing", .tracing, default: .standard,
             "Request IDs and W3C Trace Context."),
-        make: { addresses, spreads, listeners, _, limits, providers, _, defaults, routes, upstreams, clients, tracing in
+        make: {
+            addresses, spreads, withoutQuorum, listeners, _, limits, providers, _, defaults, routes, upstreams, clients,
+            tracing in
             var gateway = GatewayConfiguration(
                 virtualAddresses: addresses, spreadsAddresses: spreads, listeners: listeners, routes: routes,
                 upstreams: upstreams.withDistinctStickyCookies
                     + GatewayConfiguration.upstreams(namedByAddressIn: routes), clients: clients,
                 tracing: tracing, rateLimits: limits, authProviders: providers)
+            gateway.withoutQuorum = withoutQuorum
             gateway.unmatchedBehavior = defaults.behavior.forUnmatchedRequests
             return gateway
         }
@@ -54,6 +58,9 @@ extension GatewayConfiguration {
     ).rule(
         at: "spreadVirtualAddresses", { !$0.spreadsAddresses || $0.virtualAddresses.count > 1 },
         message: "needs at least two virtual addresses", hint: "add addresses, or remove it"
+    ).rule(
+        at: "withoutQuorum", { $0.withoutQuorum == .release || !$0.virtualAddresses.isEmpty },
+        message: "there is no virtual address to hold", hint: "add virtualAddresses, or remove it"
     ).rule(
         at: "listeners",
         { gateway in

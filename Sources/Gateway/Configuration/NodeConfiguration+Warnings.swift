@@ -7,7 +7,10 @@ extension NodeConfiguration {
     package var warnings: [String] {
         guard !join, peers.count.isMultiple(of: 2) else { return [] }
         if peers.count == 2 {
-            return ["peers: a cluster of 2 voters needs both of them, so no failover is possible; use 1, 3, 5 or 7"]
+            return [
+                "peers: a cluster of 2 voters needs both for every change, and fails over only with "
+                    + "withoutQuorum: \"hold\" in the gateway file; a third voter can be a witness"
+            ]
         }
         return ["peers: \(peers.count) voters tolerate no more failures than \(peers.count - 1); use 1, 3, 5 or 7"]
     }
@@ -36,7 +39,7 @@ extension NodeConfiguration {
     package func conflicts(with gateway: GatewayConfiguration) -> [String] {
         unknownListeners(of: gateway) + unusableVirtualAddresses(of: gateway)
             + gateway.listeners.flatMap { conflicts(of: $0, with: gateway.virtualAddresses) }
-            + refusedFileRoots(of: gateway)
+            + refusedFileRoots(of: gateway) + withoutQuorumConflicts(with: gateway)
     }
 
     private func unknownListeners(of gateway: GatewayConfiguration) -> [String] {

@@ -80,6 +80,7 @@ extension NodeConfiguration {
         encryptionKeyField,
         .optional(
             "virtualAddress", .virtualAddressProvider, default: .none, "How this node holds the virtual addresses."),
+        witnessField,
         .optional(
             "timing", .choice, default: FailoverTimingProfile.lan,
             "Failure detection timing; use the same on every node. \"lan\": one network. \"fast\": needs real-time "
@@ -150,6 +151,11 @@ extension NodeConfiguration {
     package static let schema: Schema<NodeConfiguration> =
         withAdminRules
         .rule(
+            at: "witness", { !$0.isWitness || ($0.virtualAddress == .none && $0.listen.isEmpty) },
+            message: "a witness holds no virtual address and serves no clients",
+            hint: "remove virtualAddress and listen"
+        )
+        .rule(
             at: "node", { $0.localPeer?.name ?? $0.node.name == $0.node.name },
             message: "the peer with this id has another name", hint: "use the same id and name here and among the peers"
         )
@@ -164,6 +170,10 @@ extension NodeConfiguration {
         "remoteAdmin", .remoteAdmin,
         "Second listener of the admin API, for other machines. It uses TLS and admits only the tokens of "
             + "`gwnode tokens create`.")
+
+    private static let witnessField: SchemaField<Bool> = .optional(
+        "witness", .boolean, default: false,
+        "Only vote: serve no clients, hold no virtual address, and pass leadership on immediately.")
 
     private static let bufferingField: SchemaField<NodeBufferingSettings> = .optional(
         "buffering", .nodeBuffering, default: .standard, "Memory and disk space for the bodies that routes buffer.")
@@ -218,7 +228,7 @@ extension NodeConfiguration {
         adminSocket: AdminSocketPermissions?, adminToken: String?, adminTLS: Bool, remoteAdmin: RemoteAdminSettings?,
         peers: [Peer], join: Bool,
         certificate: NodeCertificateFiles?, encryptionKey: String?,
-        virtualAddress: VirtualIPProviderSettings,
+        virtualAddress: VirtualIPProviderSettings, isWitness: Bool,
         timing: FailoverTimingProfile, moveTimeout: Nanoseconds, upgradeTimeout: Nanoseconds, movesConnections: Bool,
         rebuildsConnections: Bool,
         gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits,
@@ -231,7 +241,8 @@ extension NodeConfiguration {
             adminSocket: adminSocket ?? .standard, adminToken: adminToken, adminTLS: adminTLS, remoteAdmin: remoteAdmin,
             peers: peers.sorted { $0.id < $1.id },
             join: join,
-            certificate: certificate, encryptionKey: encryptionKey, virtualAddress: virtualAddress, timing: timing,
+            certificate: certificate, encryptionKey: encryptionKey, virtualAddress: virtualAddress,
+            isWitness: isWitness, timing: timing,
             moveTimeout: moveTimeout,
             upgradeTimeout: upgradeTimeout, movesConnections: movesConnections,
             rebuildsConnections: rebuildsConnections, gatewayFile: gatewayFile,

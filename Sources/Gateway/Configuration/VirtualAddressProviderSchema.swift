@@ -8,7 +8,7 @@ extension VirtualIPProviderSettings {
     fileprivate var text: String {
         switch self {
         case .loopback: "{ provider: \"loopback\" }"
-        case .netlink(let interface): "{ provider: \"netlink\", interface: \"\(interface)\" }"
+        case .netlink(let interface, _): "{ provider: \"netlink\", interface: \"\(interface)\" }"
         case .exec(let hook): "{ provider: \"exec\", command: \"\(hook.command)\" }"
         case .none: "{ provider: \"none\" }"
         }
@@ -29,7 +29,7 @@ extension Schema where Value == VirtualIPProviderSettings {
     ) { provider in
         switch provider {
         case .loopback: object(providerField, make: { _ in .loopback })
-        case .netlink: object(providerField, interface, make: { .netlink(interface: $1) })
+        case .netlink: object(providerField, interface, probe, make: { .netlink(interface: $1, probe: $2) })
         case .exec:
             object(
                 providerField, command, timeout, statusInterval,
@@ -64,6 +64,17 @@ extension Schema where Value == VirtualIPProviderSettings {
         .optional(
             "statusInterval", .duration(from: .milliseconds(100), to: .seconds(60)), default: .seconds(2),
             "Time between two status checks of a held address.")
+    }
+
+    private static var probe: SchemaField<[IPAddress]> {
+        let neighbour = Schema<IPAddress>.ipAddress.distinct().rule(
+            { !$0.isUnspecified && !$0.isMulticast && !$0.isLoopback },
+            message: "not the address of another machine", hint: "use the address of a router on the nodes' network")
+        return .optional(
+            "probe", .array(of: neighbour, count: 0...4), default: [],
+            "Routers on the network of the virtual addresses. Without a quorum, this node holds an address only while "
+                + "one of them answers ARP or neighbour discovery. Default: the interface's default gateways."
+        ).example("[\"192.0.2.1\"]")
     }
 
     private static var interface: SchemaField<String> {

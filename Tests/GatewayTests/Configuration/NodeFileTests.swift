@@ -172,7 +172,10 @@ private func problems(in text: String) -> [String] {
         let two = "[{id: 1, name: 'gw1', raft: 'a:1', admin: 'a:2'}, {id: 2, name: 'gw2', raft: 'b:1', admin: 'b:2'}]"
         #expect(
             try read(file(peers: two)).warnings
-                == ["peers: a cluster of 2 voters needs both of them, so no failover is possible; use 1, 3, 5 or 7"])
+                == [
+                    "peers: a cluster of 2 voters needs both for every change, and fails over only with "
+                        + "withoutQuorum: \"hold\" in the gateway file; a third voter can be a witness"
+                ])
         #expect(try read(file()).warnings == [])
     }
 

@@ -76,7 +76,7 @@ extension VirtualIPProviderSettings {
         switch self {
         case .loopback: "loopback"
         case .none: "none"
-        case .netlink(let interface): "netlink(interface: \(interface.debugDescription))"
+        case .netlink(let interface, _): "netlink(interface: \(interface.debugDescription))"
         case .exec(let hook):
             "exec(VirtualIP.AddressHook(command: \(hook.command.debugDescription), "
                 + "limits: VirtualIP.HookSequence.Limits(timeout: \(hook.limits.timeout), "

@@ -12,6 +12,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package var virtualAddresses: [IPAddress]
     /// Whether the virtual addresses are distributed across the nodes. Each address is still held by only one node.
     package var spreadsAddresses: Bool
+    package var withoutQuorum = WithoutQuorumPolicy.release
     /// The ports that serve clients. There is at least one listener, and listener names and ports are unique.
     package var listeners: [Listener]
     /// The routes in file order, which only decides between equally specific ones; see `Route`.

@@ -38,6 +38,8 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// If nil, a file in the data directory is used.
     package var encryptionKey: String?
     package var virtualAddress: VirtualIPProviderSettings
+    /// Whether this node only votes: it serves no clients, holds no virtual address and does not stay the leader.
+    package var isWitness: Bool
     package var timing: FailoverTimingProfile
     /// The time that requests in flight get to finish before a planned move of the virtual addresses.
     package var moveTimeout: Nanoseconds
@@ -102,7 +104,8 @@ package struct NodeConfiguration: Equatable, Sendable {
         admin: AdminAddress, adminSocket: AdminSocketPermissions = .standard, adminToken: String? = nil,
         adminTLS: Bool = false, remoteAdmin: RemoteAdminSettings? = nil, peers: [Peer],
         join: Bool = false, certificate: NodeCertificateFiles? = nil, encryptionKey: String? = nil,
-        virtualAddress: VirtualIPProviderSettings = .none, timing: FailoverTimingProfile = .lan,
+        virtualAddress: VirtualIPProviderSettings = .none, isWitness: Bool = false,
+        timing: FailoverTimingProfile = .lan,
         moveTimeout: Nanoseconds = Self.defaultMoveTimeout,
         upgradeTimeout: Nanoseconds = Self.defaultUpgradeTimeout, movesConnections: Bool = true,
         rebuildsConnections: Bool = true, gatewayFile: String? = nil,
@@ -126,6 +129,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.certificate = certificate
         self.encryptionKey = encryptionKey
         self.virtualAddress = virtualAddress
+        self.isWitness = isWitness
         self.timing = timing
         self.moveTimeout = moveTimeout
         self.upgradeTimeout = upgradeTimeout
@@ -173,8 +177,9 @@ package enum VirtualIPProviderSettings: Equatable, Sendable {
     /// Uses virtual addresses in 127.0.0.0/8, on which only the node that currently owns them listens. This needs no
     /// privileges and suits a cluster on one machine.
     case loopback
-    /// Adds the virtual address to a network interface and announces it. This needs CAP_NET_ADMIN.
-    case netlink(interface: String)
+    /// Adds the virtual address to a network interface and announces it. This needs CAP_NET_ADMIN. Without a
+    /// quorum, the node holds an address only while one of `probe`, or else the default gateway, answers.
+    case netlink(interface: String, probe: [IPAddress] = [])
     /// Runs a command of the operator to claim and release the virtual addresses.
     case exec(VirtualIPHookSettings)
     /// This node never serves the virtual addresses.

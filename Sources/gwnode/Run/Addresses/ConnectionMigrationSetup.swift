@@ -34,7 +34,7 @@ struct ConnectionMigrationSetup {
     }
 
     private static func migrationInterface(_ configuration: NodeConfiguration) -> String? {
-        guard configuration.movesConnections, case .netlink(let interface) = configuration.virtualAddress else {
+        guard configuration.movesConnections, case .netlink(let interface, _) = configuration.virtualAddress else {
             return nil
         }
         guard let reason = TCPRepairSocket.unavailabilityReason() else { return interface }

@@ -30,7 +30,7 @@ enum VirtualAddressSetup {
             } catch {
                 throw StartupError("\(error)")
             }
-        case .netlink(let interface):
+        case .netlink(let interface, _):
             do throws(VirtualIPError) {
                 return try makeNetlinkController(
                     interface, descriptorStore, inheriting: inherited, onChange, reportProblems)

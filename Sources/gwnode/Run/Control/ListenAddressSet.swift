@@ -14,7 +14,7 @@ struct ListenAddressSet {
 
     init(node: NodeConfiguration, gateway: GatewayConfiguration) {
         var endpoints: Set<Endpoint> = []
-        for listener in gateway.listeners {
+        for listener in gateway.listeners where !node.isWitness {
             guard let localAddress = node.listen[listener.name] else {
                 let wildcard = SocketAddress(ip: ListenAddressSet.wildcardAddress, port: listener.port)
                 endpoints.insert(Endpoint(address: wildcard, isVirtual: false))

@@ -65,7 +65,9 @@ extension NodeAdminServices {
             members: MemberDirectory(of: view.current, node))
         let paths = misreadPaths(of: configuration, upload)
         return ValidationFindings(
-            errors: (certificates.problems + addresses).map { "\(upload.name): \($0)" }
+            errors: (certificates.problems + addresses + node.withoutQuorumConflicts(with: configuration)).map {
+                "\(upload.name): \($0)"
+            }
                 + paths.new.map(\.description),
             warnings: certificates.warnings + configuration.unreachableRouteWarnings
                 + configuration.strippedRateLimitHeaderWarnings

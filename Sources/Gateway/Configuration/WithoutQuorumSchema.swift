@@ -1,0 +1,28 @@
+import Model
+import Posix
+
+extension SchemaField where Value == WithoutQuorumPolicy {
+    static var withoutQuorum: SchemaField {
+        .optional(
+            "withoutQuorum", .choice, default: WithoutQuorumPolicy.release,
+            "What happens to the virtual addresses without a majority. \"release\": no node holds them. \"hold\": a "
+                + "node that reaches its router and hears no other holder takes them, so two nodes can fail over, but "
+                + "two holders are possible. Needs the provider \"netlink\"."
+        ).since(.third)
+    }
+}
+
+extension NodeConfiguration {
+    /// Returns a problem if `gateway` asks this node to hold addresses without a quorum, and its provider cannot.
+    package func withoutQuorumConflicts(with gateway: GatewayConfiguration) -> [String] {
+        guard gateway.withoutQuorum == .hold else { return [] }
+        switch virtualAddress {
+        case .netlink, .none: return []
+        case .exec, .loopback:
+            return [
+                "withoutQuorum: \"hold\" needs the provider \"netlink\", because it relies on ARP to find another holder; "
+                    + "remove it, and use three nodes or a witness"
+            ]
+        }
+    }
+}

@@ -5,7 +5,8 @@ import Posix
 /// Manages virtual addresses on a real interface: rtnetlink assigns them, gratuitous ARP or an unsolicited neighbour
 /// advertisement announces them, and the kernel gate fences them if nftables is available.
 package final class NetlinkVirtualIPProvider: VirtualIPProvider {
-    private let name: String
+    package let name: String
+    private let tableName: String
     private var attachment: InterfaceSocketsAndThreads
     private let onChange: @Sendable () -> Void
     private var netlink: NetlinkSocket
@@ -36,11 +37,13 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     /// failover.
     ///
     /// - Parameters:
+    ///   - main: The interface that the node file names, if `name` is another one.
     ///   - fallbackFence: The mechanism that stops this node from serving after its lease if nftables is unavailable.
     ///   - claim: The lock on the interface, which is held for the provider's lifetime.
     ///   - onChange: Called on another thread when the link or its addresses change, so that the caller can react.
     package init(
-        interface name: String, fallbackFence: VirtualIPFenceKind, claim: NetworkInterfaceLock? = nil,
+        interface name: String, besides main: String? = nil, fallbackFence: VirtualIPFenceKind,
+        claim: NetworkInterfaceLock? = nil,
         onChange: @escaping @Sendable () -> Void
     ) throws(VirtualIPError) {
         let index = if_nametoindex(name)
@@ -49,10 +52,11 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
                 "there is no interface \(name)", hint: "set virtualAddress.interface to one that `ip link` lists")
         }
         self.name = name
+        tableName = NftablesLeaseGate.tableName(for: name, besides: main)
         self.fallbackFence = fallbackFence
         self.claim = claim
         self.onChange = onChange
-        do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(name) } catch {
+        do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(name, table: tableName) } catch {
             Log.warning(
                 "vip: no kernel fence on \(name), so a hanging node could keep the address for too long: \(error)")
             gate = nil
@@ -84,6 +88,11 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
 
     package var hasCarrier: Bool { attachment.monitor.hasCarrier }
 
+    /// Changes whenever one of the machine's own addresses is added to any interface.
+    var addressAdditions: UInt64 { attachment.monitor.additions }
+
+    func machineAddresses() throws(SystemError) -> [InterfaceAddress] { try netlink.addresses() }
+
     package func pollChanges() {
         if let replacement = attachment.monitor.replacement, Instant.now() >= nextReattachAt { reattach(replacement) }
         let additions = attachment.monitor.additions
@@ -108,7 +117,9 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
             // The kernel may have deleted the nftables gate's rules together with the old interface, so recreate the
             // gate.
             try? gate?.remove()
-            do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(name) } catch { disableGate(error) }
+            do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(name, table: tableName) } catch {
+                disableGate(error)
+            }
         }
         closeGate()
         Log.info("vip: \(name) was recreated; using it again", [.event("interface-followed")])
@@ -169,7 +180,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
         do throws(SystemError) { return try gate?.open(addresses, until: end) ?? true } catch {
             guard error.code == ENOENT else { throw error }
             Log.warning("vip: another program removed the kernel fence of \(name); restoring it")
-            gate = try NftablesLeaseGate.makeClosed(name)
+            gate = try NftablesLeaseGate.makeClosed(name, table: tableName)
             try gate?.setGatedAddresses(configured.subtracting(hostAddresses), keepingOthers: true)
             return try gate?.open(addresses, until: end) ?? true
         }
@@ -206,6 +217,15 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     package func bufferPackets(for addresses: [IPAddress]) -> HandoverPacketRelay {
         attachment.relay.start(Set(addresses), .everything, awaitsConnections: true)
         return attachment.relay
+    }
+
+    /// Makes the kernel drop all packets for `addresses`, which stay assigned until they are released. Returns false if
+    /// it may not.
+    func closeGate(for addresses: [IPAddress]) -> Bool {
+        do throws(SystemError) {
+            for address in addresses { try gate?.close(address) }
+        } catch { return false }
+        return gate != nil
     }
 
     private func blockAndBuffer(

@@ -9,7 +9,8 @@ import Raft
 ///   claimed again in that term, and the leader is told to resign.
 /// - An address that cannot be held does not affect the others, and is retried periodically.
 /// - Resignations back off while no node can hold the addresses for long; see `VirtualIPClaimBackoff`.
-/// - An address is announced twice when it is claimed, and again at each of `announcementOffsets`.
+/// - An address is announced twice when it is claimed, again at each of `announcementOffsets`, and then
+///   periodically.
 package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     package static let maxAddresses = 16
 
@@ -22,6 +23,9 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         package var tenure: Tenure
         package var hasCarrier: Bool
         package var isShuttingDown: Bool
+        /// The longest time between two announcements of a held address. A router that missed the earlier ones would
+        /// otherwise send to the previous holder until its ARP cache expires, which takes hours on many.
+        package var announcementInterval = Nanoseconds.seconds(10)
 
         package init(
             now: Instant, lease: LeaderLease?, wanted: [IPAddress], tenure: Tenure = .sole, hasCarrier: Bool = true,
@@ -84,7 +88,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     /// The delays after claiming a virtual address at which it is announced again (gratuitous ARP or neighbour
     /// advertisement), in case an announcement was lost.
     package static let announcementOffsets: [Nanoseconds] = [
-        .milliseconds(20), .milliseconds(100), .milliseconds(1000),
+        .milliseconds(20), .milliseconds(100), .seconds(1), .seconds(5),
     ]
     private struct ReleasedTerm: Equatable, Sendable {
         var term: Term
@@ -100,7 +104,9 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     private var heldUntil = Instant.zero
     private var tenure = Tenure.sole
     private var claimedAt = Instant.zero
-    private var announcementsSent = 0
+    private var announcedAt = Instant.zero
+    /// The time of the next announcement or retry while addresses are held.
+    private var nextTask = Instant.distantFuture
     private var released: ReleasedTerm?
     private var resignationBackoff = VirtualIPClaimBackoff()
     /// The virtual addresses that this node failed to claim or keep while it held others, each with its retry backoff.
@@ -132,7 +138,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
             return false
         }
         heldUntil = lease.validUntil
-        nextDeadline = heldUntil
+        nextDeadline = min(heldUntil, nextTask)
         return true
     }
 
@@ -229,22 +235,25 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         tenure = conditions.tenure
         if !added.isEmpty {
             claimedAt = conditions.now
-            announcementsSent = 0
-            return
-        }
-        let due = Self.announcementOffsets.count { claimedAt + $0 <= conditions.now }
-        if due > announcementsSent {
-            announcementsSent = due
+            announcedAt = conditions.now
+        } else if conditions.now >= nextAnnouncement(conditions) {
+            announcedAt = conditions.now
             actions += held.map { .announce($0) }
         }
     }
 
-    private func deadline(_ conditions: Conditions) -> Instant {
+    private func nextAnnouncement(_ conditions: Conditions) -> Instant {
+        let offset = Self.announcementOffsets.first { claimedAt + $0 > announcedAt }
+        return min(offset.map { claimedAt + $0 } ?? .distantFuture, announcedAt + conditions.announcementInterval)
+    }
+
+    private mutating func deadline(_ conditions: Conditions) -> Instant {
         guard let lease = conditions.lease else { return .distantFuture }
         guard held.isEmpty else {
-            let remaining = Self.announcementOffsets.dropFirst(announcementsSent)
+
             let retry = refused.values.map(\.nextAllowedAt).filter { $0 > conditions.now }.min() ?? .distantFuture
-            return min(lease.validUntil, remaining.first.map { claimedAt + $0 } ?? .distantFuture, retry)
+            nextTask = min(nextAnnouncement(conditions), retry)
+            return min(lease.validUntil, nextTask)
         }
         if reasonAgainstHolding(lease, conditions) != nil { return resignationBackoff.nextAllowedAt }
         let isWaitingToClaim = !conditions.wanted.isEmpty && conditions.now < lease.claimableFrom

@@ -47,6 +47,12 @@ extension [NftablesAttribute] {
             [.number(NFTA_META_DREG, NFT_REG_1.rawValue), .number(NFTA_META_KEY, NFT_META_PROTOCOL.rawValue)])
     }
 
+    static var metaFamily: [NftablesAttribute] {
+        expression(
+            "meta",
+            [.number(NFTA_META_DREG, NFT_REG_1.rawValue), .number(NFTA_META_KEY, NFT_META_NFPROTO.rawValue)])
+    }
+
     /// Loads `length` bytes, starting `offset` bytes into the given packet header.
     static func payload(
         _ header: nft_payload_bases = NFT_PAYLOAD_NETWORK_HEADER, offset: UInt32, length: UInt32
@@ -99,5 +105,22 @@ extension [NftablesAttribute] {
 
     private static func expression(_ name: String, _ attributes: [NftablesAttribute]) -> [NftablesAttribute] {
         [.nested(NFTA_LIST_ELEM, [.string(NFTA_EXPR_NAME, name), .nested(NFTA_EXPR_DATA, attributes)])]
+    }
+}
+
+extension [NftablesAttribute] {
+    /// The attributes of a set that `nft` shows as `typeof @nh,OFFSET,LENGTH`. The kernel only stores the user data,
+    /// whose format is that of libnftnl's udata.h: a type byte, a length byte and a value in host byte order.
+    static func keyType(ofNetworkHeaderField field: (offset: UInt32, length: UInt32)) -> [NftablesAttribute] {
+        func item(_ type: UInt8, _ value: [UInt8]) -> [UInt8] { [type, UInt8(value.count)] + value }
+        func item(_ type: UInt8, number: UInt32) -> [UInt8] {
+            item(type, Swift.withUnsafeBytes(of: number) { [UInt8]($0) })
+        }
+        let (integerType, bigEndian, payloadExpression, networkHeader): (UInt32, UInt32, UInt32, UInt32) = (4, 2, 7, 2)
+        let payload = [0, 0, networkHeader, field.offset * 8, field.length * 8].enumerated().flatMap {
+            item(UInt8($0.offset), number: $0.element)
+        }
+        let data = item(0, number: bigEndian) + item(3, item(0, number: payloadExpression) + item(1, payload))
+        return [.number(NFTA_SET_KEY_TYPE, integerType), NftablesAttribute(NFTA_SET_USERDATA, data)]
     }
 }

@@ -40,8 +40,13 @@ package struct NftablesBatch {
         /// The nftables sets of virtual addresses whose outgoing RSTs are dropped while their connections are being
         /// restored. Each element expires by itself.
         case muted4, muted6
+        /// Copies of `virtual6` and `alive6` for the target address of a neighbour solicitation. `nft` 1.0.6 has no
+        /// name for that field, and loads a saved rule only if it looks a raw field up in a set of that raw type.
+        case virtualTarget6, aliveTarget6
 
-        package static let gateSets: [AddressSet] = [.virtual4, .virtual6, .alive4, .alive6, .held4, .held6]
+        package static let gateSets: [AddressSet] = [
+            .virtual4, .virtual6, .alive4, .alive6, .held4, .held6, .virtualTarget6, .aliveTarget6,
+        ]
         package static let resetFilterSets: [AddressSet] = [.muted4, .muted6]
 
         package static func virtual(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .virtual4 : .virtual6 }
@@ -52,25 +57,38 @@ package struct NftablesBatch {
         fileprivate var keyBytes: UInt32 {
             switch self {
             case .virtual4, .alive4, .held4, .muted4: 4
-            case .virtual6, .alive6, .held6, .muted6: 16
+            case .virtual6, .alive6, .held6, .muted6, .virtualTarget6, .aliveTarget6: 16
             }
         }
 
         fileprivate var hasTimeout: Bool {
             switch self {
-            case .virtual4, .virtual6: false
-            case .alive4, .alive6, .held4, .held6, .muted4, .muted6: true
+            case .virtual4, .virtual6, .virtualTarget6: false
+            case .alive4, .alive6, .held4, .held6, .muted4, .muted6, .aliveTarget6: true
             }
         }
 
-        /// The key type by which the `nft` tool formats elements: its type numbers for ipv4_addr and ipv6_addr.
-        fileprivate var displayType: UInt32 {
+        /// The attributes from which the `nft` tool learns the type of the keys. 7 and 8 are its numbers for ipv4_addr
+        /// and ipv6_addr.
+        fileprivate var keyType: [NftablesAttribute] {
             switch self {
-            case .virtual4, .alive4, .held4, .muted4: 7
-            case .virtual6, .alive6, .held6, .muted6: 8
+            case .virtual4, .alive4, .held4, .muted4: [.number(NFTA_SET_KEY_TYPE, 7)]
+            case .virtual6, .alive6, .held6, .muted6: [.number(NFTA_SET_KEY_TYPE, 8)]
+            case .virtualTarget6, .aliveTarget6: .keyType(ofNetworkHeaderField: NftablesBatch.solicitationTarget)
+            }
+        }
+
+        /// This set and its copy, which get the same changes.
+        fileprivate var withCopy: [AddressSet] {
+            switch self {
+            case .virtual6: [self, .virtualTarget6]
+            case .alive6: [self, .aliveTarget6]
+            case .virtual4, .alive4, .held4, .held6, .muted4, .muted6, .virtualTarget6, .aliveTarget6: [self]
             }
         }
     }
+
+    private static let solicitationTarget: (offset: UInt32, length: UInt32) = (48, 16)
 
     /// The netfilter hook priority, which is low enough to run before the operator's own filter chains.
     private static let priority: Int32 = -500
@@ -137,9 +155,9 @@ package struct NftablesBatch {
     package mutating func add(_ set: AddressSet) {
         var attributes: [NftablesAttribute] = [
             .string(NFTA_SET_TABLE, table), .string(NFTA_SET_NAME, set.rawValue),
-            .number(NFTA_SET_KEY_TYPE, set.displayType), .number(NFTA_SET_KEY_LEN, set.keyBytes),
-            .number(NFTA_SET_ID, sequence),
+            .number(NFTA_SET_KEY_LEN, set.keyBytes), .number(NFTA_SET_ID, sequence),
         ]
+        attributes += set.keyType
         if set.hasTimeout { attributes.append(.number(NFTA_SET_FLAGS, NFT_SET_TIMEOUT.rawValue)) }
         append(NFT_MSG_NEWSET, NLM_F_CREATE, attributes)
     }
@@ -150,17 +168,21 @@ package struct NftablesBatch {
             let bytes = withUnsafeBytes(of: timeoutMilliseconds.bigEndian) { Array($0) }
             element.append(NftablesAttribute(NFTA_SET_ELEM_TIMEOUT, bytes))
         }
-        append(NFT_MSG_NEWSETELEM, NLM_F_CREATE, elements(element, of: set))
+        for set in set.withCopy { append(NFT_MSG_NEWSETELEM, NLM_F_CREATE, elements(element, of: set)) }
     }
 
     package mutating func delete(_ address: IPAddress, from set: AddressSet) {
-        append(NFT_MSG_DELSETELEM, 0, elements([.value(NFTA_SET_ELEM_KEY, address.networkBytes)], of: set))
+        for set in set.withCopy {
+            append(NFT_MSG_DELSETELEM, 0, elements([.value(NFTA_SET_ELEM_KEY, address.networkBytes)], of: set))
+        }
     }
 
     package mutating func clear(_ set: AddressSet) {
-        append(
-            NFT_MSG_DELSETELEM, 0,
-            [.string(NFTA_SET_ELEM_LIST_TABLE, table), .string(NFTA_SET_ELEM_LIST_SET, set.rawValue)])
+        for set in set.withCopy {
+            append(
+                NFT_MSG_DELSETELEM, 0,
+                [.string(NFTA_SET_ELEM_LIST_TABLE, table), .string(NFTA_SET_ELEM_LIST_SET, set.rawValue)])
+        }
     }
 
     /// Adds rules that drop IP packets, ARP packets and neighbour solicitations for a virtual address that is not in
@@ -177,7 +199,8 @@ package struct NftablesBatch {
         let icmpv6: [NftablesAttribute] = .payload(offset: 6, length: 1) + .compare([58])
         let solicitation: [NftablesAttribute] = .payload(offset: 40, length: 1) + .compare([135])
         addRule(
-            protocolNumber: UInt16(ETH_P_IPV6), with: icmpv6 + solicitation, field: (48, 16), .virtual6, .alive6)
+            protocolNumber: UInt16(ETH_P_IPV6), with: icmpv6 + solicitation, field: Self.solicitationTarget,
+            .virtualTarget6, .aliveTarget6)
         addSYNDropRule(protocolNumber: UInt16(ETH_P_IP), protocolAt: 9, field: ipv4Destination, .held4)
         addSYNDropRule(protocolNumber: UInt16(ETH_P_IPV6), protocolAt: 6, field: ipv6Destination, .held6)
     }
@@ -223,8 +246,13 @@ package struct NftablesBatch {
     }
 
     private mutating func addRule(protocolNumber: UInt16, _ conditions: [NftablesAttribute]) {
-        let isProtocol =
-            [NftablesAttribute].metaProtocol + .compare(withUnsafeBytes(of: protocolNumber.bigEndian) { Array($0) })
+        // `nft` names header fields only after the test that it would generate itself for this family of tables.
+        let isProtocol: [NftablesAttribute] =
+            switch family {
+            case .netdev: .metaProtocol + .compare(withUnsafeBytes(of: protocolNumber.bigEndian) { Array($0) })
+            case .inet:
+                .metaFamily + .compare([UInt8(protocolNumber == UInt16(ETH_P_IP) ? NFPROTO_IPV4 : NFPROTO_IPV6)])
+            }
         let expressions = isProtocol + conditions
         append(
             NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND,

@@ -29,8 +29,8 @@ package struct NftablesLeaseGate: ~Copyable {
     /// Creates the nftables gate on `interface` in its closed state, in which it drops packets for virtual addresses.
     /// It covers the addresses that an earlier process gated there and those passed to `setGatedAddresses` later.
     /// Throws if nf_tables is unavailable or not permitted.
-    package static func makeClosed(_ interface: String) throws(SystemError) -> NftablesLeaseGate {
-        var gate = NftablesLeaseGate(table: try NftablesTable(tableName(for: interface), .netdev))
+    package static func makeClosed(_ interface: String, table: String) throws(SystemError) -> NftablesLeaseGate {
+        var gate = NftablesLeaseGate(table: try NftablesTable(table, .netdev))
         do throws(SystemError) {
             try gate.table.commit("close the gate of \(interface)") { batch in
                 batch.addTable()
@@ -43,6 +43,8 @@ package struct NftablesLeaseGate: ~Copyable {
             // An address from an earlier process may still be assigned, so keep the existing rules. A packet could slip
             // through while they are replaced.
             try gate.table.commit("close the gate of \(interface)") { batch in
+                // The table of an earlier version lacks some sets.
+                for set in NftablesBatch.AddressSet.gateSets { batch.add(set) }
                 batch.clear(.alive4)
                 batch.clear(.alive6)
             }
@@ -75,7 +77,11 @@ package struct NftablesLeaseGate: ~Copyable {
 
     package var maxEarlyClose: Nanoseconds? { timeouts.maxEarlyClose }
 
-    package static func tableName(for interface: String) -> String { "gwnode-\(interface)" }
+    /// Returns the name of the gate's table. It includes the interface in the gateway's node file, if that is another
+    /// one, because a second gateway may have its own gate on `interface`.
+    package static func tableName(for interface: String, besides main: String? = nil) -> String {
+        main.map { "gwnode-\($0)/\(interface)" } ?? "gwnode-\(interface)"
+    }
 
     /// Sets the addresses whose packets are dropped unless the gate is open for them. Pass `keepingOthers` to add to
     /// the current set while any of its addresses may be assigned, because a packet can slip through while a set is

@@ -15,7 +15,7 @@ final class VirtualIPGuardEventLoop {
 
     private let interface: String
     private let channel: VirtualIPGuardChannel
-    private let provider: NetlinkVirtualIPProvider
+    private let provider: MultiInterfaceVirtualIPProvider
     private let manager: VirtualIPClaimDriver
     private let timer: TimerDescriptor
     private let linkChanged: WakeEventBox
@@ -46,7 +46,7 @@ final class VirtualIPGuardEventLoop {
         self.linkChanged = linkChanged
         noticeSocket = try Self.mapErrors { () throws(SystemError) in try ReleaseNoticeSocket() }
         timer = try Self.mapErrors { () throws(SystemError) in try TimerDescriptor() }
-        provider = try NetlinkVirtualIPProvider(interface: interface, fallbackFence: .guard) {
+        provider = try MultiInterfaceVirtualIPProvider(interface: interface, fallbackFence: .guard) {
             linkChanged.event.signal()
         }
         manager = VirtualIPClaimDriver(provider: provider)
@@ -94,12 +94,7 @@ final class VirtualIPGuardEventLoop {
         let turn = manager.turn(
             now: now, lease: lease, share: command.share, isShuttingDown: command.isShuttingDown || isGatewayGone)
         if let lease, !manager.held.isEmpty { lastHeld = (manager.held, lease) }
-        schedule.update(
-            holdsAddresses: !manager.isClear, lease: command.isShuttingDown ? nil : command.lease?.term,
-            isGatewayGone: isGatewayGone, now: now)
-        if let due = schedule.takeDue(at: now), let noticePeers {
-            send(due.cause, of: due.term, to: noticePeers)
-        }
+        sendDueNotice(servesAddresses: !manager.isClear, at: now)
         if manager.isClear { offerOrphans() }
         resignation = turn.resignation ?? resignation
         if turn.didHeldAddressesChange || resignation != nil { needsReport = true }
@@ -111,6 +106,13 @@ final class VirtualIPGuardEventLoop {
         }
         let end = gatewayExitedAt.map { $0 + Self.removalTimeout + .milliseconds(1) } ?? .distantFuture
         return min(turn.nextDeadline, schedule.nextDeadline, end)
+    }
+
+    private func sendDueNotice(servesAddresses: Bool, at now: Instant) {
+        schedule.update(
+            holdsAddresses: servesAddresses, lease: command.isShuttingDown ? nil : command.lease?.term,
+            isGatewayGone: gatewayExitedAt != nil, now: now)
+        if let due = schedule.takeDue(at: now), let noticePeers { send(due.cause, of: due.term, to: noticePeers) }
     }
 
     /// Tells all peers that this node has released its virtual addresses. For addresses borrowed from the leader, only
@@ -180,10 +182,11 @@ private final class WakeEventBox: Sendable {
 extension VirtualIPGuardEventLoop {
     private struct PendingOrphans {
         var addresses: Set<IPAddress>
-        var openFlows: OpenConnectionScan
+        /// The connections that the kernel knew when the addresses were about to be removed.
+        var openFlows: [ConnectionRebuildRecord.Flow] = []
         /// The number of client sockets of which the guard process held duplicates when the gateway exited.
         var count: Int
-        var relay: HandoverPacketRelay
+        var relays: [HandoverPacketRelay]
     }
 
     private func startDescriptorStore(_ descriptors: [Int32]) {
@@ -200,18 +203,22 @@ extension VirtualIPGuardEventLoop {
     }
 
     /// Prepares to hand the exited gateway's client connections to the next gateway that holds their virtual addresses.
-    /// That needs the nftables gate, which keeps packets away from connections in transit. Connections to addresses
-    /// borrowed from the leader are closed, because only a new leader asks for them.
+    /// That needs the nftables gate, which keeps packets away from connections in transit.
+    ///
+    /// The kernel is still closing the gateway's sockets. Once the addresses are gone, it forgets each connection without
+    /// telling the client, so they are listed first. That takes milliseconds, but the next holder need not wait for it
+    /// once the gate is closed.
     private func recordOrphans() {
         guard let store else { return }
-        if !command.isShuttingDown, command.share.tenure != .borrowed, let lastHeld,
+        if !command.isShuttingDown, let lastHeld,
             command.lease?.term == lastHeld.lease.term, manager.fence == .kernel,
             Instant.now() < lastHeld.lease.validUntil + Self.exitDetectionGrace
         {
             let addresses = Set(lastHeld.addresses)
             pendingOrphans = PendingOrphans(
-                addresses: addresses, openFlows: OpenConnectionScan(to: addresses), count: store.count,
-                relay: provider.bufferPackets(for: lastHeld.addresses))
+                addresses: addresses, count: store.count, relays: provider.bufferPackets(for: lastHeld.addresses))
+            if provider.closeGate(for: Array(manager.occupied)) { sendDueNotice(servesAddresses: false, at: .now()) }
+            pendingOrphans?.openFlows = SocketDiagnostics.knownFlows(to: addresses)
         } else {
             self.store = nil
             store.stop()
@@ -227,8 +234,8 @@ extension VirtualIPGuardEventLoop {
         do throws(SystemError) {
             orphans = try OrphanConnectionExporter(
                 store, of: pendingOrphans.addresses, open: pendingOrphans.openFlows, on: interface, by: noticePeers,
-                term: term, through: noticeSocket
-            ) { [relay = pendingOrphans.relay] in relay.didRestoreConnections() }
+                term: term, wasBorrowed: command.share.tenure == .borrowed, through: noticeSocket
+            ) { [relays = pendingOrphans.relays] in relays.forEach { $0.didRestoreConnections() } }
         } catch {
             store.stop()
             Log.error("guard: lost the open connections: \(error)")

@@ -100,6 +100,9 @@ extension VirtualIPGuardSupervisor {
         do throws(SystemError) {
             var socket = try NetlinkSocket()
             for address in addresses { try socket.deleteIfPresent(address, interface: index) }
+            for other in try socket.addresses() where other.isVirtual && addresses.contains(other.address) {
+                try socket.deleteIfPresent(other.address, interface: other.interface)
+            }
             return true
         } catch {
             Log.error("vip: \(error)")

@@ -25,6 +25,15 @@ package struct InterfaceAddress: Equatable, Sendable {
 
     private var isLinkLocal: Bool { !address.isIPv4 && address.high >> 54 == 0xfe80 >> 6 }
 
+    /// Returns whether `other` is in the network of this address. A link-local prefix is on every link, so it does not
+    /// count.
+    func isNeighbour(_ other: IPAddress) -> Bool {
+        guard !hasFullPrefix, !isLinkLocal, prefixLength > 0, address.isIPv4 == other.isIPv4 else { return false }
+        let (high, low) = (address.high ^ other.high, address.low ^ other.low)
+        let commonBits = high == 0 ? 64 + low.leadingZeroBitCount : high.leadingZeroBitCount
+        return commonBits >= Int(prefixLength) + (address.isIPv4 ? 96 : 0)
+    }
+
     /// Returns whether the address is the machine's own. Some clouds assign a permanent /32 or /128, which is then the
     /// only address of its family on the interface. Next to other addresses, it is a leftover of some virtual IP tool.
     fileprivate func isHostAddress(among all: some Sequence<InterfaceAddress>) -> Bool {

@@ -86,6 +86,17 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(claim.turn(.init(1300, lease(3, until: 5000))) == [])
     }
 
+    @Test func announcementsNeverEnd() {
+        var claim = holding()
+        var times: [Instant] = []
+        for time in stride(from: 110, through: 30_000, by: 10) as StrideThrough<UInt64> {
+            let extended = lease(3, until: time + 40)
+            if at(time) < claim.nextDeadline, claim.extend(extended), at(time) < claim.nextDeadline { continue }
+            if claim.turn(.init(time, extended)) == [.announce(one)] { times.append(at(time)) }
+        }
+        #expect(times == [120, 200, 1100, 5100, 15_100, 25_100].map { at($0) })
+    }
+
     @Test func deadlineIsCappedByTheLeaseExpiry() {
         var claim = holding()
         _ = claim.turn(.init(101, lease(3, until: 110)))

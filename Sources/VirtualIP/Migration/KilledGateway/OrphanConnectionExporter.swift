@@ -19,6 +19,7 @@ final class OrphanConnectionExporter: Sendable {
     private let localServer: LocalOrphanSocketServer?
     private let node: NodeID
     private let term: Term
+    private let wasBorrowed: Bool
     private let key: ReleaseNoticeSigningKey
     private let onTaken: @Sendable () -> Void
     private let thread = Lock<Thread?>(nil)
@@ -27,17 +28,20 @@ final class OrphanConnectionExporter: Sendable {
     /// after the addresses are removed from the interface.
     ///
     /// - Parameters:
-    ///   - open: A scan of the TCP connections that was started while `addresses` were still assigned.
+    ///   - open: The TCP connections that the kernel listed while `addresses` were still assigned.
     ///   - term: The Raft term in which the addresses were held.
+    ///   - wasBorrowed: Whether the addresses were on loan, so that the leader of the same term takes them over.
     ///   - onTaken: Called when another node has restored the connections.
     init(
-        _ store: GuardDescriptorStore, of addresses: Set<IPAddress>, open: OpenConnectionScan, on interface: String,
-        by noticePeers: ReleaseNoticeRecipients, term: Term, through socket: ReleaseNoticeSocket,
+        _ store: GuardDescriptorStore, of addresses: Set<IPAddress>, open: [ConnectionRebuildRecord.Flow],
+        on interface: String,
+        by noticePeers: ReleaseNoticeRecipients, term: Term, wasBorrowed: Bool, through socket: ReleaseNoticeSocket,
         onTaken: @escaping @Sendable () -> Void
     ) throws(SystemError) {
         self.onTaken = onTaken
         self.socket = socket
         self.term = term
+        self.wasBorrowed = wasBorrowed
         (node, key) = (noticePeers.node, noticePeers.key)
         do throws(SystemError) { localServer = try LocalOrphanSocketServer(of: interface) } catch {
             Log.warning("guard: cannot offer the open connections to a restarted gateway: \(error)")
@@ -46,7 +50,9 @@ final class OrphanConnectionExporter: Sendable {
         let started = try Thread(name: "orphans", stackBytes: 256 << 10) { [self] in
             let (idle, all) = store.takeIdleAndResetOthers(addresses)
             let captured = SocketsInRepairMode(idle)
-            let list = OrphanConnectionList(captured.images, open: open.finish().union(all))
+            // A dump can skip sockets while others are being closed, so the connections are listed a second time.
+            let flows = Set(open + all + SocketDiagnostics.knownFlows(to: addresses))
+            let list = OrphanConnectionList(captured.images, open: flows)
             Log.info(
                 "guard: keeping \(list.images.count) open connections for the next holder of their addresses, "
                     + "\(list.ended.count) cannot be kept")
@@ -78,7 +84,8 @@ final class OrphanConnectionExporter: Sendable {
                 }
                 switch message.content {
                 case .request(let holder, let holderTerm, let offset, let count):
-                    guard holderTerm > term, nextHolder == nil || nextHolder == holder else { continue }
+                    guard holderTerm >= (wasBorrowed ? term : term.next), nextHolder == nil || nextHolder == holder
+                    else { continue }
                     nextHolder = holder
                     send(
                         encodedList, from: Int(offset), chunks: min(count, OrphanConnectionMessage.chunksPerRequest),

@@ -62,7 +62,7 @@ enum VirtualAddressSetup {
             Log.info("vip: fence: \(controller.fence)")
             return controller
         } catch {
-            let provider = try NetlinkVirtualIPProvider(
+            let provider = try MultiInterfaceVirtualIPProvider(
                 interface: interface, fallbackFence: .lease, claim: claim, onChange: onChange)
             Log.warning("vip: fence: \(provider.fence), without a guard: \(error)")
             return VirtualIPClaimDriver(provider: provider, onProblemsChanged: reportProblems)

@@ -1,0 +1,154 @@
+import Posix
+
+/// Puts each virtual address on the interface whose network contains it, through one `NetlinkVirtualIPProvider` per
+/// interface. An address in no local network goes on the main interface, which the node file names.
+///
+/// An address keeps its interface while it is held, and while no network contains it, as when that interface is down.
+package final class MultiInterfaceVirtualIPProvider: VirtualIPProvider {
+    private let main: NetlinkVirtualIPProvider
+    /// The providers of other interfaces. None is ever dropped, because removing a gate would delay lease renewals.
+    private var others: [String: NetlinkVirtualIPProvider] = [:]
+    /// The interface of each configured or claimed address that is not on the main one.
+    private var assigned: [IPAddress: String] = [:]
+    private var configured: [IPAddress] = []
+    private var claimed: Set<IPAddress> = []
+    /// The claimed addresses that belong on another interface, where they go once they are released.
+    private var misplaced: Set<IPAddress> = []
+    /// The count of added addresses when interfaces were last selected, or nil if the selection is due.
+    private var seenAdditions: UInt64?
+    private let fallbackFence: VirtualIPFenceKind
+    private let onChange: @Sendable () -> Void
+
+    /// The parameters are those of `NetlinkVirtualIPProvider`, for the main interface.
+    package init(
+        interface name: String, fallbackFence: VirtualIPFenceKind, claim: NetworkInterfaceLock? = nil,
+        onChange: @escaping @Sendable () -> Void
+    ) throws(VirtualIPError) {
+        main = try NetlinkVirtualIPProvider(
+            interface: name, fallbackFence: fallbackFence, claim: claim, onChange: onChange)
+        self.fallbackFence = fallbackFence
+        self.onChange = onChange
+        seenAdditions = main.addressAdditions
+    }
+
+    /// Returns the provider of the interface that `address` is on, or will be on when it is claimed.
+    package func provider(of address: IPAddress) -> NetlinkVirtualIPProvider {
+        assigned[address].flatMap { others[$0] } ?? main
+    }
+
+    private func byInterface(_ addresses: [IPAddress]) -> [(provider: NetlinkVirtualIPProvider, addresses: [IPAddress])]
+    {
+        if others.isEmpty { return [(main, addresses)] }
+        return ([main] + others.values).map { candidate in
+            (candidate, addresses.filter { provider(of: $0) === candidate })
+        }
+    }
+
+    private func interfaces(of addresses: [IPAddress]) -> [(provider: NetlinkVirtualIPProvider, addresses: [IPAddress])]
+    {
+        byInterface(addresses).filter { !$0.addresses.isEmpty }
+    }
+
+    package var fence: VirtualIPFenceKind {
+        others.values.allSatisfy { $0.fence == .kernel } ? main.fence : fallbackFence
+    }
+
+    /// Whether the main interface has a carrier. Another interface without one loses only its own addresses.
+    package var hasCarrier: Bool { main.hasCarrier }
+
+    package var expiryLeadTime: Nanoseconds? { main.expiryLeadTime }
+
+    package var conflicts: [IPAddress: [UInt8]] {
+        others.values.reduce(main.conflicts) { $0.merging($1.conflicts) { first, _ in first } }
+    }
+
+    package func pollChanges() {
+        main.pollChanges()
+        for provider in others.values { provider.pollChanges() }
+        if main.addressAdditions != seenAdditions, selectInterfaces() { configureInterfaces() }
+    }
+
+    package func configure(addresses: [IPAddress], ports: [UInt16]) {
+        configured = addresses
+        assigned = assigned.filter { addresses.contains($0.key) || claimed.contains($0.key) }
+        _ = selectInterfaces()
+        configureInterfaces()
+    }
+
+    private func configureInterfaces() {
+        for (provider, addresses) in byInterface(configured) { provider.configure(addresses: addresses, ports: []) }
+    }
+
+    /// Returns whether an address got another interface.
+    private func selectInterfaces() -> Bool {
+        seenAdditions = main.addressAdditions
+        guard !configured.isEmpty, let present = try? main.machineAddresses() else { return false }
+        let before = assigned
+        for address in configured {
+            guard let name = present.interfaceName(forVirtual: address, preferring: main.name),
+                name != provider(of: address).name
+            else { continue }
+            if claimed.contains(address) { misplaced.insert(address) } else { assign(address, to: name) }
+        }
+        return assigned != before
+    }
+
+    private func assign(_ address: IPAddress, to name: String) {
+        if name != main.name, others[name] == nil {
+            do throws(VirtualIPError) {
+                others[name] = try NetlinkVirtualIPProvider(
+                    interface: name, besides: main.name, fallbackFence: fallbackFence, onChange: onChange)
+            } catch {
+                return Log.error("vip: \(address) stays on \(provider(of: address).name): \(error)")
+            }
+        }
+        assigned[address] = name == main.name ? nil : name
+        Log.info("vip: \(address) is in the network of \(name), and goes on that interface")
+    }
+
+    package func claim(_ address: IPAddress, until end: Instant) throws(VirtualIPError) {
+        let provider = provider(of: address)
+        guard provider === main || provider.hasCarrier else {
+            throw VirtualIPError("\(provider.name) has no carrier", hint: "see `ip link show \(provider.name)`")
+        }
+        try provider.claim(address, until: end)
+        claimed.insert(address)
+    }
+
+    package func extend(_ held: [IPAddress], until end: Instant) throws(VirtualIPError) -> Bool {
+        var isOpen = true
+        for (provider, addresses) in interfaces(of: held) {
+            if try !provider.extend(addresses, until: end) { isOpen = false }
+        }
+        return isOpen
+    }
+
+    package func announce(_ address: IPAddress) throws(VirtualIPError) { try provider(of: address).announce(address) }
+
+    package func blockIngress(_ block: IngressBlockLevel, for addresses: [IPAddress]) throws(VirtualIPError) {
+        for (provider, addresses) in byInterface(addresses) { try provider.blockIngress(block, for: addresses) }
+    }
+
+    /// Starts buffering packets for `addresses`, and returns the relays to notify once their connections are restored.
+    func bufferPackets(for addresses: [IPAddress]) -> [HandoverPacketRelay] {
+        interfaces(of: addresses).map { $0.provider.bufferPackets(for: $0.addresses) }
+    }
+
+    /// Makes the kernel drop all packets for `addresses`, which stay assigned until they are released. Returns false if
+    /// it may not.
+    func closeGate(for addresses: [IPAddress]) -> Bool {
+        interfaces(of: addresses).allSatisfy { $0.provider.closeGate(for: $0.addresses) }
+    }
+
+    package func release(_ address: IPAddress) throws(VirtualIPError) {
+        try provider(of: address).release(address)
+        claimed.remove(address)
+        if misplaced.remove(address) != nil { seenAdditions = nil }
+    }
+
+    package func lostAddresses(among held: [IPAddress]) -> [IPAddress] {
+        interfaces(of: held).flatMap { provider, addresses in
+            provider === main || provider.hasCarrier ? provider.lostAddresses(among: addresses) : addresses
+        }
+    }
+}

@@ -33,8 +33,8 @@ private func requireRegularFile(_ status: stat, _ path: String) throws(SystemErr
     if type != S_IFREG { throw SystemError("read", path, code: type == S_IFDIR ? EISDIR : SystemError.notRegularFile) }
 }
 
-/// Replaces a file atomically: after a crash, either the old or the new file exists in full. By default only the
-/// current user may read it.
+/// Replaces a file atomically: after a crash, either the old or the new file exists in full, and once this
+/// returns, the new one does. By default only the current user may read it.
 public func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t = 0o600) throws(SystemError) {
     let temporary = path + ".new"
     // Remove any leftover temporary file instead of reusing it. It may be a symbolic link, or belong to another user
@@ -53,6 +53,18 @@ public func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t = 0o60
     }
     guard fsync(file.raw) == 0 else { throw SystemError("fsync", temporary) }
     guard rename(temporary, path) == 0 else { throw SystemError("rename to", path) }
+    try syncDirectory(containing: path)
+}
+
+/// Makes the creation or renaming of a file survive a loss of power.
+private func syncDirectory(containing path: String) throws(SystemError) {
+    let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+    let raw = retryingOnInterrupt { open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC) }
+    // A directory that may be written but not read cannot be synced, and some file systems do not support it at all.
+    if raw < 0, errno == EACCES { return }
+    guard raw >= 0 else { throw SystemError("open", directory) }
+    let file = FileDescriptor(owning: raw)
+    guard fsync(file.raw) == 0 || errno == EINVAL else { throw SystemError("fsync", directory) }
 }
 
 /// Creates a directory and any missing parents, accessible only to the current user.

@@ -1,7 +1,7 @@
 import COpenSSL
 
 /// An AES-256-GCM key that encrypts and authenticates secrets that are stored where others can read them.
-public struct SealingKey: Equatable, Sendable {
+public struct SealingKey: Hashable, Sendable {
     public static let byteCount = 32
     private static let nonceBytes = 12
     private static let tagBytes = 16
@@ -18,7 +18,7 @@ public struct SealingKey: Equatable, Sendable {
 
     public static func random() -> SealingKey { SealingKey(bytes: randomBytes(byteCount))! }
 
-    private static func randomBytes(_ count: Int) -> [UInt8] {
+    public static func randomBytes(_ count: Int) -> [UInt8] {
         var generator = SystemRandomNumberGenerator()
         return (0..<count).map { _ in UInt8.random(in: 0...255, using: &generator) }
     }
@@ -65,7 +65,7 @@ public struct SealingKey: Equatable, Sendable {
 }
 
 /// A secret encrypted with a `SealingKey`.
-public struct SealedSecret: Equatable, Sendable {
+public struct SealedSecret: Hashable, Sendable {
     public let keyID: UInt64
     public let bytes: [UInt8]
 

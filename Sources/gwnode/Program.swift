@@ -159,13 +159,15 @@ package enum Program {
                 return try ConsumerCommands.removePassword(client(access), name)
             case .purgeCache(let access, let document):
                 return try CacheCommands.purge(client(access), document)
-            case .saveSnapshot(let access, let file, let consistency):
-                return try SnapshotCommands.save(client(access), to: file, consistency)
-            case .showSnapshot(let file):
-                return try SnapshotCommands.show(file)
-            case .restoreSnapshot(let file, let configPath, let token, let isConfirmed):
+            case .secrets(let command):
+                return try SecretCommands.run(command, client)
+            case .saveSnapshot(let access, let file, let consistency, let passphraseFile):
+                return try SnapshotCommands.save(client(access), to: file, consistency, passphraseFile: passphraseFile)
+            case .showSnapshot(let file, let passphraseFile):
+                return try SnapshotCommands.show(file, passphraseFile: passphraseFile)
+            case .restoreSnapshot(let file, let configPath, let token, let keySource, let isConfirmed):
                 return try SnapshotCommands.restore(
-                    file, configPath: configPath, token: token, isConfirmed: isConfirmed)
+                    file, configPath: configPath, token: token, keySource: keySource, isConfirmed: isConfirmed)
             case .forceNewCluster(let configPath, let isConfirmed):
                 return try ForceNewClusterCommand.run(configPath: configPath, isConfirmed: isConfirmed)
             }

@@ -6,8 +6,8 @@ import Posix
 /// `${NAME:-default}` falls back to the default if the variable is unset or empty, as in a shell.
 ///
 /// Inside a string, the value becomes part of the string. Elsewhere it must be a number, `true` or `false`. Comments
-/// are left unchanged. The output contains no references, because a literal `${` is escaped with a backslash that JSON5
-/// drops. A file read back from the cluster therefore means the same when it is applied again.
+/// are left unchanged. Only `${secret:NAME}` remains in the output, because a literal `${` is escaped with a backslash
+/// that JSON5 drops. A file read back from the cluster therefore means the same when it is applied again.
 package struct EnvironmentExpander {
     private enum Context {
         case values
@@ -91,11 +91,22 @@ package struct EnvironmentExpander {
         } else if isNext("$${") {
             output += "\\${".utf8
             offset += 3
+        } else if isNext("${secret:"), !isNext("${secret:-") {
+            copySecretReference()
         } else if isNext("${") {
             substituteInString(quote: quote)
         } else {
             copy(1)
         }
+    }
+
+    private mutating func copySecretReference() {
+        if SchemaReadingContext.secretName(startingAt: source.bytes[offset...]) == nil {
+            report(
+                at: offset, "not a reference to a secret",
+                "write ${secret:NAME} with a name from `gwnode secrets list`, or $${ for a literal ${")
+        }
+        copy(2)
     }
 
     private mutating func substituteInString(quote: UInt8) {

@@ -5,9 +5,9 @@ import TLS
 extension Schema where Value == ListenerTLS {
     static let listenerTLS = object(
         .optional(
-            "certificates", .array(of: .keyPair, count: 1...maximumCertificates), default: [],
+            "certificates", .array(of: Schema<CertificateSource>.source, count: 1...maximumCertificates), default: [],
             "Server certificates, selected by the name that the client sends (SNI). The first is the default. "
-                + "Required unless acme is set."),
+                + "A name stands for a certificate from `gwnode certificates add`. Required unless acme is set."),
         .optional(
             "acme", .acmeSettings,
             "Obtain and renew certificates automatically from an ACME server such as Let's Encrypt."
@@ -32,21 +32,42 @@ extension Schema where Value == ListenerTLS {
             "strictTransport", .strictTransport,
             "Send Strict-Transport-Security (HSTS), so that browsers use only HTTPS. Default: not sent."),
         make: { certificates, acme, version, profile, unknown, clients, issuesTickets, strictTransport in
-            ListenerTLS(
+            var tls = ListenerTLS(
                 TLSServerSettings(
-                    certificates: certificates, minimumVersion: version, profile: profile, unknownName: unknown,
+                    certificates: certificates.compactMap { if case .files(let files) = $0 { files } else { nil } },
+                    minimumVersion: version, profile: profile, unknownName: unknown,
                     clientCertificates: clients, issuesTickets: issuesTickets), strictTransport: strictTransport,
                 acme: acme)
+            for case (let position, .stored(let name)) in certificates.enumerated() {
+                tls.storedCertificates.append(.init(name: name, position: position))
+            }
+            return tls
         }
     ).rule(
-        { !$0.settings.certificates.isEmpty || $0.acme != nil }, message: "there is no certificate",
+        { $0.listsCertificates || $0.acme != nil }, message: "there is no certificate",
         hint: "add certificates or acme"
     ).rule(
-        at: "acme", { $0.settings.certificates.isEmpty || $0.acme?.names.isEmpty != true },
+        at: "acme", { !$0.listsCertificates || $0.acme?.names.isEmpty != true },
         message: "acme needs names when certificates is also set",
         hint: "list the names that the certificate files do not cover")
 
     private static var maximumCertificates: Int { 100 }
+}
+
+extension ListenerTLS {
+    fileprivate var listsCertificates: Bool { !settings.certificates.isEmpty || !storedCertificates.isEmpty }
+}
+
+private enum CertificateSource: Sendable {
+    case files(TLSServerSettings.CertificateFiles)
+    case stored(String)
+}
+
+extension Schema where Value == CertificateSource {
+    fileprivate static var source: Schema {
+        Schema<TLSServerSettings.CertificateFiles>.keyPair.map { CertificateSource.files($0) }
+            .orShorthand(Schema<String>.name.distinct(), since: .third) { .stored($0) }
+    }
 }
 
 extension Schema where Value == TLSServerSettings.CertificateFiles {

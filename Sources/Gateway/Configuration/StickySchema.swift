@@ -13,17 +13,19 @@ extension Schema where Value == StickySessionSettings? {
     fileprivate static let stickySessions = Schema<StickySessionSettings>.object(
         secret, cookie, secure, sameSite, maximumAge,
         make: { secret, cookie, secure, sameSite, maximumAge in
-            StickySessionSettings(
-                cookie: cookie, secret: secret, isSecure: secure, sameSite: sameSite, maximumAge: maximumAge)
+            var settings = StickySessionSettings(
+                cookie: cookie, secret: secret?.value, isSecure: secure, sameSite: sameSite, maximumAge: maximumAge)
+            if settings.secret == nil { settings.secretReference = secret }
+            return settings
         }
     ).rule(
         at: "sameSite", { $0.sameSite != .none || $0.isSecure }, message: "browsers refuse \"none\" without secure",
         hint: "add secure: true"
     ).map { $0 }.orShorthand(.boolean) { $0 ? StickySessionSettings() : nil }.map(write: { _ in "false" }) { $0 }
 
-    private static var secret: SchemaField<String?> {
+    private static var secret: SchemaField<SecretText?> {
         .optional(
-            "secret", Schema<String>.secretText,
+            "secret", Schema<SecretText>.secretText("a string", bytes: 16...128),
             "Secret that hides backend addresses in the cookie. Changing it ends all sticky sessions. "
                 + "Default: a secret that the cluster generates and stores."
         ).optional(since: .second)
@@ -50,17 +52,5 @@ extension Schema where Value == StickySessionSettings? {
         .optional(
             "maximumAge", Schema<Nanoseconds>.duration(from: .seconds(1), to: .seconds(400 * 86_400)),
             "Lifetime of the cookie (Max-Age). Default: until the browser closes.")
-    }
-}
-
-extension Schema where Value == String {
-    fileprivate static var secretText: Schema {
-        let expected = "a string of 16 to 128 bytes"
-        return text(expected) { text throws(SchemaValueError) in
-            guard 16...128 ~= text.utf8.count else {
-                throw SchemaValueError(message: "found \(text.utf8.count) bytes", hint: "use \(expected)")
-            }
-            return text
-        }
     }
 }

@@ -68,6 +68,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     case levelRaised(FeatureLevel, author: String)
     case consumerChanged(String, ConsumerChangeKind, author: String)
     case cachePurged(String, author: String)
+    case secretChanged(SecretEventKind, String, author: String)
     case certificateIssued(String)
     case certificateFailed(String, reason: String)
 
@@ -89,6 +90,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
             .configuration
         case .backendHealthChanged, .backendRegistered, .backendDeregistered, .registrationExpired, .nameResolved:
             .backends
+        case .secretChanged: .configuration
         case .scalingDecided, .scalingHookEnded: .scaling
         }
     }
@@ -119,6 +121,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .levelRaised: "feature-level-raised"
         case .consumerChanged: "consumer-changed"
         case .cachePurged: "cache-purged"
+        case .secretChanged(let kind, _, _): kind.rawValue
         case .certificateIssued: "certificate-issued"
         case .certificateFailed: "certificate-failed"
         case .scalingHookEnded(_, _, let result): result.hasSucceeded ? "scaling-hook-ended" : "scaling-hook-failed"
@@ -154,6 +157,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
             "scaling hook of upstream \(upstream), decision \(number): \(result.text)"
         case .consumerChanged(let name, let event, let author): "consumer \(name) \(event.text) by \(author)"
         case .cachePurged(let target, let author): "\(target) purged from the caches by \(author)"
+        case .secretChanged(let kind, let name, let author): kind.text(name, author: author)
         case .certificateIssued(let name): "new certificate for \(name)"
         case .certificateFailed(let name, let reason): "no new certificate for \(name): \(reason)"
         case .levelRaised(let level, let author):

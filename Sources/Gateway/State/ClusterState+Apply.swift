@@ -28,6 +28,7 @@ extension ClusterState {
         case .changeConsumer(let change): apply(change)
         case .purgeCache(let change): apply(change)
         case .changeCertificates(let change): apply(change)
+        case .changeSecrets(let change): apply(change)
         case .changeIssuerKeys(let change): apply(change)
         case .raiseLevel(let level, let author, let time): raise(to: level, author: author, at: time)
         }

@@ -20,6 +20,7 @@ package struct ClusterState: Equatable, Sendable {
     package internal(set) var cachePurges = CachePurgeHistory()
     package internal(set) var issuerKeys = ReplicatedJWTIssuerKeys()
     package internal(set) var certificates = ReplicatedACMEState()
+    package internal(set) var secrets = ReplicatedSecrets()
     package internal(set) var scaling = ScalingDecisionRecords()
     package internal(set) var leader: LeaderRecord?
     package internal(set) var virtualAddressHolder: VirtualAddressHolderRecord?

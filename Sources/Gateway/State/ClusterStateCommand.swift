@@ -35,6 +35,7 @@ package enum ClusterStateCommand: Equatable, Sendable {
     case changeConsumer(APIConsumerChange)
     case purgeCache(CachePurgeChange)
     case changeCertificates(ACMEStateChange)
+    case changeSecrets(SecretChange)
     case changeIssuerKeys(JWTIssuerKeysChange)
     /// Raises the cluster's feature level, which determines the formats that all members must be able to read. The
     /// level never decreases.

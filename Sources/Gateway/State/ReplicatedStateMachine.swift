@@ -69,6 +69,7 @@ extension ClusterStateCommand {
     /// served in a way that a node cannot rediscover by itself.
     fileprivate var isDurableChange: Bool {
         switch self {
+        case .changeSecrets: true
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,
             .rotateTicketKeys, .setStickySecret, .register, .deregister:
             true

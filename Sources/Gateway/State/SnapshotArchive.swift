@@ -18,11 +18,14 @@ package struct SnapshotArchive: Equatable, Sendable {
     package var index: LogIndex
     /// The encoded `ReplicatedState`.
     package var state: [UInt8]
+    /// The cluster's encryption keys, if the backup was taken with a passphrase.
+    package var encryptionKeys: PassphraseSealedKeys?
 
     /// The maximum size of a backup file, which leaves room for the header and the key-value store.
     package static let maxFileBytes = ReplicatedState.maxBytes + 2 * KeyValueStore.Limit.totalBytes
     private static let title = "gwnode snapshot 1"
     private static let maxHeaderBytes = 4 << 10
+    private static let encryptionKeysKey = "encryption-keys"
     private static let stateBytesKey = "state-bytes"
     private static let stateChecksumKey = "state-checksum"
 
@@ -44,7 +47,7 @@ package struct SnapshotArchive: Equatable, Sendable {
     package var checksum: UInt32 { Checksum.of(state) }
 
     package func encoded() -> [UInt8] {
-        let lines: [ChecksummedTextFile.Line] = [
+        var lines: [ChecksummedTextFile.Line] = [
             .init(key: "cluster", value: cluster),
             .init(key: "taken-at", value: takenAt),
             .init(key: "taken-by", value: "\(takenBy)"),
@@ -55,6 +58,7 @@ package struct SnapshotArchive: Equatable, Sendable {
             .init(key: Self.stateBytesKey, value: "\(state.count)"),
             .init(key: Self.stateChecksumKey, value: String(checksum, radix: 16)),
         ]
+        if let encryptionKeys { lines.append(.init(key: Self.encryptionKeysKey, value: encryptionKeys.text)) }
         return ChecksummedTextFile(title: Self.title, lines: lines).encoded() + state
     }
 
@@ -86,6 +90,12 @@ package struct SnapshotArchive: Equatable, Sendable {
         term = Term(try number("term"))
         index = LogIndex(try number("index"))
         state = Array(bytes[end...])
+        if let text = try? header.value(Self.encryptionKeysKey) {
+            guard let keys = PassphraseSealedKeys(text: text) else {
+                throw ArchiveError("cannot read its encryption key; was it written by a newer version of gwnode?")
+            }
+            encryptionKeys = keys
+        }
         let expected = try number(Self.stateBytesKey)
         guard state.count == expected else {
             throw ArchiveError(

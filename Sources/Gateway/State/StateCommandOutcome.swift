@@ -24,6 +24,7 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
     case unknownUpstream(String)
     case staleTerm(Term, current: Term)
     case member(MemberChangeRefusal)
+    case secret(SecretChangeRefusal)
     case registration(BackendRegistrationRefusal)
     case consumer(APIConsumerChangeRefusal)
     case tooMany(what: String, limit: Int)
@@ -36,6 +37,7 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
     package var isRetryable: Bool {
         switch self {
         case .member(let refusal): refusal.isRetryable
+        case .secret: false
         case .revisionConflict, .keyConflict, .unknownBackend, .unknownUpstream, .staleTerm, .registration, .tooMany,
             .consumer, .beyondLimit, .unsupportedByMembers:
             false
@@ -55,6 +57,8 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
         case .staleTerm(let term, let current):
             "term \(term) has ended; the current term is \(current)"
         case .member(let refusal):
+            refusal.description
+        case .secret(let refusal):
             refusal.description
         case .registration(let refusal):
             refusal.description

@@ -2,7 +2,7 @@ import COpenSSL
 
 /// An immutable snapshot of a listener's certificate chain and private key.
 public final class ServerCertificate: @unchecked Sendable {
-    /// The files that the certificate was loaded from, or nil if the cluster obtained it through ACME.
+    /// The files that the certificate was loaded from, or nil if the cluster stores it.
     public let files: TLSServerSettings.CertificateFiles?
     public let expiry: CertificateExpiry
     let certifiedKey: CertifiedKey

@@ -6,25 +6,31 @@ import Raft
 package struct NodeImpairments: Sendable, Comparable, CustomStringConvertible {
     /// The number of client ports that the node could not open, for example because another program uses them.
     package var closedPorts: Int
+    /// The number of secrets and certificates in use for which the node lacks the encryption key.
+    package var unreadableSecrets: Int
     /// The number of upstreams for which the node reaches no backend while other nodes do.
     package var unreachableUpstreams: Int
     /// The number of virtual addresses that the node failed to claim when it should have held them.
     package var refusedAddresses: Int
 
-    package init(closedPorts: Int = 0, unreachableUpstreams: Int = 0, refusedAddresses: Int = 0) {
+    package init(
+        closedPorts: Int = 0, unreachableUpstreams: Int = 0, refusedAddresses: Int = 0, unreadableSecrets: Int = 0
+    ) {
+        self.unreadableSecrets = unreadableSecrets
         self.closedPorts = closedPorts
         self.unreachableUpstreams = unreachableUpstreams
         self.refusedAddresses = refusedAddresses
     }
 
     package static func < (left: Self, right: Self) -> Bool {
-        (left.closedPorts, left.unreachableUpstreams, left.refusedAddresses)
-            < (right.closedPorts, right.unreachableUpstreams, right.refusedAddresses)
+        (left.closedPorts, left.unreadableSecrets, left.unreachableUpstreams, left.refusedAddresses)
+            < (right.closedPorts, right.unreadableSecrets, right.unreachableUpstreams, right.refusedAddresses)
     }
 
     package var description: String {
         var parts: [String] = []
         if closedPorts > 0 { parts.append("it cannot open \(counted(closedPorts, "client port"))") }
+        if unreadableSecrets > 0 { parts.append("it lacks the encryption key") }
         if unreachableUpstreams > 0 {
             parts.append(
                 "it cannot reach any backend of \(counted(unreachableUpstreams, "upstream")), but other nodes can"

@@ -16,7 +16,7 @@ enum PasswordPrompt {
         return secret
     }
 
-    private static func readWithoutEcho(_ prompt: String) -> String {
+    static func readWithoutEcho(_ prompt: String) -> String {
         var settings = termios()
         tcgetattr(STDIN_FILENO, &settings)
         var hidden = settings

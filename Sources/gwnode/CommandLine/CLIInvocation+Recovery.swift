@@ -9,6 +9,7 @@ extension CLIInvocation {
         }
         return .restoreSnapshot(
             file: parsed.operands[0], configPath: try configPath(parsed), token: token,
+            keySource: try BackupKeySource(parsed),
             isConfirmed: parsed.has("--yes"))
     }
 }

@@ -68,10 +68,12 @@ package enum CLIInvocation: Equatable, Sendable {
     case setConsumerPassword(AdminClientOptions, String)
     case removeConsumerPassword(AdminClientOptions, String)
     case purgeCache(AdminClientOptions, CachePurgeDocument)
-    case saveSnapshot(AdminClientOptions, file: String, AdminServices.Consistency)
-    case showSnapshot(file: String)
+    case secrets(SecretInvocation)
+    case saveSnapshot(AdminClientOptions, file: String, AdminServices.Consistency, passphraseFile: String? = nil)
+    case showSnapshot(file: String, passphraseFile: String? = nil)
     /// Restores a backup into a node's data directory. Without `isConfirmed`, this is a dry run.
-    case restoreSnapshot(file: String, configPath: String, token: String?, isConfirmed: Bool)
+    case restoreSnapshot(
+        file: String, configPath: String, token: String?, keySource: BackupKeySource = .automatic, isConfirmed: Bool)
     case forceNewCluster(configPath: String, isConfirmed: Bool)
 
     /// Parses the command line. `arguments` does not include the program name.
@@ -138,8 +140,21 @@ package enum CLIInvocation: Equatable, Sendable {
                 ? .removeConsumerPassword(try access(parsed), parsed.operands[0])
                 : .setConsumerPassword(try access(parsed), parsed.operands[0])
         case .cachePurge: .purgeCache(try access(parsed), try purge(parsed))
-        case .snapshotSave: .saveSnapshot(try access(parsed), file: parsed.operands[0], consistency(parsed))
-        case .snapshotShow: .showSnapshot(file: parsed.operands[0])
+        case .secretsList: .secrets(.listSecrets(try access(parsed), try format(parsed), consistency(parsed)))
+        case .secretsSet: .secrets(try secretUpdate(parsed))
+        case .secretsRemove: .secrets(.removeSecret(try access(parsed), try storedName(parsed)))
+        case .certificatesList: .secrets(.listCertificates(try access(parsed), try format(parsed), consistency(parsed)))
+        case .certificatesAdd:
+            .secrets(.addCertificate(try access(parsed), try storedName(parsed), files: Array(parsed.operands[1...])))
+        case .certificatesRemove: .secrets(.removeCertificate(try access(parsed), try storedName(parsed)))
+        case .encryptionKeyShow: .secrets(.showKey(try access(parsed), try format(parsed), consistency(parsed)))
+        case .encryptionKeyRotate: .secrets(.rotateKey(try access(parsed)))
+        case .encryptionKeyImport: .secrets(.importKey(file: parsed.operands[0], configPath: try configPath(parsed)))
+        case .snapshotSave:
+            .saveSnapshot(
+                try access(parsed), file: parsed.operands[0], consistency(parsed),
+                passphraseFile: parsed.value("--passphrase-file"))
+        case .snapshotShow: .showSnapshot(file: parsed.operands[0], passphraseFile: parsed.value("--passphrase-file"))
         case .snapshotRestore: try restore(parsed)
         case .forceNewCluster:
             .forceNewCluster(configPath: try configPath(parsed), isConfirmed: parsed.has("--yes"))

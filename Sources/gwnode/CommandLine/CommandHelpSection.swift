@@ -7,7 +7,7 @@ enum CommandHelpSection: String, CaseIterable {
     case consumers = "Manage consumers"
     case nodes = "Manage nodes"
     case recover = "Back up and recover"
-    case secure = "Certificates"
+    case secure = "Secrets and certificates"
     case keys = "Key-value store"
     case other = "Other"
 
@@ -28,6 +28,9 @@ extension CommandName {
         case .membersList, .membersAdd, .membersPromote, .membersRemove, .leaderTransfer, .nodeDrain, .nodeUndrain:
             .nodes
         case .snapshotSave, .snapshotShow, .snapshotRestore, .forceNewCluster: .recover
+        case .secretsList, .secretsSet, .secretsRemove, .certificatesList, .certificatesAdd, .certificatesRemove,
+            .encryptionKeyShow, .encryptionKeyRotate, .encryptionKeyImport:
+            .secure
         case .certificatesInit, .certificatesIssue: .secure
         case .consumersList, .consumersAdd, .consumersKey, .consumersPassword, .consumersRemove: .consumers
         case .keysList, .keysGet, .keysPut, .keysDelete: .keys

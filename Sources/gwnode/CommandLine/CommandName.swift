@@ -23,6 +23,15 @@ package enum CommandName: String, CaseIterable, Sendable {
     case nodeUndrain = "node undrain"
     case upgrade
     case drill
+    case secretsList = "secrets list"
+    case secretsSet = "secrets set"
+    case secretsRemove = "secrets remove"
+    case certificatesList = "certificates list"
+    case certificatesAdd = "certificates add"
+    case certificatesRemove = "certificates remove"
+    case encryptionKeyShow = "encryption-key show"
+    case encryptionKeyRotate = "encryption-key rotate"
+    case encryptionKeyImport = "encryption-key import"
     case certificatesInit = "certificates init"
     case certificatesIssue = "certificates issue"
     case keysList = "keys list"

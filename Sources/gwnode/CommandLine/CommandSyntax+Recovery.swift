@@ -3,17 +3,24 @@ extension CommandName {
 
     static let snapshotSaveSyntax = CommandSyntax(
         operands: "FILE", operandCount: 1...1,
-        options: accessOptions + [staleOption],
+        options: accessOptions + [
+            staleOption,
+            .value("--passphrase-file", "FILE", "Include the encryption key, under the passphrase in FILE; - prompts."),
+        ],
         summary: "Saves a backup of the cluster's state.",
         details: """
             The backup contains the configuration with its history, the members, the events, and all keys with their \
             values, so treat it as sensitive. An existing FILE is replaced only when the new one is complete. Use - to \
             write to standard output.
+
+            Secrets and private keys in it are sealed. To restore them, you need the cluster's encryption key: include \
+            it with --passphrase-file, or save a node's encryption.key separately.
             """,
         examples: [("gwnode snapshot save /var/backups/gwnode.snapshot", "Take a nightly backup from cron")])
 
     static let snapshotShowSyntax = CommandSyntax(
         operands: "FILE", operandCount: 1...1,
+        options: [.value("--passphrase-file", "FILE", "Also check that the passphrase in FILE opens the backup.")],
         summary: "Verifies a backup and shows what is in it.",
         examples: [("gwnode snapshot show /var/backups/gwnode.snapshot", "Check that a backup is intact")])
 
@@ -23,7 +30,7 @@ extension CommandName {
             .value("--config", "FILE", "Node file of this machine."),
             .value("--token", "WORD", "Token that the first restored node printed. Omit it on the first node."),
             confirmation,
-        ],
+        ] + backupKeyOptions,
         summary: "Restores a cluster from a backup after losing all nodes.",
         details: """
             Run it on every machine before you start any node: on the first without --token, on the others with the token \

@@ -63,6 +63,15 @@ extension CommandName {
         case .nodeUndrain: Self.nodeUndrainSyntax
         case .upgrade: Self.upgradeSyntax
         case .drill: Self.drillSyntax
+        case .secretsList: Self.secretsListSyntax
+        case .secretsSet: Self.secretsSetSyntax
+        case .secretsRemove: Self.secretsRemoveSyntax
+        case .certificatesList: Self.certificatesListSyntax
+        case .certificatesAdd: Self.certificatesAddSyntax
+        case .certificatesRemove: Self.certificatesRemoveSyntax
+        case .encryptionKeyShow: Self.encryptionKeyShowSyntax
+        case .encryptionKeyRotate: Self.encryptionKeyRotateSyntax
+        case .encryptionKeyImport: Self.encryptionKeyImportSyntax
         case .certificatesInit: Self.certificatesInitSyntax
         case .certificatesIssue: Self.certificatesIssueSyntax
         case .keysList: Self.keysListSyntax

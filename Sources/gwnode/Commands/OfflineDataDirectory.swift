@@ -4,6 +4,7 @@ import Glibc
 import Model
 import Posix
 import Raft
+import TLS
 
 /// Offline access to the data directory of a node that is not running. Changes are made as the directory's owner, so
 /// that the node can read the files afterwards.
@@ -36,6 +37,16 @@ struct OfflineDataDirectory: Sendable {
             let lock = try DirectoryLock(directory: directory)
             try NodeStorage.restore(snapshot, in: directory, disk: disk, owner: owner, cluster: cluster)
             withExtendedLifetime(lock) {}
+        }
+    }
+
+    /// Saves the node's encryption key. This also works while the node runs, which notices the file within a second.
+    func store(_ key: SealingKey) throws(CommandError) {
+        // The previous key is read first, because the owner may be unable to read a file that root has copied.
+        var file = EncryptionKeyFile(path: configuration.encryptionKeyPath)
+        try switchToDirectoryOwner()
+        do throws(SystemError) { try file.replace(with: key) } catch {
+            throw CommandError(.failure, "cannot save the encryption key: \(error); \(error.hint)")
         }
     }
 

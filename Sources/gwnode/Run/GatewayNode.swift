@@ -121,7 +121,7 @@ final class GatewayNode: Sendable {
                     configuration, seed, events, view, dataPlane, workers, prober, names, raft, mover, renewals,
                     services,
                     migrationSetup.descriptorStore, addressProblems, limits, encryptionKeys,
-                    isUpgrade: inherited != nil,
+                    configPath: path, isUpgrade: inherited != nil,
                     notifyWatchers: { admin.notifySubscribers() }
                 ) { peers in
                     setGuardPeers?(ReleaseNoticeRecipients(node: configuration.node.id, key: noticeKey, peers: peers))

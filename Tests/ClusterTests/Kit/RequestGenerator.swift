@@ -97,6 +97,13 @@ struct RequestGenerator {
             return [path.replacing("<number:9>", with: "<number:9>0")]
         case .transferLeadership: return [path + #" {"to": <number:9>0}"#]
         case .listEvents: return [path + "?after=<number:0>"]
+        case .listSecrets, .listCertificates, .getEncryptionKey, .rotateEncryptionKey: return [path]
+        case .removeSecret: return [path.replacing("{secret}", with: "<text:chat>")]
+        case .removeCertificate: return [path.replacing("{certificate}", with: "<text:shop>")]
+        case .putCertificate: return [path.replacing("{certificate}", with: "<text:shop>") + #" {"pem": "<text:a>"}"#]
+        // These nodes have no TLS, so every valid request would wait in vain for them to share an encryption key.
+        case .putSecret: return [path.replacing("{secret}", with: "<text:chat>") + #" {"value": ""}"#]
+        case .exportSnapshot: return [path + #" {"passphrase": "<text:short>"}"#]
         case .listKeys: return [path + "?prefix=<text:a>"]
         case .putKey: return [path + " <text:red>"]
         case .putConsumer: return [path + #" {"groups": ["<text:staff>"]}"#]

@@ -7,6 +7,7 @@ import Proxy
 import Raft
 import State
 import Synchronization
+import TLS
 import VirtualIP
 
 /// A fake node for admin API tests. It applies changes locally, without consensus, and records the requests that it
@@ -49,6 +50,29 @@ final class FakeNode: Sendable {
             return completions ?? []
         }
         for completion in completions { completion() }
+    }
+
+    private static let sealingKey = SealingKey.random()
+
+    private var secrets: AdminServices.SecretServices {
+        .init(
+            edit: { edit, author, completion in
+                let sealed = SealedSecret(keyID: Self.sealingKey.id, bytes: [])
+                let change: SecretChange.Change =
+                    switch edit {
+                    case .setSecret(let name, _): .setSecret(name, sealed)
+                    case .removeSecret(let name): .removeSecret(name)
+                    case .setCertificate(let name, let bundle): .setCertificate(name, chain: bundle.chain, key: sealed)
+                    case .removeCertificate(let name): .removeCertificate(name)
+                    }
+                let command = ClusterStateCommand.changeSecrets(SecretChange(change, author: author, at: .now()))
+                guard case .refused(let refusal) = self.storage.withLock({ $0.state.apply(command) }) else {
+                    return completion(.success(()))
+                }
+                completion(.failure(.refused(refusal)))
+            },
+            rotateKey: { _, completion in completion(.success(Self.sealingKey.id)) },
+            export: { _, consistency, completion in self.services.snapshot(consistency, completion) })
     }
 
     var services: AdminServices {
@@ -112,7 +136,8 @@ final class FakeNode: Sendable {
                         try! SnapshotArchive(
                             of: state, through: LogIndex(17), term: Term(3), cluster: "demo", by: NodeID(1),
                             at: WallTime(millisecondsSince1970: 0))))
-            }, flush: {})
+            }, secrets: secrets,
+            flush: {})
     }
 
     private var registrations: AdminServices.RegistrationServices {

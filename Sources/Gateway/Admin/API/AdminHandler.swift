@@ -146,12 +146,8 @@ package struct AdminHandler: Sendable {
                 respond(Self.response(result) { .json(KeysDocument($0)) })
             }
         case .snapshot(let consistency):
-            services.snapshot(consistency) { result in
-                respond(
-                    Self.response(result) {
-                        AdminResponse(contentType: "application/octet-stream", body: $0.encoded())
-                    })
-            }
+            services.snapshot(consistency) { respond(Self.response($0, success: Self.backup)) }
+        case .secrets(let operation): serve(operation, author: author, respond)
         case .changeKey(let key, let value, let conditions): change(key, to: value, conditions[...], respond)
         }
     }
@@ -213,6 +209,8 @@ package struct AdminHandler: Sendable {
     private static func status(of refusal: StateCommandRefusal) -> UInt16 {
         switch refusal {
         case .beyondLimit: 400
+        case .secret(.unknownSecret), .secret(.unknownCertificate): 404
+        case .secret(.inUse), .secret(.unsuitable): 409
         case .revisionConflict, .keyConflict: 412
         case .unknownBackend, .unknownUpstream, .registration(.unknown), .consumer: 404
         case .registration(.alreadyConfigured), .registration(.alreadyRegistered): 409

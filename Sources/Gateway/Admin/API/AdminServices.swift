@@ -29,6 +29,7 @@ package struct AdminServices: Sendable {
     /// has failed.
     package var upgrade: @Sendable (@escaping Completion<UpgradeDocument>) -> Void
     package var keys: KeyValueServices
+    package var secrets: SecretServices
     package var registrations: RegistrationServices
     package var changeConsumer: @Sendable (APIConsumerChange, @escaping Completion<Void>) -> Void
     package var purgeCache: @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void
@@ -102,6 +103,7 @@ package struct AdminServices: Sendable {
         changeConsumer: @escaping @Sendable (APIConsumerChange, @escaping Completion<Void>) -> Void,
         purgeCache: @escaping @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void,
         snapshot: @escaping @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void,
+        secrets: SecretServices,
         flush: @escaping @Sendable () -> Void
     ) {
         self.status = status
@@ -118,6 +120,7 @@ package struct AdminServices: Sendable {
         self.transferLeadership = transferLeadership
         self.upgrade = upgrade
         self.keys = keys
+        self.secrets = secrets
         self.registrations = registrations
         self.changeConsumer = changeConsumer
         self.purgeCache = purgeCache

@@ -1,6 +1,7 @@
 import Control
 import Model
 import Posix
+import State
 import TLS
 import VirtualIP
 
@@ -34,6 +35,10 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var busyKeys: [BusyRateLimitKeyStats] = []
     /// The ID of the key with which the node decrypts secrets, or 0 if it has none.
     package var encryptionKeyID: UInt64 = 0
+    /// The IDs of the node's other encryption keys that the cluster uses or is about to use.
+    package var otherEncryptionKeyIDs: [UInt64] = []
+    /// The number of secrets and certificates in use for which the node lacks the encryption key.
+    package var unreadableSecrets: UInt16 = 0
     /// The `ACMEChallenge.fingerprint` of the challenge that this node serves to the CA, or 0 if there is none. The
     /// leader waits for all nodes to report it before it requests validation.
     package var acmeChallengeMark: UInt64 = 0
@@ -47,6 +52,7 @@ package struct NodeReportExtension: Equatable, Sendable {
     }
 
     private static let maxAttributeBytes = 64 << 10
+    private static let maxEncryptionKeys = 256
 
     private enum Tag: UInt16 {
         case pid = 1
@@ -62,6 +68,8 @@ package struct NodeReportExtension: Equatable, Sendable {
         case encryptionKeyID = 30
         case acmeChallengeMark = 31
         case cacheSecret = 32
+        case otherEncryptionKeyIDs = 70
+        case unreadableSecrets = 71
     }
 
     package func encoded() -> [UInt8] {
@@ -87,6 +95,11 @@ package struct NodeReportExtension: Equatable, Sendable {
         if !routes.routes.isEmpty { write(.routes, routes.write) }
         if !busyKeys.isEmpty { write(.busyKeys) { $0.write(list: busyKeys) } }
         if encryptionKeyID != 0 { write(.encryptionKeyID) { $0.write(encryptionKeyID) } }
+        if !otherEncryptionKeyIDs.isEmpty {
+            let ids = otherEncryptionKeyIDs.prefix(Self.maxEncryptionKeys)
+            write(.otherEncryptionKeyIDs) { $0.write(list: Array(ids)) { $0.write($1) } }
+        }
+        if unreadableSecrets != 0 { write(.unreadableSecrets) { $0.write(unreadableSecrets) } }
         if acmeChallengeMark != 0 { write(.acmeChallengeMark) { $0.write(acmeChallengeMark) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
@@ -119,6 +132,11 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .routes: routes = try RouteTrafficInterval(from: &attribute)
             case .busyKeys: busyKeys = try attribute.readList("busy keys", limit: BusyRateLimitKeyStats.Limit.keys)
             case .encryptionKeyID: encryptionKeyID = try attribute.read()
+            case .otherEncryptionKeyIDs:
+                otherEncryptionKeyIDs = try attribute.readList("keys", limit: Self.maxEncryptionKeys) {
+                    reader throws(BinaryDecodingError) in try reader.read(UInt64.self)
+                }
+            case .unreadableSecrets: unreadableSecrets = try attribute.read()
             case .acmeChallengeMark: acmeChallengeMark = try attribute.read()
             case .cacheSecret:
                 cacheSecret = PreSharedKey(bytes: try attribute.readBytes("secret", limit: PreSharedKey.byteCount))
@@ -129,6 +147,10 @@ package struct NodeReportExtension: Equatable, Sendable {
 }
 
 extension NodeReportExtension {
+    package var encryptionKeys: EncryptionKeyPlan.NodeKeys {
+        .init(main: encryptionKeyID == 0 ? nil : encryptionKeyID, others: Set(otherEncryptionKeyIDs))
+    }
+
     package var capabilities: NodeCapabilities {
         NodeCapabilities(
             newestLevel: Int(newestLevel), canHoldAddresses: canHoldAddresses, hasSkippedChanges: hasSkippedChanges)

@@ -4,7 +4,8 @@ import Posix
 
 extension Schema where Value == HeaderEdits {
     static let requestHeaders = object(
-        of: changes(isAllowed: HeaderEdits.isEditableInRequests), SchemaFieldGroup(keep, make: { $0 })
+        of: changes(of: .headerValue(allowsSecrets: true), isAllowed: HeaderEdits.isEditableInRequests),
+        SchemaFieldGroup(keep, make: { $0 })
     ) { changes, keep in
         HeaderEdits(set: changes.set, add: changes.add, remove: changes.remove, keep: keep)
     }.checkingNames
@@ -16,7 +17,8 @@ extension Schema where Value == HeaderEdits {
         return edits
     }.checkingNames
 
-    private static let responseChanges = changes(isAllowed: { isEditableInResponses($0) })
+    private static let responseChanges = changes(
+        of: .headerValue(allowsSecrets: false), isAllowed: { isEditableInResponses($0) })
 
     private static var statuses: SchemaField<[StatusHeaderEdits]> {
         let entries = Schema<[(ClosedRange<Int>, HeaderEdits)]>.byStatus(
@@ -38,8 +40,6 @@ extension Schema where Value == HeaderEdits {
         }
     }
 
-    /// The maximum total size of a route's header edits. More would not fit in the buffers in which heads are written.
-    private static var maximumBytes: Int { 8192 }
     private static var maximumNames: Int { 64 }
 
     private static var keep: SchemaField<[String]> {
@@ -50,10 +50,12 @@ extension Schema where Value == HeaderEdits {
         ).since(.third).example("[\"X-Tenant\"]")
     }
 
-    private static func changes(isAllowed: @escaping @Sendable (String) -> Bool) -> SchemaFieldGroup<HeaderEdits> {
+    private static func changes(of value: Schema<Template>, isAllowed: @escaping @Sendable (String) -> Bool)
+        -> SchemaFieldGroup<HeaderEdits>
+    {
         let name = Schema<String>.headerName(isAllowed: isAllowed)
         let lines = Schema<[SchemaDictionaryEntry<Template>]>.entries(
-            of: .headerValue, maximumCount: maximumNames,
+            of: value, maximumCount: maximumNames,
             key: { text throws(SchemaValueError) in try checkHeaderName(text, isAllowed: isAllowed) }
         ).map(write: { _ in "{}" }) { $0.map { HeaderLine(name: $0.key, value: $0.value) } }
         return SchemaFieldGroup(
@@ -73,9 +75,9 @@ extension Schema where Value == HeaderEdits {
             { Set($0.names).count == $0.names.count }, message: "a header is listed twice",
             hint: "list each once, in set, add or remove; case does not matter"
         ).rule(
-            { $0.names.count <= Self.maximumNames && $0.byteCount <= Self.maximumBytes },
+            { $0.names.count <= Self.maximumNames && $0.byteCount <= HeaderEdits.maximumBytes },
             message: "the headers are too many or too long",
-            hint: "use at most \(Self.maximumNames) headers with \(Self.maximumBytes) bytes in total")
+            hint: "use at most \(Self.maximumNames) headers with \(HeaderEdits.maximumBytes) bytes in total")
     }
 }
 
@@ -94,9 +96,6 @@ extension HeaderEdits {
     /// The lowercase names of the headers that these header edits mention.
     fileprivate var names: [String] { editedNames + keep.map { $0.lowercased() } }
 
-    fileprivate var byteCount: Int {
-        lines.reduce(0) { sum, line in line.value.texts.reduce(sum + line.name.utf8.count + 4) { $0 + $1.utf8.count } }
-    }
 }
 
 extension Schema where Value == String {

@@ -70,6 +70,7 @@ extension Template {
             case .text: true
             case .variable(let variable): variable == .path || variable == .rest
             case .capture(let capture): capture.source == .pathParameter
+            case .secret: false
             }
         }
         if !isAllowed { return "use only the route's parameters, {rest} and {path}" }
@@ -96,7 +97,7 @@ extension Template {
             switch part {
             case .text(let literal): text + literal
             case .variable: text + (text.hasSuffix("/") ? "a" : "/a")
-            case .capture: text + "a"
+            case .capture, .secret: text + "a"
             }
         }
         return String(text.prefix { $0 != "?" })

@@ -10,10 +10,9 @@ extension Schema where Value == Template {
         }
     }
 
-    static var headerValue: Schema {
-        template("a string of at most \(maximumHeaderValue) printable ASCII characters") { text in
-            text.utf8.count <= maximumHeaderValue && text.utf8.first != 0x20 && text.utf8.last != 0x20
-                && text.utf8.allSatisfy { 0x20...0x7e ~= $0 }
+    static func headerValue(allowsSecrets: Bool) -> Schema {
+        template("a string of at most \(maximumHeaderValue) printable ASCII characters", allowsSecrets: allowsSecrets) {
+            $0.utf8.count <= maximumHeaderValue && HeaderLine.isAllowedInValue($0)
         }
     }
 
@@ -39,7 +38,10 @@ extension Schema where Value == Template {
     }
 
     /// - Parameter isFreeText: Whether the text may well contain what looks like another gateway's variables, as scripts do.
-    static func template(_ expected: String, isFreeText: Bool = false, isValid: @escaping @Sendable (String) -> Bool)
+    static func template(
+        _ expected: String, isFreeText: Bool = false, allowsSecrets: Bool = false,
+        isValid: @escaping @Sendable (String) -> Bool
+    )
         -> Schema
     {
         let source = Schema<String>.text(expected) { text throws(SchemaValueError) in
@@ -50,9 +52,10 @@ extension Schema where Value == Template {
         }
         return Schema(source.shape) { node, reader in
             guard let text = source.read(node, &reader) else { return nil }
+            guard let pieces = allowsSecrets ? reader.secretParts(of: node) : [.text(text)] else { return nil }
             let parameters = reader.routes.parameters
             do throws(Template.SyntaxError) {
-                let template = try Template(parsing: text, parameters: parameters)
+                let template = try Template(parsing: pieces, parameters: parameters)
                 if !template.captures.isEmpty || template.parts.contains(.variable(.port)) {
                     reader.requireLevel(.third)
                 }
@@ -89,6 +92,17 @@ extension Template.SyntaxError {
 }
 
 extension Template {
+    fileprivate init(parsing pieces: [SecretText.Part], parameters: Set<String>) throws(SyntaxError) {
+        var parts: [Part] = []
+        for piece in pieces {
+            switch piece {
+            case .text(let text): parts += try Template(parsing: text, parameters: parameters).parts
+            case .secret(let name): parts.append(.secret(name))
+            }
+        }
+        self.init(parts: parts)
+    }
+
     fileprivate var isRedirectTarget: Bool {
         // Expand the redirect template with sample values to see where its host ends. `@` marks the variables that must
         // not be part of the host.
@@ -100,7 +114,8 @@ extension Template {
             case .variable(.port): "1"
             case .variable(.path), .variable(.rest): "/"
             case .variable(.query): "?"
-            case .variable(.client), .variable(.requestId), .variable(.consumer), .variable(.url), .capture: "@"
+            case .variable(.client), .variable(.requestId), .variable(.consumer), .variable(.url), .capture, .secret:
+                "@"
             }
         }.joined()
         // A redirect path must not start with `//`, which browsers read as a scheme-relative URL with another host.
@@ -115,7 +130,7 @@ extension Template.Part {
     fileprivate func starts(with start: String) -> Bool {
         switch self {
         case .text(let text): text.hasPrefix(start)
-        case .variable, .capture: false
+        case .variable, .capture, .secret: false
         }
     }
 }

@@ -17,4 +17,5 @@ package struct LoadedConfiguration<Value: Sendable>: Sendable {
     package var warnings: [ConfigurationProblem]
     /// The feature level that the configuration requires, or nil if every released gwnode version can read it.
     package var levelRequirement: FeatureLevelRequirement?
+    package var secretReferences: [SecretReference] = []
 }

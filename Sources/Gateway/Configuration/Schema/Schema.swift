@@ -45,12 +45,14 @@ package struct Schema<Value: Sendable>: Sendable {
         }
         var reader = SchemaReadingContext(source: source)
         let value = read(reader.normalizedFile(root, as: shape), &reader)
-        let (levelRequirement, warnings) = (reader.levelRequirement, reader.warnings)
+        if value != nil { reader.reportMisplacedSecrets(in: root) }
+        let (levelRequirement, warnings, secrets) = (reader.levelRequirement, reader.warnings, reader.secretReferences)
         let (errors, newerRuleErrors) = reader.finish()
         let problems = origin == .new ? (errors + newerRuleErrors).sorted(by: ConfigurationProblem.isBefore) : errors
         guard let value, problems.isEmpty else { throw ConfigurationProblems(problems: problems) }
         return LoadedConfiguration(
-            value: value, warnings: newerRuleErrors + warnings, levelRequirement: levelRequirement)
+            value: value, warnings: newerRuleErrors + warnings, levelRequirement: levelRequirement,
+            secretReferences: secrets)
     }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")

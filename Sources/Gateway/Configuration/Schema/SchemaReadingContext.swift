@@ -50,6 +50,7 @@ struct SchemaReadingContext {
     private(set) var levelRequirement: FeatureLevelRequirement?
 
     var routes = RouteReadingState()
+    var secretReferences: [SecretReference] = []
 
     init(source: ConfigurationSourceText) { self.source = source }
 
@@ -127,6 +128,8 @@ struct SchemaReadingContext {
             levelRequirement = FeatureLevelRequirement(level: level, feature: displayPath(of: path))
         }
     }
+
+    var currentPath: String { displayPath(of: path) }
 
     private func displayPath(of path: [PathComponent]) -> String { path.isEmpty ? "file" : text(of: path) }
 

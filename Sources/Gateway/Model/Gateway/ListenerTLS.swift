@@ -1,8 +1,8 @@
 import Posix
 import TLS
 
-/// The TLS settings of a listener. Certificates and keys come from files on each node, or the cluster obtains them
-/// through ACME.
+/// The TLS settings of a listener. Certificates and keys come from files on each node, from
+/// `gwnode certificates add`, or through ACME.
 package struct ListenerTLS: Equatable, Sendable {
     /// The HTTP Strict Transport Security policy that is sent to browsers (RFC 6797).
     package struct HSTSPolicy: Equatable, Sendable {
@@ -24,7 +24,20 @@ package struct ListenerTLS: Equatable, Sendable {
         }
     }
 
+    /// A certificate from `gwnode certificates add`.
+    package struct StoredCertificateReference: Equatable, Sendable {
+        package var name: String
+        /// The index among all of the listener's `certificates`, of which the first is the default.
+        package var position: Int
+
+        package init(name: String, position: Int) {
+            self.name = name
+            self.position = position
+        }
+    }
+
     package var settings: TLSServerSettings
+    package var storedCertificates: [StoredCertificateReference] = []
     package var strictTransport: HSTSPolicy?
     /// The ACME settings, or nil if all certificates come from files.
     package var acme: ACMESettings?

@@ -37,6 +37,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// The path of the file with the key that encrypts secrets in the replicated state, resolved like `dataDirectory`.
     /// If nil, a file in the data directory is used.
     package var encryptionKey: String?
+    package var encryptionKeyPath: String { encryptionKey ?? "\(dataDirectory)/encryption.key" }
     package var virtualAddress: VirtualIPProviderSettings
     /// Whether this node only votes: it serves no clients, holds no virtual address and does not stay the leader.
     package var isWitness: Bool

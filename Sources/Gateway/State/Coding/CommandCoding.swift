@@ -18,6 +18,7 @@ extension ClusterStateCommand {
     package var requiredLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
+        case .changeSecrets: .third
         case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeCertificates, .changeIssuerKeys:
             .second
         case .purgeCache(let change): change.purge.requiredLevel
@@ -74,6 +75,7 @@ extension ClusterStateCommand {
         case .changeResolvedBackends(let change): writer.write(Kind.changeResolvedBackends, change)
         case .changeConsumer(let change): writer.write(Kind.changeConsumer, change)
         case .purgeCache(let change): writer.write(Kind.purgeCache, change)
+        case .changeSecrets(let change): writer.write(Kind.changeSecrets, change)
         case .changeCertificates(let change): writer.write(Kind.changeCertificates, change)
         case .changeIssuerKeys(let change): writer.write(Kind.changeIssuerKeys, change)
         case .raiseLevel(let level, let author, let time):
@@ -122,6 +124,7 @@ extension ClusterStateCommand {
         case .changeResolvedBackends: self = .changeResolvedBackends(try reader.read())
         case .changeConsumer: self = .changeConsumer(try reader.read())
         case .purgeCache: self = .purgeCache(try reader.read())
+        case .changeSecrets: self = .changeSecrets(try reader.read())
         case .changeCertificates: self = .changeCertificates(try reader.read())
         case .changeIssuerKeys: self = .changeIssuerKeys(try reader.read())
         case .raiseLevel:
@@ -158,6 +161,7 @@ extension ClusterStateCommand {
         case changeConsumer = 21
         case purgeCache = 40
         case changeCertificates = 30
+        case changeSecrets = 90
         case changeIssuerKeys = 22
     }
 }

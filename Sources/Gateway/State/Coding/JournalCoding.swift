@@ -76,6 +76,10 @@ extension ClusterEvent: BinaryCodable {
             self = .cachePurged(
                 try reader.readString("purge", limit: CachePurgeSelector.Limit.textBytes),
                 author: try reader.readString("author", limit: textLimit))
+        case 90:
+            self = .secretChanged(
+                try reader.readEnum("secret event"), try reader.readString("name", limit: textLimit),
+                author: try reader.readString("author", limit: textLimit))
         case 30: self = .certificateIssued(try reader.readString("name", limit: textLimit))
         case 31:
             self = .certificateFailed(
@@ -182,6 +186,11 @@ extension ClusterEvent: BinaryCodable {
         case .cachePurged(let target, let author):
             writer.write(UInt8(40))
             writer.write(target)
+            writer.write(author)
+        case .secretChanged(let kind, let name, let author):
+            writer.write(UInt8(90))
+            writer.write(kind.rawValue)
+            writer.write(name)
             writer.write(author)
         case .certificateIssued(let name):
             writer.write(UInt8(30))

@@ -19,6 +19,7 @@ private enum SnapshotSectionTag: UInt8 {
     case passwords = 1
     case cachePurges = 2
     case certificates = 3
+    case secrets = 90
     case issuerKeys = 4
 }
 
@@ -52,8 +53,9 @@ extension ClusterState {
         let passwords = PasswordSnapshotEntry.all(of: consumers)
         let hasPurges = cachePurges.totalCount > 0
         let hasCertificates = certificates != ReplicatedACMEState()
+        let hasSecrets = secrets != ReplicatedSecrets()
         let hasIssuerKeys = !issuerKeys.entries.isEmpty
-        let hasConsumers = hasPurges || hasCertificates || hasIssuerKeys || !consumers.entries.isEmpty
+        let hasConsumers = hasPurges || hasCertificates || hasSecrets || hasIssuerKeys || !consumers.entries.isEmpty
         let hasNames = hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(resolvedBackends) }
@@ -69,6 +71,10 @@ extension ClusterState {
         if hasCertificates {
             writer.write(SnapshotSectionTag.certificates.rawValue)
             writer.write(certificates)
+        }
+        if hasSecrets {
+            writer.write(SnapshotSectionTag.secrets.rawValue)
+            writer.write(secrets)
         }
         if hasIssuerKeys {
             writer.write(SnapshotSectionTag.issuerKeys.rawValue)
@@ -132,6 +138,7 @@ extension ClusterState {
             }
         case .cachePurges: cachePurges = try reader.read()
         case .certificates: certificates = try reader.read()
+        case .secrets: secrets = try reader.read()
         case .issuerKeys: issuerKeys = try reader.read()
         case nil: throw .invalid(label: "section tag", offset: offset)
         }

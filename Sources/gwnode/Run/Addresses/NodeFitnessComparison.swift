@@ -31,7 +31,8 @@ struct NodeFitnessComparison {
             nodes[id] = NodeImpairments(
                 closedPorts: Int(reportExtension.closedPorts),
                 unreachableUpstreams: reach.unreachableUpstreams(from: id).count,
-                refusedAddresses: Int(reportExtension.refusedAddresses))
+                refusedAddresses: Int(reportExtension.refusedAddresses),
+                unreadableSecrets: Int(reportExtension.unreadableSecrets))
             guard let member = directory[id], member.votingRole == .voter, member.transition != .leaving else { return }
             if !member.isDrained && !reach.hasPendingChecks(on: id) { voters.insert(id) }
         }

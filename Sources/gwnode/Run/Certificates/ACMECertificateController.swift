@@ -64,12 +64,11 @@ final class ACMECertificateController {
     /// Starts or advances the current ACME order. Call after every event and periodically.
     func update() {
         guard let view = view.current, let configuration else { return }
-        let state = view.state.certificates
-        keys.update(view, isNeeded: !managedNames.isEmpty || state != ReplicatedACMEState())
+        keys.isNeededForACME = !managedNames.isEmpty
         // Work on certificates only as a leader whose own election entry is applied, because all entries of earlier
         // leaders are then applied too.
         guard view.raft.role == .leader, view.raft.hasQuorum, view.state.leader?.term == view.raft.term,
-            let key = keys.key, keys.isKeyOnMajority(view)
+            let key = keys.acmeKey
         else { return job = nil }
         if job?.term != view.raft.term { job = nil }
         while !isProposing.isSet {

@@ -8,7 +8,7 @@ import TLS
 struct ACMECertificateStore {
     private let path: String
     private var known = ReplicatedACMEState()
-    private var key: SealingKey?
+    private var keyring = EncryptionKeyring()
     private var isUnsaved = false
     /// The certificates that this node could decrypt and load, by host name. Each certificate has exactly one name.
     private(set) var usable: [String: ServerCertificate] = [:]
@@ -16,33 +16,36 @@ struct ACMECertificateStore {
 
     init(dataDirectory: String) { path = "\(dataDirectory)/last-known-certificates" }
 
-    /// Loads the ACME certificates from the replicated state, decrypting their private keys with `key`. Returns true if
+    /// Loads the ACME certificates from the replicated state, decrypting their private keys. Returns true if
     /// the certificates or the ACME challenge to serve may have changed.
-    mutating func update(_ state: ReplicatedACMEState, _ key: SealingKey?) -> Bool {
-        guard state != known || key != self.key else { return false }
+    mutating func update(_ state: ReplicatedACMEState, _ keyring: EncryptionKeyring) -> Bool {
+        guard state != known || keyring != self.keyring else { return false }
         let isNew = state.entries != known.entries
-        let hasChanged = isNew || key != self.key || state.order?.challenge != known.order?.challenge
-        apply(state, key)
+        let hasChanged = isNew || keyring != self.keyring || state.order?.challenge != known.order?.challenge
+        apply(state, keyring)
         if isNew { isUnsaved = true }
         return hasChanged
     }
 
-    private mutating func apply(_ state: ReplicatedACMEState, _ key: SealingKey?) {
-        let previous = (entries: known.entries, key: self.key, challenge: known.order?.challenge)
-        (known, self.key) = (state, key)
+    private mutating func apply(_ state: ReplicatedACMEState, _ keyring: EncryptionKeyring) {
+        let previous = (entries: known.entries, keyring: self.keyring, challenge: known.order?.challenge)
+        (known, self.keyring) = (state, keyring)
         var next: [String: ServerCertificate] = [:]
         for (name, entry) in state.entries {
             next[name] =
-                previous.entries[name] == entry && previous.key == key ? usable[name] : Self.read(entry, name, key)
+                previous.entries[name] == entry && previous.keyring == keyring
+                ? usable[name] : Self.read(entry, name, keyring)
         }
         usable = next
         if state.order?.challenge != previous.challenge { challenge = Self.challenge(of: state.order) }
     }
 
-    private static func read(_ entry: IssuedACMECertificate, _ name: String, _ key: SealingKey?) -> ServerCertificate? {
+    private static func read(_ entry: IssuedACMECertificate, _ name: String, _ keyring: EncryptionKeyring)
+        -> ServerCertificate?
+    {
         // Skip the certificate if its private key cannot be decrypted. This is not logged here, because
         // `EncryptionKeyController` reports a missing encryption key.
-        guard let text = key?.open(entry.key, for: IssuedACMECertificate.sealingContext(name)) else { return nil }
+        guard let text = keyring.open(entry.key, for: IssuedACMECertificate.sealingContext(name)) else { return nil }
         do throws(TLSError) {
             return try ServerCertificate(chain: entry.chain, key: try PrivateKey.read(text), name: name)
         } catch {

@@ -20,6 +20,7 @@ final class ListenerTLSController {
     /// The usable ACME certificates, by host name. Each certificate has exactly one name.
     private var managed: [String: ServerCertificate] = [:]
     private var challenge: ACMEChallengeCertificate?
+    private var stored = StoredCertificateCache()
     private var certificates = CertificateFileCache<KeyPair, ServerCertificate>(
         paths: { [$0.certificate, $0.key] },
         read: { files throws(TLSError) in try ServerCertificate(files) })
@@ -41,6 +42,7 @@ final class ListenerTLSController {
             uniqueKeysWithValues: listeners.compactMap { listener in
                 listener.tls?.acme.map { (listener.name, gateway.names(of: listener, $0)) }
             })
+        stored.setNames(gateway.storedCertificateNames)
         let settings = listeners.compactMap(\.tls?.settings)
         certificates.setSources(Set(settings.flatMap(\.certificates)))
         authorities.setSources(Set(settings.compactMap(\.clientCertificates?.authority)))
@@ -51,6 +53,13 @@ final class ListenerTLSController {
     func adopt(_ store: ACMECertificateStore) {
         (managed, challenge) = (store.usable, store.challenge)
         updateTLSStates()
+    }
+
+    /// Applies the certificates that operators have added to the cluster. Returns whether one in use has changed.
+    func adopt(_ secrets: ReplicatedSecrets, _ keyring: EncryptionKeyring) -> Bool {
+        guard stored.update(secrets.certificates, keyring) else { return false }
+        updateTLSStates()
+        return true
     }
 
     /// Applies the cluster's session ticket keys. An empty keyring is ignored.
@@ -83,6 +92,9 @@ final class ListenerTLSController {
             settings.supportsHTTP2 = listener.supportsHTTP2
             tlsStates[listener.name] = ListenerTLSState(
                 listener.name, settings, certificates: usable,
+                stored: (listener.tls?.storedCertificates ?? []).compactMap { reference in
+                    (try? stored.entries[reference.name]?.get()).map { (reference.position, $0) }
+                },
                 managed: managedNames[listener.name]?.compactMap { managed[$0] },
                 challenge: listener.tls?.acme == nil ? nil : challenge,
                 clients: settings.clientCertificates.flatMap { authorities.entries[$0.authority]?.value },
@@ -144,7 +156,24 @@ final class ListenerTLSController {
                         name, $0.expiry, at: now, effect: "client certificates are refused once it has expired")
                 },
             ]
-            return (unusable + expiring + clients).compactMap(\.self)
+            let added = (listener.tls?.storedCertificates ?? []).map {
+                problem(stored: $0.name, of: name, isServed: served != nil, at: now)
+            }
+            return (unusable + expiring + added + clients).compactMap(\.self)
+        }
+    }
+
+    private func problem(stored name: String, of listener: String, isServed: Bool, at now: Int) -> CertificateProblem? {
+        switch stored.entries[name] {
+        case nil: nil
+        case .success(let certificate):
+            CertificateProblem(listener, certificate.expiry, at: now, effect: "clients refuse expired certificates")
+        case .failure(let error):
+            CertificateProblem(
+                listener, "the certificate \(name)", error, isServed ? .degraded : .outage,
+                effect: isServed
+                    ? "clients that ask for its names get another certificate"
+                    : "this node does not serve this listener", usesPreviousFiles: false)
         }
     }
 

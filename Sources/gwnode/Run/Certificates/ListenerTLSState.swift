@@ -18,6 +18,7 @@ package struct ListenerTLSState {
     ///
     /// - Parameters:
     ///   - certificates: The configured key pairs that could be loaded.
+    ///   - stored: The usable certificates from the cluster, each with its index among all configured ones.
     ///   - managed: The listener's ACME certificates, or nil if it does not use ACME. Without ACME, at least one
     ///     certificate is required.
     ///   - challenge: The certificate for a pending TLS-ALPN-01 challenge.
@@ -26,7 +27,8 @@ package struct ListenerTLSState {
     /// - Returns: Nil if the listener must not serve clients.
     package init?(
         _ name: String, _ settings: TLSServerSettings, certificates: [KeyPair: ServerCertificate],
-        managed: [ServerCertificate]? = nil, challenge: ACMEChallengeCertificate? = nil, clients: ClientCABundle?,
+        stored: [(position: Int, certificate: ServerCertificate)] = [], managed: [ServerCertificate]? = nil,
+        challenge: ACMEChallengeCertificate? = nil, clients: ClientCABundle?,
         previous: ListenerTLSState?, tickets: SessionTicketKeyRing
     ) {
         var settings = settings
@@ -36,6 +38,7 @@ package struct ListenerTLSState {
             settings.clientCertificates = nil
         }
         var usable = settings.certificates.compactMap { certificates[$0] }
+        for (position, certificate) in stored { usable.insert(certificate, at: min(position, usable.count)) }
         var pairsOnFallback: Set<KeyPair> = []
         if let previous {
             pairsOnFallback = Set(settings.certificates).filter { files in

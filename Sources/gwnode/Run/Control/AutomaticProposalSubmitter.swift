@@ -56,6 +56,7 @@ extension ClusterStateCommand {
         case .applyConfiguration: "the gateway file"
         case .reportHealth, .removeHealthReports: "the results of health checks"
         case .changeResolvedBackends: "the addresses of DNS names"
+        case .changeSecrets: "the sealed values"
         case .changeCertificates: "a response of the ACME server"
         case .changeIssuerKeys: "the keys of a token issuer"
         case .decideScaling, .acknowledgeScaling: "a scaling decision"

@@ -57,6 +57,7 @@ final class DataPlaneController {
     private var buffering: BufferingMonitor
     private let fileRoots: FileRootMonitor
     private let encryption: EncryptionKeyController
+    private let secrets: SecretController
     private var managed: ACMECertificateStore
     private var openListeners: [ListenAddressSet.Endpoint: ListenerID] = [:]
     private var failedListeners: Set<ListenAddressSet.Endpoint> = [] {
@@ -84,6 +85,7 @@ final class DataPlaneController {
         self.issuerKeys = issuerKeys
         self.cachePeers = cachePeers
         self.encryption = encryption
+        secrets = SecretController(dataPlane)
         managed = ACMECertificateStore(dataDirectory: node.dataDirectory)
         self.configureVirtualIP = configureVirtualIP
         self.onConfigurationAdopted = onConfigurationAdopted
@@ -134,10 +136,12 @@ final class DataPlaneController {
     func update() {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
+        encryption.update(view, derivesKeys: secrets.derivesKeys)
         if view.raft.hasQuorum { quorumDeadline = .zero }
         if Instant.now() < quorumDeadline { return }
         // Apply certificates and ticket keys before the configuration, because a new listener needs them for its first
         // handshake.
+        adoptSecrets(of: served)
         adopt(served.certificates)
         listenerTLS.adopt(served.ticketKeys)
         if let record = served.configuration, record != seenRecord {
@@ -181,9 +185,16 @@ final class DataPlaneController {
         }
     }
 
+    private func adoptSecrets(of served: ClusterState) {
+        if secrets.update(served, encryption.keyring), let base { serve(base) }
+        guard listenerTLS.adopt(served.secrets, encryption.keyring) else { return }
+        closeListenersWithoutTLS()
+        certificates.checkCertificates(of: listenerTLS, upstreamTLS)
+    }
+
     /// Applies the cluster's ACME certificates and the pending ACME challenge.
     private func adopt(_ state: ReplicatedACMEState) {
-        if managed.update(state, encryption.key) {
+        if managed.update(state, encryption.keyring) {
             listenerTLS.adopt(managed)
             closeListenersWithoutTLS()
             certificates.checkCertificates(of: listenerTLS, upstreamTLS)
@@ -271,7 +282,7 @@ final class DataPlaneController {
         let consumers = served.consumers
         let directory = consumers == servedConsumers ? nil : APIConsumerDirectory(consumers)
         servedConsumers = consumers
-        let configuration = base.merged(with: servedSources).applying(stickySecret: servedSecret)
+        let configuration = secrets.resolved(base).merged(with: servedSources).applying(stickySecret: servedSecret)
             .withChallengeRoute(servedChallenge)
         let tlsContexts = upstreamTLS.tlsContexts
         let targets = configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)

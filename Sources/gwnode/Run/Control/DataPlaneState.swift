@@ -13,7 +13,10 @@ import TLS
 /// counters. The control thread updates it, and the admin API reads it.
 final class DataPlaneState: Sendable {
     struct Storage: ~Copyable {
+        /// The configuration that clients are served with. It contains the values of secrets, so it must not be shown.
         var configuration: GatewayConfiguration?
+        /// The configuration as written, with references in place of secrets.
+        var unresolvedConfiguration: GatewayConfiguration?
         /// The TLS contexts for connections to backends.
         var tlsContexts = UpstreamTLSClientTable.none
         var consumers = APIConsumerDirectory.none
@@ -45,6 +48,9 @@ final class DataPlaneState: Sendable {
     /// The additional status, such as current problems, that this node sends to its peers alongside its regular status
     /// report.
     let reportExtension = LocalNodeReportExtension(pid: getpid())
+    let encryptionKeys = SharedEncryptionKeyring()
+
+    var keyring: EncryptionKeyring { encryptionKeys.current }
 
     /// - Parameter roundRobinOffset: The position at which this node's round-robin load balancing starts, so that the
     ///   nodes do not all start with the same backend.

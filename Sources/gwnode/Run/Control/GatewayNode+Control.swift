@@ -18,7 +18,7 @@ extension GatewayNode {
         _ renewals: SharedRegistrationRenewals,
         _ services: NodeAdminServices,
         _ descriptorStore: DescriptorStore?, _ addressProblems: VirtualIPProblemReporter, _ limits: RateLimitController,
-        _ encryptionKeys: EncryptionKeyInbox, isUpgrade: Bool,
+        _ encryptionKeys: EncryptionKeyInbox, configPath: String, isUpgrade: Bool,
         notifyWatchers: () -> Void,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
@@ -39,9 +39,9 @@ extension GatewayNode {
             descriptorStore?.addresses = Set(addresses)
             raft.perform { $0.serve(addresses: addresses, ports: ports) }
         }
-        let encryption = EncryptionKeyController(configuration, dataPlane.reportExtension, encryptionKeys) {
-            raft.send(peerMessage: $0, to: $1)
-        }
+        let encryption = EncryptionKeyController(
+            configuration, configPath: configPath, dataPlane, encryptionKeys, propose: proposer.propose,
+            send: { raft.send(peerMessage: $0, to: $1) })
         let certificates = ACMECertificateController(
             view: view, reportExtension: dataPlane.reportExtension, keys: encryption,
             lookUp: DNSConfigurationSources(servers: configuration.nameServers).lookUp,

@@ -17,7 +17,8 @@ extension NodeAdminServices {
     func problems(in source: String, name: String) -> [String] {
         let upload = ConfigurationUpload(source: source, name: name, author: "")
         do throws(ConfigurationProblems) {
-            return validate(try GatewayConfiguration.read(Array(source.utf8), file: name), upload).errors
+            let configuration = try GatewayConfiguration.read(Array(source.utf8), file: name)
+            return validate(configuration, upload).errors + secretProblems(in: configuration, file: name)
         } catch {
             return error.problems.map(\.description)
         }
@@ -39,19 +40,22 @@ extension NodeAdminServices {
         let change = ConfigurationChange(
             source: upload.source, configuration: reading.value, expectedRevision: upload.expectedRevision,
             author: upload.author, message: upload.message, at: .now())
-        propose(
-            .applyConfiguration(change), needing: [reading.levelRequirement, change.levelRequirement], by: change.author
-        ) { result in
-            completion(
-                result.flatMap { outcome in
-                    switch outcome {
-                    case .configured(let revision):
-                        .success(AppliedConfiguration(revision: revision, warnings: warnings))
-                    case .refused(let refusal): .failure(.refused(refusal))
-                    case .applied, .unchanged, .keyChanged:
-                        preconditionFailure("unexpected outcome of a configuration change")
-                    }
-                })
+        checkSecrets(of: reading.value, file: upload.name, orFail: completion) {
+            propose(
+                .applyConfiguration(change), needing: [reading.levelRequirement, change.levelRequirement],
+                by: change.author
+            ) { result in
+                completion(
+                    result.flatMap { outcome in
+                        switch outcome {
+                        case .configured(let revision):
+                            .success(AppliedConfiguration(revision: revision, warnings: warnings))
+                        case .refused(let refusal): .failure(.refused(refusal))
+                        case .applied, .unchanged, .keyChanged:
+                            preconditionFailure("unexpected outcome of a configuration change")
+                        }
+                    })
+            }
         }
     }
 

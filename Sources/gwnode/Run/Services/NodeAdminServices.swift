@@ -69,7 +69,7 @@ struct NodeAdminServices: Sendable {
             changeMember: changeMember, transferLeadership: moveLeadership, upgrade: upgrades.requestUpgrade,
             keys: keyServices,
             registrations: registrationServices, changeConsumer: changeConsumer, purgeCache: purgeCache,
-            snapshot: snapshot, flush: raft.flushProposals)
+            snapshot: snapshot, secrets: secretServices, flush: raft.flushProposals)
     }
 
     func describe() -> NodeDocument {
@@ -84,7 +84,7 @@ struct NodeAdminServices: Sendable {
         return view.current?.state.drained.contains(node.node.id) == true ? "this node is drained" : nil
     }
 
-    private func readState(
+    func readState(
         _ consistency: AdminServices.Consistency, _ completion: @escaping AdminServices.Completion<ClusterState>
     ) {
         switch consistency {

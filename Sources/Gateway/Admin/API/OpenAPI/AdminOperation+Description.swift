@@ -48,6 +48,27 @@ extension AdminOperation {
                 tag: .cluster, summary: "A backup of the replicated state, for `gwnode snapshot restore`.",
                 parameters: [.stale], response: .text("application/octet-stream"),
                 errorStatuses: OpenAPIOperation.readErrorStatuses)
+        case .exportSnapshot:
+            .init(
+                tag: .cluster, summary: "A backup that includes the encryption key, sealed with a passphrase.",
+                parameters: [.stale], body: .document(PassphraseDocument.self),
+                response: .text("application/octet-stream"), errorStatuses: OpenAPIOperation.readErrorStatuses)
+        case .listSecrets: .readOperation(.secrets, "All secrets, without their values.", SecretsDocument.self)
+        case .putSecret: .secretChange("Sets a secret.", .secret, body: .document(SecretDocument.self))
+        case .removeSecret: .secretChange("Removes a secret that the configuration does not use.", .secret)
+        case .listCertificates:
+            .readOperation(.secrets, "All stored certificates, without their keys.", StoredCertificatesDocument.self)
+        case .putCertificate:
+            .secretChange(
+                "Adds or replaces a certificate.", .certificate, body: .document(CertificateBundleDocument.self))
+        case .removeCertificate: .secretChange("Removes a certificate that no listener uses.", .certificate)
+        case .getEncryptionKey:
+            .readOperation(.secrets, "The ID of the encryption key, and what it seals.", EncryptionKeyDocument.self)
+        case .rotateEncryptionKey:
+            .init(
+                tag: .secrets, summary: "Starts to replace the encryption key.",
+                response: .document(NewEncryptionKeyDocument.self, status: 202),
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [409])
         case .listConsumers: .readOperation(.consumers, "All consumers, without their keys.", ConsumersDocument.self)
         case .putConsumer:
             .consumerChange(
@@ -182,6 +203,12 @@ extension OpenAPIOperation {
     fileprivate static func consumerChange(_ summary: String, _ parameters: [Parameter], body: Body? = nil) -> Self {
         Self(
             tag: .consumers, summary: summary, parameters: parameters, body: body,
+            response: .document(AcceptedDocument.self), errorStatuses: writeErrorStatuses + [404, 409])
+    }
+
+    fileprivate static func secretChange(_ summary: String, _ name: Parameter, body: Body? = nil) -> Self {
+        Self(
+            tag: .secrets, summary: summary, parameters: [name], body: body,
             response: .document(AcceptedDocument.self), errorStatuses: writeErrorStatuses + [404, 409])
     }
 

@@ -5,7 +5,7 @@ import State
 struct OpenAPIOperation {
     /// The section under which the OpenAPI document lists an operation.
     enum Tag: String, CaseIterable {
-        case node, cluster, configuration, routes, upstreams, members, keys, consumers
+        case node, cluster, configuration, routes, upstreams, members, secrets, keys, consumers
     }
 
     struct Parameter {
@@ -79,6 +79,8 @@ extension OpenAPIOperation.Parameter {
         ["type": "string", "examples": ["checkout", "example.org/v1"]])
     static let registration = path("name", "The name under which the backend registers.", name)
     static let consumer = path("consumer", "The name of a consumer.", name)
+    static let secret = path("secret", "The name of a secret.", name)
+    static let certificate = path("certificate", "The name of a stored certificate.", name)
     static let consumerKey = path("id", "The key's ID, as shown in the list of consumers.", ["type": "string"])
     static let node = path(
         "id", "The id of a node.",

@@ -11,6 +11,8 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     case listRegistrations, putRegistration, deleteRegistration
     case listMembers, addMember, removeMember, promoteMember, drainMember, undrainMember, getLeader, transferLeadership
     case listEvents, getSnapshot, getLive, watch
+    case listSecrets, putSecret, removeSecret, listCertificates, putCertificate, removeCertificate
+    case getEncryptionKey, rotateEncryptionKey, exportSnapshot
     case listKeys, getKey, putKey, deleteKey
     case listConsumers, putConsumer, removeConsumer, makeConsumerKey, removeConsumerKey, putConsumerPassword,
         removeConsumerPassword
@@ -54,6 +56,15 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .transferLeadership: .init(.post, "/v1/leader/transfer")
         case .listEvents: .init(.get, "/v1/events")
         case .getSnapshot: .init(.get, "/v1/snapshot")
+        case .exportSnapshot: .init(.post, "/v1/snapshot")
+        case .listSecrets: .init(.get, "/v1/secrets")
+        case .putSecret: .init(.put, "/v1/secrets/{secret}")
+        case .removeSecret: .init(.delete, "/v1/secrets/{secret}")
+        case .listCertificates: .init(.get, "/v1/certificates")
+        case .putCertificate: .init(.put, "/v1/certificates/{certificate}")
+        case .removeCertificate: .init(.delete, "/v1/certificates/{certificate}")
+        case .getEncryptionKey: .init(.get, "/v1/encryption-key")
+        case .rotateEncryptionKey: .init(.post, "/v1/encryption-key/rotate")
         case .getLive: .init(.get, "/v1/live")
         case .watch: .init(.get, "/v1/stream")
         case .listConsumers: .init(.get, "/v1/consumers")

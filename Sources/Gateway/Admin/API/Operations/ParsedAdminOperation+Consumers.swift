@@ -32,12 +32,5 @@ extension ParsedAdminOperation {
 }
 
 extension ParsedAdminOperation.PathParameters {
-    func consumer() throws(ParsedAdminOperation.Rejection) -> String {
-        guard Schema<String>.isName(self["consumer"]) else {
-            throw ParsedAdminOperation.rejection(
-                400, "invalid consumer name",
-                "use 1 to 64 letters, digits, `-`, `_` or `.`, the first a letter or digit")
-        }
-        return self["consumer"]
-    }
+    func consumer() throws(ParsedAdminOperation.Rejection) -> String { try name(of: "consumer") }
 }

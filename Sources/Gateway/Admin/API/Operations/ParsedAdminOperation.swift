@@ -50,6 +50,7 @@ package enum ParsedAdminOperation: Sendable {
     /// met.
     case changeKey(KeyValueKey, value: [UInt8]?, [KeyValueChange.Condition])
     case snapshot(AdminServices.Consistency)
+    case secrets(SecretOperation)
     case consumers(AdminServices.Consistency)
     case changeConsumer(String, APIConsumerChange.Change)
     case createConsumerKey(of: String)
@@ -135,6 +136,15 @@ package enum ParsedAdminOperation: Sendable {
         case .transferLeadership: .transferLeadership(to: try transferTarget(request))
         case .listEvents: .events(after: try sequence(request), try consistency(request))
         case .getSnapshot: .snapshot(try consistency(request))
+        case .exportSnapshot: .secrets(try snapshotExport(request))
+        case .listSecrets: .secrets(.listSecrets(try consistency(request)))
+        case .putSecret: .secrets(.edit(try secret(request, path)))
+        case .removeSecret: .secrets(.edit(.removeSecret(try path.name(of: "secret"))))
+        case .listCertificates: .secrets(.listCertificates(try consistency(request)))
+        case .putCertificate: .secrets(.edit(try certificate(request, path)))
+        case .removeCertificate: .secrets(.edit(.removeCertificate(try path.name(of: "certificate"))))
+        case .getEncryptionKey: .secrets(.describeKey(try consistency(request)))
+        case .rotateEncryptionKey: .secrets(.rotateKey)
         case .getLive: .liveDocument
         case .watch: .stream(try subscription(request))
         case .listConsumers: .consumers(try consistency(request))

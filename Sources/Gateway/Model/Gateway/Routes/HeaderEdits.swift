@@ -23,6 +23,13 @@ package struct HeaderEdits: Hashable, Sendable {
 
     package var lines: [HeaderLine] { self.set + add }
 
+    /// The maximum total size of a route's header edits. More would not fit in the buffers in which heads are written.
+    package static let maximumBytes = 8192
+
+    package var byteCount: Int {
+        lines.reduce(0) { sum, line in line.value.texts.reduce(sum + line.name.utf8.count + 4) { $0 + $1.utf8.count } }
+    }
+
     /// The lines that are added for any status.
     package var allLines: [HeaderLine] { lines + byStatus.flatMap(\.edits.lines) }
 
@@ -65,6 +72,10 @@ package struct HeaderLine: Hashable, Sendable {
 }
 
 extension HeaderLine {
+    package static func isAllowedInValue(_ text: String) -> Bool {
+        text.utf8.first != 0x20 && text.utf8.last != 0x20 && text.utf8.allSatisfy { 0x20...0x7e ~= $0 }
+    }
+
     /// Whether the header describes one particular response, and so would be wrong on an error page or a redirect.
     package var describesContent: Bool { Self.contentNames.contains(name.lowercased()) }
 

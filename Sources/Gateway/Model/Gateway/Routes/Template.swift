@@ -49,6 +49,8 @@ package struct Template: Hashable, Sendable {
         case text(String)
         case variable(Variable)
         case capture(Capture)
+        /// A `${secret:NAME}`, which each node replaces with text before it serves the route.
+        case secret(String)
     }
 
     package private(set) var parts: [Part] = []
@@ -100,6 +102,8 @@ package struct Template: Hashable, Sendable {
     package var texts: [String] { parts.compactMap { if case .text(let text) = $0 { text } else { nil } } }
 
     package var captures: [Capture] { parts.compactMap { if case .capture(let value) = $0 { value } else { nil } } }
+
+    package var secretNames: [String] { parts.compactMap { if case .secret(let name) = $0 { name } else { nil } } }
 
     private static func name(startingAt bytes: ArraySlice<UInt8>, _ parameters: Set<String>) -> String? {
         let identifier = bytes.prefix { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "-") }

@@ -15,6 +15,8 @@ package struct StickySessionSettings: Equatable, Sendable {
     /// The secret key of the hash in the sticky session cookie, which prevents recovering a backend's address by brute
     /// force. If nil, the cluster generates and stores one.
     package var secret: String?
+    /// The source of `secret`, if the gateway file refers to a stored secret.
+    package var secretReference: SecretText?
     /// Whether the cookie has the Secure attribute, so that browsers send it only over TLS.
     package var isSecure: Bool
     package var sameSite: SameSite

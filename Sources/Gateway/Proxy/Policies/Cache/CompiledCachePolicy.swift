@@ -60,7 +60,7 @@ struct CompiledCachePolicy {
         clientSpecificFields = FieldNameSet(Self.builtInClientFields + clientLines.map(\.name), in: arena)
         addsCredentials = added.contains { line in
             let name = line.name.lowercased()
-            let isConstant = line.value.parts.allSatisfy { if case .text = $0 { true } else { false } }
+            let isConstant = line.value.parts.count == line.value.texts.count + line.value.secretNames.count
             return !isConstant && (credentials.contains(name) || name == "cookie" && policy.ignoreCookies != .all)
         }
         keyIncludesQuery = policy.key.query
@@ -86,6 +86,7 @@ struct CompiledCachePolicy {
                         case .text(let text): "=" + text
                         case .variable(let variable): variable.rawValue
                         case .capture(let capture): capture.description
+                        case .secret(let name): SecretText.reference(to: name)
                         }
                     }
             }

@@ -19,7 +19,7 @@ struct CompiledHeaderEdits {
                 switch line.value.parts.first {
                 case .text(let text): !text.hasPrefix("//")
                 case .variable: true
-                case .capture, nil: false
+                case .capture, .secret, nil: false
                 }
             switch line.name.lowercased() {
             case "set-cookie": self = .setCookie

@@ -18,6 +18,8 @@ struct CompiledTemplate {
                 case .text(let text): .text(arena.copy(text))
                 case .variable(let variable): .variable(variable)
                 case .capture(let capture): .capture(key: RequestCaptures.key(of: capture), capture.source)
+                // Only `explain` compiles a configuration whose secrets are not resolved.
+                case .secret(let name): .text(arena.copy(SecretText.reference(to: name)))
                 }
             })
     }

@@ -1,0 +1,104 @@
+import Model
+import Posix
+import State
+import TLS
+
+/// The response body of `GET /v1/secrets`, sorted by name. It has no values.
+package struct SecretsDocument: Codable, Sendable {
+    package struct Secret: Codable, Sendable {
+        package var name: String
+        /// The time of the last change, in RFC 3339 format.
+        package var changedAt: String
+        package var author: String
+    }
+
+    package var secrets: [Secret]
+
+    init(_ state: ReplicatedSecrets) {
+        secrets = state.values.sorted { $0.key < $1.key }.map {
+            Secret(name: $0.key, changedAt: $0.value.at.description, author: $0.value.author)
+        }
+    }
+}
+
+/// The body of `PUT /v1/secrets/{secret}`.
+package struct SecretDocument: Codable, Sendable, JSONSchemaAnnotated {
+    package var value: String
+
+    package init(value: String) { self.value = value }
+
+    static var properties: [String: [String: JSONValue]] {
+        ["value": ["minLength": 1, "maxLength": .integer(ReplicatedSecrets.Limit.valueBytes)]]
+    }
+}
+
+/// The response body of `GET /v1/certificates`, sorted by name.
+package struct StoredCertificatesDocument: Codable, Sendable {
+    package struct Entry: Codable, Sendable {
+        package var name: String
+        package var hosts: [String]
+        /// The end of the validity period, in RFC 3339 format.
+        package var expiresAt: String
+        package var changedAt: String
+        package var author: String
+    }
+
+    package var certificates: [Entry]
+
+    init(_ state: ReplicatedSecrets) {
+        certificates = state.certificates.sorted { $0.key < $1.key }.map { name, stored in
+            let leaf = (try? Certificate.readAll(stored.chain))?.first
+            return Entry(
+                name: name, hosts: leaf?.serverNames ?? [],
+                expiresAt: WallTime(secondsSince1970: leaf?.notAfterSeconds ?? 0).description,
+                changedAt: stored.at.description, author: stored.author)
+        }
+    }
+}
+
+/// The body of `PUT /v1/certificates/{certificate}`.
+package struct CertificateBundleDocument: Codable, Sendable, JSONSchemaAnnotated {
+    package var pem: String
+
+    package init(pem: String) { self.pem = pem }
+
+    static var properties: [String: [String: JSONValue]] {
+        ["pem": ["description": "The certificate, followed by its intermediates, and the unencrypted private key."]]
+    }
+}
+
+/// The response body of `GET /v1/encryption-key`. It has only the IDs of keys.
+package struct EncryptionKeyDocument: Codable, Sendable {
+    /// The ID of the key for new values, or nil if the cluster has not needed one yet.
+    package var id: String?
+    /// The ID of the key that takes over once the nodes have it.
+    package var nextId: String?
+    package var sealedValues: Int
+    /// The purposes of the values that are still sealed with an earlier key, such as `secret chat-key`.
+    package var sealedWithEarlierKeys: [String]
+
+    init(_ state: ClusterState) {
+        let values = state.sealedValues
+        id = state.encryptionKeyID.map(SealingKey.name)
+        nextId = state.secrets.nextKeyID.map(SealingKey.name)
+        sealedValues = values.count
+        sealedWithEarlierKeys = values.filter { $0.value.keyID != state.encryptionKeyID }.map(\.purpose).sorted()
+    }
+}
+
+/// The response body of `POST /v1/encryption-key/rotate`.
+package struct NewEncryptionKeyDocument: Codable, Sendable {
+    package var id: String
+}
+
+/// The body of `POST /v1/snapshot`.
+package struct PassphraseDocument: Codable, Sendable, JSONSchemaAnnotated {
+    package var passphrase: String
+
+    package init(passphrase: String) { self.passphrase = passphrase }
+
+    static var properties: [String: [String: JSONValue]] {
+        let length = PassphraseSealedKeys.passphraseLength
+        return ["passphrase": ["minLength": .integer(length.lowerBound), "maxLength": .integer(length.upperBound)]]
+    }
+}

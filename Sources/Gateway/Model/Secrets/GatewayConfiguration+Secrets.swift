@@ -1,0 +1,39 @@
+extension GatewayConfiguration {
+    /// Fills in every `SecretText` and `DerivedKey`. A setting that has one needs a line here.
+    package mutating func resolveSecrets(with resolver: inout SecretResolver) {
+        for index in routes.indices where routes[index].behavior.requestHeaders.refersToSecrets {
+            routes[index].resolveSecrets(with: &resolver)
+        }
+        for index in upstreams.indices {
+            guard var text = upstreams[index].sticky?.secretReference else { continue }
+            resolver.resolve(&text)
+            upstreams[index].sticky?.secret = text.value
+        }
+    }
+
+    /// The names of the secrets that the configuration uses.
+    package var secretNames: Set<String> {
+        var (configuration, resolver) = (self, SecretResolver { _ in nil })
+        configuration.resolveSecrets(with: &resolver)
+        return resolver.names
+    }
+
+    /// The names of the certificates from `gwnode certificates add` that the listeners use.
+    package var storedCertificateNames: Set<String> {
+        Set(listeners.flatMap { $0.tls?.storedCertificates.map(\.name) ?? [] })
+    }
+}
+
+extension Route {
+    fileprivate mutating func resolveSecrets(with resolver: inout SecretResolver) {
+        if let edits = resolver.resolved(behavior.requestHeaders) { return behavior.requestHeaders = edits }
+        // Without the header, the backend might act on the client's own credentials, so the request is not sent at all.
+        action = .respond(FixedRouteResponse(status: 503))
+        (behavior.requestHeaders, behavior.mirror, behavior.cache) = (.none, nil, nil)
+        behavior.buffering = RouteBehavior.none.buffering
+    }
+}
+
+extension HeaderEdits {
+    fileprivate var refersToSecrets: Bool { lines.contains { !$0.value.secretNames.isEmpty } }
+}

@@ -1,0 +1,71 @@
+import CLinux
+import Glibc
+import HTTP
+import Posix
+import TLS
+
+/// The file with the key that encrypts secrets in the replicated state. It holds one line of Base64, as written by
+/// `openssl rand -base64 32`, and operators may copy it between nodes.
+///
+/// Earlier keys, and one that is about to take over, are beside this main file and have their ID as a suffix.
+package struct EncryptionKeyFile {
+    package let path: String
+    package private(set) var key: SealingKey?
+    /// The reason why an existing key file is unusable, with a command that helps to fix it.
+    private(set) var problem: (what: String, command: String)?
+    private var fingerprint: FileFingerprint?
+
+    private static let maxBytes = 1024
+
+    package init(path: String) {
+        self.path = path
+        refresh()
+    }
+
+    /// Reloads the encryption key if its file has changed.
+    mutating func refresh() {
+        let current = FileFingerprint(path)
+        guard current != fingerprint else { return }
+        fingerprint = current
+        (key, problem) = (nil, nil)
+        var status = stat()
+        guard stat(path, &status) == 0 else { return }
+        guard status.st_mode & 0o007 == 0 else {
+            return problem = ("every user of this machine can read \(path)", "chmod 600 \(path)")
+        }
+        do throws(SystemError) {
+            key = Self.key(in: try readFile(path, limit: Self.maxBytes))
+            if key == nil { problem = ("\(path) is not a key of 32 bytes in Base64", "rm \(path)") }
+        } catch { problem = ("\(error); \(error.hint)", "ls -l \(path)") }
+    }
+
+    func path(ofOtherKey id: UInt64) -> String { "\(path).\(SealingKey.name(of: id))" }
+
+    /// Returns the key with this ID from the main file or from the one beside it.
+    package func key(withID id: UInt64) -> SealingKey? {
+        let found = key?.id == id ? key : EncryptionKeyFile(path: path(ofOtherKey: id)).key
+        return found?.id == id ? found : nil
+    }
+
+    /// Saves a key without displacing another one.
+    package mutating func add(_ key: SealingKey) throws(SystemError) {
+        refresh()
+        if self.key == nil, problem == nil { return try replace(with: key) }
+        if self.key != key { try replaceFile(path(ofOtherKey: key.id), with: Self.text(of: key)) }
+    }
+
+    /// Writes a key to the main file. The previous key is kept beside it, because older backups need it.
+    package mutating func replace(with key: SealingKey) throws(SystemError) {
+        if let previous = self.key { try replaceFile(path(ofOtherKey: previous.id), with: Self.text(of: previous)) }
+        if let slash = path.lastIndex(of: "/"), slash != path.startIndex { try makeDirectories(String(path[..<slash])) }
+        try replaceFile(path, with: Self.text(of: key))
+        unlink(path(ofOtherKey: key.id))
+        refresh()
+    }
+
+    static func key(in text: [UInt8]) -> SealingKey? {
+        Base64.standard.decode(text.filter { !" \r\n\t".utf8.contains($0) }).flatMap { SealingKey(bytes: $0) }
+    }
+
+    private static func text(of key: SealingKey) -> [UInt8] { Array("\(Base64.standard.encode(key.bytes))\n".utf8) }
+}

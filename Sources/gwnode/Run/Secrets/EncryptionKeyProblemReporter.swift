@@ -1,0 +1,77 @@
+import Admin
+import Glibc
+import HTTP
+import Model
+import Posix
+import Raft
+import State
+import TLS
+
+/// Tells the operator why this node lacks an encryption key, and how to get it. Confined to the control thread.
+struct EncryptionKeyProblemReporter {
+    private static let subject = "encryption key"
+
+    private let reportExtension: LocalNodeReportExtension
+    /// The paths are absolute, because the operator runs the command elsewhere, and often with the PATH of sudo.
+    private let importCommand: String
+    private var reported: String?
+
+    init(configPath: String, _ reportExtension: LocalNodeReportExtension) {
+        self.reportExtension = reportExtension
+        let resolved = realpath(configPath, nil)
+        defer { free(resolved) }
+        let nodeFile = resolved.map { String(cString: $0) } ?? configPath
+        importCommand = "\(installedPath() ?? "gwnode") encryption-key import gwnode.key --config \(nodeFile)"
+    }
+
+    /// - Parameter missing: The keys that this node needs and cannot request from others.
+    mutating func update(
+        _ file: EncryptionKeyFile, saveError: SystemError?, _ plan: EncryptionKeyPlan, missing: Set<UInt64>,
+        _ view: ClusterStateView
+    ) {
+        if let problem = file.problem { return report(problem.what, command: problem.command) }
+        if let saveError { return report("cannot save the encryption key: \(saveError); \(saveError.hint)") }
+        for id in missing.sorted() {
+            guard let holder = plan.holders(of: id).first else { continue }
+            let host = view.state.members[holder].flatMap { HostPort(parsing: $0.raft)?.host } ?? "HOST"
+            let isMain = view.lastReports[holder]?.reportExtension.encryptionKeyID == id
+            let source = "\(host.contains(":") ? "[\(host)]" : host):\(isMain ? file.path : file.path(ofOtherKey: id))"
+            return report(
+                "this node lacks the encryption key \(SealingKey.name(of: id)), which nodes share only over TLS",
+                severity: id == plan.candidate && plan.current != nil ? .warning : .degraded,
+                command: "scp \(source) gwnode.key && \(importCommand) && rm gwnode.key")
+        }
+        guard plan.hasHeardAllVoters else {
+            guard plan.isCurrentMissing, plan.candidate == nil else { return clear() }
+            return report("neither this node nor any that it reaches has the cluster's encryption key")
+        }
+        let next = view.state.secrets.nextKeyID
+        if plan.isCurrentMissing, plan.candidate == nil {
+            report(
+                "no node has the cluster's encryption key; import a copy with `gwnode encryption-key import`",
+                command: "gwnode encryption-key rotate   # only if it is lost: secrets must then be set again")
+        } else if let next, plan.holders(of: next).isEmpty {
+            report(
+                "no node has reported the new encryption key \(SealingKey.name(of: next))", severity: .warning,
+                command: "gwnode encryption-key rotate")
+        } else {
+            clear()
+        }
+    }
+
+    mutating func clear() {
+        if reported != nil { reportExtension.resolveProblem(Self.subject) }
+        reported = nil
+    }
+
+    private mutating func report(
+        _ what: String, severity: ClusterProblem.Severity = .degraded, command: String? = nil
+    ) {
+        if reported != what, severity != .warning { Log.error("secrets: \(what)") }
+        reported = what
+        let effect =
+            severity == .warning
+            ? "the new key is not used yet" : "this node cannot use secrets, stored certificates or those from ACME"
+        reportExtension.recordProblem(Self.subject, severity, summary: what, effect: effect, command: command)
+    }
+}

@@ -185,7 +185,7 @@ extension NodeConfiguration {
 
     private static let encryptionKeyField: SchemaField<String?> = .optional(
         "encryptionKey", .filePath,
-        "File with the key that encrypts ACME private keys in the Raft log, snapshots and backups. The first node "
+        "File with the key that encrypts secrets and private keys in the Raft log, snapshots and backups. The first node "
             + "creates it. With nodeCertificate, the other nodes receive it automatically; otherwise, copy it to them. "
             + "Default: encryption.key in dataDirectory.")
 

@@ -13,7 +13,8 @@ package enum ConfigurationReference {
             both and prints every problem.
 
             Both files are JSON5: comments, trailing commas and unquoted keys are allowed. Unknown keys are errors.
-            `"${NAME}"` stands for an [environment variable](installation.md#environment-variables).
+            `"${NAME}"` stands for an [environment variable](installation.md#environment-variables), and
+            `"${secret:NAME}"` for a [secret](secrets.md).
 
             - A **duration** is a number with the unit `ms`, `s`, `m`, `h`, `d`, `w` or `y` (365 days), such as `"250ms"`,
               `"1.5s"` or `"1m30s"`. Units can be written out, as in `"2 min"` or `"7 days"`.

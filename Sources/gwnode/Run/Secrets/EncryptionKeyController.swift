@@ -80,9 +80,12 @@ final class EncryptionKeyController {
         let isAutomatic = hasPeerTLS || view.raft.membership.voters.count == 1
         shared.publish(keyring, timeout: .seconds(isAutomatic ? 10 : 3), at: now)
         plan = makePlan(view)
-        let isResealing = usedIDs.contains {
-            $0 != plan.mainKey && $0 != plan.candidate && !plan.holders(of: $0).isEmpty
-        }
+        // Below feature level 3, nothing can be sealed again, and certificates with another key are ordered anew.
+        let isResealing =
+            state.secrets.keyID != nil
+            && usedIDs.contains {
+                $0 != plan.mainKey && $0 != plan.candidate && !plan.holders(of: $0).isEmpty
+            }
         acmeKey = isResealing ? nil : plan.sealingKey.flatMap { keyring.keys[$0] }
         if isNeeded, isLeading { proposer.update(plan, isResealing: isResealing, state, keyring, at: now) }
         guard isNeeded else { return reporter.clear() }

@@ -38,7 +38,7 @@ struct EncryptionKeyProblemReporter {
             let source = "\(host.contains(":") ? "[\(host)]" : host):\(isMain ? file.path : file.path(ofOtherKey: id))"
             return report(
                 "this node lacks the encryption key \(SealingKey.name(of: id)), which nodes share only over TLS",
-                severity: id == plan.candidate && plan.current != nil ? .warning : .degraded,
+                severity: id == view.state.secrets.nextKeyID && !plan.isCurrentMissing ? .warning : .degraded,
                 command: "scp \(source) gwnode.key && \(importCommand) && rm gwnode.key")
         }
         guard plan.hasHeardAllVoters else {

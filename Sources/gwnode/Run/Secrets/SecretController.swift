@@ -14,6 +14,7 @@ final class SecretController {
     private var secrets = ReplicatedSecrets()
     private var acme = ReplicatedACMEState()
     private var keyring = EncryptionKeyring()
+    private var level = FeatureLevel.released
     private var configuration: GatewayConfiguration?
     /// The result of the last resolution, which lists the secrets in use.
     private var resolver = SecretResolver { _ in nil }
@@ -25,14 +26,17 @@ final class SecretController {
 
     /// Applies the served state. Returns true if a value in use has changed, so that `resolved` must be called again.
     func update(_ state: ClusterState, _ keyring: EncryptionKeyring) -> Bool {
-        guard state.secrets != secrets || state.certificates != acme || keyring != self.keyring else { return false }
+        let hasNewLevel = state.level != level
+        guard hasNewLevel || state.secrets != secrets || state.certificates != acme || keyring != self.keyring else {
+            return false
+        }
         let hasNewKey = derivesKeys && keyring.current != self.keyring.current
         let hasNewValue = resolver.names.contains { name in
             (state.secrets.values[name] != secrets.values[name] || keyring != self.keyring)
                 && state.secrets.value(of: name, keyring) != secrets.value(of: name, self.keyring)
         }
-        (secrets, acme, self.keyring) = (state.secrets, state.certificates, keyring)
-        if hasNewKey || hasNewValue { return true }
+        (secrets, acme, self.keyring, level) = (state.secrets, state.certificates, keyring, state.level)
+        if hasNewKey || hasNewValue || hasNewLevel && !resolver.names.isEmpty { return true }
         reportProblems()
         return false
     }
@@ -41,7 +45,10 @@ final class SecretController {
     func resolved(_ configuration: GatewayConfiguration) -> GatewayConfiguration {
         self.configuration = configuration
         dataPlane.withState { $0.unresolvedConfiguration = configuration }
-        resolver = SecretResolver(key: keyring.current) { [secrets, keyring] in secrets.value(of: $0, keyring) }
+        resolver = SecretResolver(key: keyring.current) { [secrets, keyring, level] name in
+            // Releases before 0.2.0 stored such a reference from the admin API as literal text, and served it as that.
+            level < .third ? SecretText.reference(to: name) : secrets.value(of: name, keyring)
+        }
         var result = configuration
         result.resolveSecrets(with: &resolver)
         reportProblems()

@@ -94,6 +94,10 @@ def run(binary: str, folder: Path) -> None:
         check("and orders nothing", holds=authority.orders == 1)
         check_status(cluster, "shop.test")
         check_secrets(cluster, folder)
+        cluster.wait_until_connected()
+        cluster.check_output("encryption-key", "rotate", "--config", "gw1.json5", via=[])
+        check("a new encryption key keeps it", holds=cluster.shared("shop.test", *NODES) == first)
+        check("and orders nothing either", holds=authority.orders == 1)
         stop(authority.pebble)
         authority.start(refused_nonces=50)
         cluster.shared("shop.test", *NODES, besides=first)
@@ -125,13 +129,14 @@ def run_without_encryption(binary: str, folder: Path) -> None:
         cluster.start(*NODES)
         owner = wait_for("a key", lambda: next((n for n in NODES if cluster.key(n).exists()), None), TIMEOUT)
         others = [n for n in NODES if n != owner]
-        hints = [f"scp 127.0.0.1:{cluster.key(n)} {cluster.key(n)}" for n in others]
+        hints = [f"scp 127.0.0.1:{cluster.key(n)} gwnode.key" for n in others]
         wait_for("a hint", lambda: all(line in str(cluster.status(owner).get("problems")) for line in hints), TIMEOUT)
         check("nodes without the key say what to do", holds=authority.orders == 0)
         shutil.copy2(cluster.key(owner), cluster.key(others[0]))
         cluster.shared("shop.test", owner, others[0])
         check("with the key at most nodes the certificate is ordered", holds=authority.orders == 1)
-        shutil.copy2(cluster.key(owner), cluster.key(others[1]))
+        node_file = f"gw{others[1]}.json5"
+        cluster.check_output("encryption-key", "import", str(cluster.key(owner)), "--config", node_file, via=[])
         cluster.shared("shop.test", *NODES)
 
 

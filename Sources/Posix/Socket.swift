@@ -108,6 +108,13 @@ public enum Socket {
         return ioctl(descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
     }
 
+    /// The bytes in the socket's send queue that the peer's window or the congestion window keeps from being sent.
+    public static func unsentBytes(_ descriptor: Int32) -> Int {
+        let siocoutqnsd: UInt = 0x894B
+        var count: Int32 = 0
+        return ioctl(descriptor, siocoutqnsd, &count) == 0 ? Int(count) : 0
+    }
+
     public static func setNoDelay(_ descriptor: Int32) {
         try? set(descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
     }

@@ -86,7 +86,7 @@ struct OpenConnectionTests {
     }
 
     /// The requests stay in flight for longer than `moveTimeout`.
-    @Test func clientsAwaitingResponseAreReset() throws {
+    @Test func overdueRequestsGetAnError() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
         let cluster = try NetworkCluster(
@@ -104,7 +104,7 @@ struct OpenConnectionTests {
         _ = try cluster.waitForHolder(otherThan: oldHolder)
         backend.withholdsResponses = false
         for client in clients.indices where client < 10 {
-            #expect(clients[client].receive() == .closed, "\(cluster.logs())")
+            #expect(clients[client].receive() == .interrupted, "\(cluster.logs())")
         }
         for client in clients.indices where client >= 10 {
             #expect(clients[client].roundTrip(.small) == .responded, "\(cluster.logs())")

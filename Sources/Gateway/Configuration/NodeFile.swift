@@ -199,9 +199,11 @@ extension NodeConfiguration {
             + "none. Default: any socket except gwnode's own."
     ).example("[\"/run/app\"]")
 
-    private static let moveTimeoutField: SchemaField<Nanoseconds> = .optional(
-        "moveTimeout", .duration(from: .zero, to: maxMoveTimeout), default: defaultMoveTimeout,
-        "Time that requests in flight get to finish before a planned move of the virtual addresses.")
+    private static let moveTimeoutField: SchemaField<Nanoseconds?> = .optional(
+        "moveTimeout", .duration(from: .zero, to: maxMoveTimeout),
+        "Time that requests in flight get to finish before a planned move of the virtual addresses; at least 0.5s "
+            + "is granted. Default: 10s if the node is drained or stopped, and otherwise 2s."
+    ).example("\"30s\"")
 
     private static let upgradeTimeoutField: SchemaField<Nanoseconds> = .optional(
         "upgradeTimeout", .duration(from: .zero, to: .seconds(86_400)), default: defaultUpgradeTimeout,
@@ -229,7 +231,7 @@ extension NodeConfiguration {
         peers: [Peer], join: Bool,
         certificate: NodeCertificateFiles?, encryptionKey: String?,
         virtualAddress: VirtualIPProviderSettings, isWitness: Bool,
-        timing: FailoverTimingProfile, moveTimeout: Nanoseconds, upgradeTimeout: Nanoseconds, movesConnections: Bool,
+        timing: FailoverTimingProfile, moveTimeout: Nanoseconds?, upgradeTimeout: Nanoseconds, movesConnections: Bool,
         rebuildsConnections: Bool,
         gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits,
         buffering: NodeBufferingSettings, accessLog: AccessLogOptions?,

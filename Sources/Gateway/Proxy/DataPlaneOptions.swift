@@ -134,13 +134,16 @@ package struct DataPlaneTimings: Sendable {
     /// How long a draining worker still admits requests on open connections. The time is short because the worker gets
     /// no more configuration changes. After an upgrade, it ends before `gwnode upgrade` returns.
     package var drainAdmission: Nanoseconds
+    /// How long an idle connection that cannot follow its virtual address stays open for a last request, whose response
+    /// tells the client to reconnect.
+    package var lastRequest: Nanoseconds
 
     package init(
         linger: Nanoseconds = .seconds(2), avoidance: Nanoseconds = .seconds(5),
         acceptBackoff: Nanoseconds = .milliseconds(200), quarantine: Nanoseconds = .milliseconds(60),
         peerFirstResponse: Nanoseconds = .milliseconds(20), peerIdle: Nanoseconds = .milliseconds(400),
         lateClientIdle: Nanoseconds = .milliseconds(100), peerHandshake: Nanoseconds = .seconds(1),
-        drainAdmission: Nanoseconds = .seconds(1)
+        drainAdmission: Nanoseconds = .seconds(1), lastRequest: Nanoseconds = .seconds(1)
     ) {
         self.linger = linger
         self.avoidance = avoidance
@@ -151,6 +154,7 @@ package struct DataPlaneTimings: Sendable {
         self.lateClientIdle = lateClientIdle
         self.peerHandshake = peerHandshake
         self.drainAdmission = drainAdmission
+        self.lastRequest = lastRequest
     }
 
     /// Creates the default timings, with the timeout for fetches from other nodes' caches (`peerFirstResponse`) scaled

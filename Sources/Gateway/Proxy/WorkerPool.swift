@@ -198,24 +198,20 @@ package final class WorkerPool: Sendable {
         }
     }
 
-    /// Prepares clients for a move of the virtual `addresses` to another node: their next responses carry `Connection:
-    /// close`. The set replaces that of any earlier call. With `closesIdle`, idle connections and tunnels are closed
-    /// immediately.
-    package func retire(_ addresses: Set<IPAddress>, closesIdle: Bool) {
-        post(.retire(addresses, closesIdle: closesIdle))
-    }
-
     /// Makes the workers count the in-flight requests on connections to the virtual `addresses`, so that the migration
-    /// of those connections to another node can wait for them.
-    package func announceDeparture(from addresses: Set<IPAddress>) -> DepartingConnections {
-        let departing = DepartingConnections(addresses: addresses, workers: workers.count)
+    /// of those connections to another node can wait for them. Clients whose connections cannot migrate, or all
+    /// clients if `migrates` is false, are told to reconnect. The call replaces any earlier one.
+    package func announceDeparture(from addresses: Set<IPAddress>, migrates: Bool = true) -> DepartingConnections {
+        let departing = DepartingConnections(addresses: addresses, workers: workers.count, migrates: migrates)
         post(.announceDeparture(departing))
         return departing
     }
 
     /// Detaches the client connections that migrate to another node and adds them to `departing`, each as soon as it is
     /// between requests. Connections that are still in the accept queue are included.
-    package func depart(_ departing: DepartingConnections) { post(.depart(departing)) }
+    package func depart(_ departing: DepartingConnections, _ limits: DepartureLimits = DepartureLimits()) {
+        post(.depart(departing, limits))
+    }
 
     /// Ends a connection migration, whether or not the connections have left.
     package func endDeparture() { post(.endDeparture) }

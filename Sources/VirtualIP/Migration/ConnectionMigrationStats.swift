@@ -7,7 +7,7 @@ package struct MigratedConnectionCounts: Codable, Hashable, Sendable {
     /// The number of connections that were taken over and resumed on this node.
     package var here: UInt64
     /// The number of client connections that were lost while migrating between nodes, because they could not be
-    /// exported or restored.
+    /// exported or restored, or because the move cut a request.
     package var lost: UInt64
     /// The number of idle client connections whose sockets the guard process has duplicates of, and which would
     /// therefore survive if the gateway were killed now.

@@ -2,6 +2,7 @@ import Admin
 import Glibc
 import Model
 import Posix
+import VirtualIP
 
 extension ClusterAdminClient {
     private static var pollIntervalMilliseconds: Int32 { 50 }
@@ -10,6 +11,7 @@ extension ClusterAdminClient {
     /// The maximum number of attempts at a leadership transfer. An attempt can fail because another node wins the
     /// election, or because the target resigns immediately.
     private static let maxTransferAttempts = 3
+    private static let reportTimeout = Nanoseconds.seconds(2)
 
     /// Looks up a cluster member by name, or else by ID.
     package func member(_ nameOrID: String) throws(CommandError) -> StatusDocument.Node {
@@ -40,6 +42,22 @@ extension ClusterAdminClient {
         }
         let state = latest.leader.map { "node \($0) leads" } ?? "there is no leader"
         throw CommandError(.failure, "leadership did not move: \(state); try again")
+    }
+
+    /// Returns a line that says how many requests `node` has cut since this status of it, or nothing if it has cut none. Call it
+    /// after a planned move away from that node.
+    func cutRequestsNotice(of node: StatusDocument.Node) -> String {
+        var latest: StatusDocument.Node?
+        // The new leader can be known before the report in which the former one counts the move.
+        _ = try? wait(Self.reportTimeout) { status in
+            latest = status.nodes.first { $0.id == node.id }
+            return latest?.role != .leader
+        }
+        guard let before = node.movedConnections?.lost, let after = latest?.movedConnections?.lost, after > before
+        else { return "" }
+        let count = after - before
+        return "the move cut \(count) \(count == 1 ? "request" : "requests") in flight; to wait longer, raise "
+            + "moveTimeout in the node file of \(printable(node.name))\n"
     }
 
     /// Polls the cluster status until there is a quorum and `condition` holds. Returns false on timeout.

@@ -44,14 +44,18 @@ extension CommandName {
     static let leaderTransferSyntax = CommandSyntax(
         options: accessOptions + [.value("--to", "NODE", "Name or id of the new leader. Default: automatic.")],
         summary: "Moves leadership and virtual addresses to another node.",
-        details: "No request fails. The command returns when the other node has become the leader.",
+        details: """
+            Requests in flight get moveTimeout (default: 2s) to finish. The command returns when the other node has \
+            become the leader, and says how many requests took longer and were cut.
+            """,
         examples: [("gwnode leader transfer --to gw2", "Make gw2 the leader")])
 
     static let nodeDrainSyntax = CommandSyntax(
         operands: "NODE", operandCount: 1...1, options: accessOptions,
         summary: "Moves the virtual addresses off a node for maintenance.",
         details: """
-            NODE is a name or an id. Leadership moves too. No request fails. The command returns when the move is done. \
+            NODE is a name or an id. Leadership moves too. Requests in flight get moveTimeout (default: 10s) to finish. \
+            The command returns when the move is done, and says how many requests took longer and were cut. \
             Until `gwnode node undrain`, even after restarts, the node leads only if no other node can. It still serves \
             its own addresses, and its /readyz returns 503.
             """,

@@ -77,6 +77,9 @@ enum LeaderCommands {
         }
         let (leader, after) = try client.transferLeadership(from: before, to: target?.id)
         Terminal.write("\(printable(leader.name)) (\(leader.id)) leads, term \(after.term)\n")
+        if let former = before.nodes.first(where: { $0.id == before.leader }) {
+            Terminal.write(client.cutRequestsNotice(of: former))
+        }
         return .success
     }
 }

@@ -31,6 +31,7 @@ enum NodeDrainCommands {
         let leader = last.nodes.first { $0.id == last.leader }
         let leaderName = leader.map { printable($0.name) } ?? "another node"
         Terminal.write("\(name) is drained; \(leaderName) leads, term \(last.term)\n")
+        Terminal.write(client.cutRequestsNotice(of: member))
         return .success
     }
 

@@ -59,6 +59,8 @@ final class TestSocket: @unchecked Sendable {
 
     deinit { close(descriptor) }
 
+    var localAddress: SocketAddress? { Socket.localAddress(of: descriptor) }
+
     func setTimeout(seconds: Int) {
         var limit = timeval(tv_sec: seconds, tv_usec: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))

@@ -77,7 +77,8 @@ import VirtualIP
             try client.send("GET / HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n")
             #expect(try client.readMessage().text == "one")
         } else {
-            gateway.pool.retire(store.addresses, closesIdle: true)
+            let departing = gateway.pool.announceDeparture(from: store.addresses, migrates: false)
+            gateway.pool.depart(departing, DepartureLimits(idleDeadline: .now()))
         }
         #expect(throws: TestSocket.TransferError.self) { try client.readMessage() }
         #expect(storedSlots.isEmpty)

@@ -112,27 +112,6 @@ import Testing
         #expect(pool.statistics.clientConnections == 0)
     }
 
-    @Test func clientsOfARetiringAddressGetConnectionClose() throws {
-        let backend = try TestBackend(named: "one")
-        let gateway = try TestGateway([backend.address])
-        let before = try gateway.connect()
-        let silent = try gateway.connect()
-        #expect(gateway.wait { gateway.pool.statistics.clientConnections == 2 })
-        gateway.pool.retire([IPAddress("192.0.2.1")!], closesIdle: true)
-        #expect(try before.get()["Connection"] == nil)
-        gateway.pool.retire([IPAddress("127.0.0.1")!], closesIdle: false)
-        // The command reaches the workers asynchronously.
-        var response = try before.get()
-        while response["Connection"] == nil { response = try before.get() }
-        #expect(response["Connection"] == "close" && response.text == "one")
-        #expect(try before.readToEnd().isEmpty)
-        #expect(try gateway.connect().get()["Connection"] == "close")
-        gateway.pool.retire([IPAddress("127.0.0.1")!], closesIdle: true)
-        #expect(try silent.readToEnd().isEmpty)
-        gateway.pool.retire([], closesIdle: false)
-        #expect(gateway.wait { (try? gateway.connect().get()["Connection"]) == .some(nil) })
-    }
-
     @Test func drainEndsAtItsDeadline() throws {
         let backend = try TestBackend { socket, backend in
             backend.record(try socket.readMessage())

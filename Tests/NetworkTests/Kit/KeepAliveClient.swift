@@ -6,6 +6,8 @@ struct KeepAliveClient {
         case responded
         /// The client saw the connection close or reset.
         case closed
+        /// The gateway responded that it has cut the request for a move.
+        case interrupted
         case wrongResponse
         /// Neither a response nor a close arrived before the timeout.
         case timedOut
@@ -38,6 +40,9 @@ struct KeepAliveClient {
         let start = Instant.now()
         defer { waitTime = .now() - start }
         if let response = connection.receive() {
+            if String(decoding: response.body.prefix(256), as: UTF8.self).contains("moved to another node") {
+                return .interrupted
+            }
             return NumberedRequest.bytesEqual(response.body, request.responseBody) ? .responded : .wrongResponse
         }
         return connection.hasTimedOut ? .timedOut : .closed

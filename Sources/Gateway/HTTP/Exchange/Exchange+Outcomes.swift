@@ -102,6 +102,20 @@ extension Exchange {
         return [.discardBackend, .abandon]
     }
 
+    /// Ends the exchange in whatever phase it is, because its virtual address moves to another node.
+    public mutating func interruptForMove() -> ExchangeActions {
+        switch phase {
+        case .connecting, .awaitingResponse: fail(.addressMoved)
+        case .responding: truncate(.addressMoved)
+        case .flushing: abandon(.addressMoved)
+        case .tunnel: endTunnel()
+        case .finished: []
+        }
+    }
+
+    /// Like `interruptForMove`, for a client that is not reading and so cannot be told.
+    public mutating func abandonForMove() -> ExchangeActions { abandon(.addressMoved) }
+
     mutating func endTunnel() -> ExchangeActions {
         phase = .finished
         return [.discardBackend, .end]

@@ -47,7 +47,7 @@ public struct Exchange: Sendable {
     /// True once the client has half-closed its connection and will send nothing more.
     var clientEnded = false
     /// True once the backend has sent a FIN. It is tracked only for tunnels.
-    var backendEnded = false
+    public internal(set) var backendEnded = false
 
     /// The gateway-generated response to send to the client on the `respond` action. Between retries it holds the error
     /// of the latest attempt.

@@ -45,6 +45,8 @@ public enum LocalResponse: Equatable, Sendable {
     case connectTimeout
     case responseTimeout
     case totalTimeout
+    /// The request was still in flight when its virtual address had to move to another node.
+    case addressMoved
 
     // The remaining cases are only logged and counted. No response is sent for them.
 
@@ -71,6 +73,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .backendUnreachable, .backendLost, .streamReset, .malformedResponse: 502
         case .backendRefused(let status): status
         case .connectTimeout, .responseTimeout, .totalTimeout: 504
+        case .addressMoved: 503
         case .responseCutShort: 502
         case .clientGone, .clientTooSlow: 499
         }
@@ -84,7 +87,8 @@ public enum LocalResponse: Equatable, Sendable {
             .noBackend,
             .backendUnreachable, .backendLost, .streamReset, .malformedResponse, .backendRefused, .connectTimeout,
             .responseTimeout,
-            .totalTimeout, .httpsRedirect, .redirected, .directResponse, .preflight, .errorPage, .addressRefused,
+            .totalTimeout, .addressMoved, .httpsRedirect, .redirected, .directResponse, .preflight, .errorPage,
+            .addressRefused,
             .originRefused,
             .rateLimited, .unauthenticated, .consumerRefused, .ambiguousRequest, .responseCutShort, .clientGone,
             .clientTooSlow:
@@ -126,6 +130,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .connectTimeout: "the backend did not accept a connection in time"
         case .responseTimeout: "the backend did not respond in time"
         case .totalTimeout: "the request took longer than it may in all"
+        case .addressMoved: "the request was still running when the gateway moved to another node"
         case .responseCutShort: "the backend did not complete its response"
         case .clientGone: "the client closed the connection"
         case .clientTooSlow: "the client did not take the response in time"

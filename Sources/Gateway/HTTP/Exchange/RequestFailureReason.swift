@@ -13,6 +13,7 @@ public enum RequestFailureReason: Int, Hashable, Sendable, CaseIterable {
     case ambiguousRequest
     case bufferUnavailable
     case streamReset
+    case addressMoved
 
     public var name: StaticString {
         switch self {
@@ -44,6 +45,7 @@ public enum RequestFailureReason: Int, Hashable, Sendable, CaseIterable {
         case .ambiguousRequest: "ambiguous-request"
         case .bufferUnavailable: "buffer-unavailable"
         case .streamReset: "stream-reset"
+        case .addressMoved: "address-moved"
         }
     }
 
@@ -84,6 +86,7 @@ extension LocalResponse {
         case .connectTimeout: .connectTimeout
         case .responseTimeout: .responseTimeout
         case .totalTimeout: .totalTimeout
+        case .addressMoved: .addressMoved
         case .responseCutShort: .responseCutShort
         case .clientGone: .clientGone
         case .clientTooSlow: .clientTooSlow
@@ -100,7 +103,7 @@ extension LocalResponse {
             .consumerRefused, .authUnavailable, .ambiguousRequest, .noBackend, .queueFull,
             .queueTimeout, .bufferUnavailable,
             .backendUnreachable, .backendLost, .streamReset, .backendRefused, .connectTimeout, .responseTimeout,
-            .totalTimeout,
+            .totalTimeout, .addressMoved,
             .responseCutShort, .clientGone, .clientTooSlow:
             nil
         }

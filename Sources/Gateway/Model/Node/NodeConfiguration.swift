@@ -42,8 +42,9 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// Whether this node only votes: it serves no clients, holds no virtual address and does not stay the leader.
     package var isWitness: Bool
     package var timing: FailoverTimingProfile
-    /// The time that requests in flight get to finish before a planned move of the virtual addresses.
-    package var moveTimeout: Nanoseconds
+    /// The time that requests in flight get to finish before a planned move of the virtual addresses. If nil, it is
+    /// `defaultMoveTimeout`, or `defaultDrainTimeout` when the node is drained or stopped.
+    package var moveTimeout: Nanoseconds?
     /// The time that the old process gets after an in-place upgrade to finish work that the new process cannot take
     /// over.
     package var upgradeTimeout: Nanoseconds
@@ -107,7 +108,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         join: Bool = false, certificate: NodeCertificateFiles? = nil, encryptionKey: String? = nil,
         virtualAddress: VirtualIPProviderSettings = .none, isWitness: Bool = false,
         timing: FailoverTimingProfile = .lan,
-        moveTimeout: Nanoseconds = Self.defaultMoveTimeout,
+        moveTimeout: Nanoseconds? = nil,
         upgradeTimeout: Nanoseconds = Self.defaultUpgradeTimeout, movesConnections: Bool = true,
         rebuildsConnections: Bool = true, gatewayFile: String? = nil,
         workers: Int? = nil, engine: IOEngineKind = .auto, limits: NodeLimits = .standard,
@@ -154,6 +155,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     package static let maximumPeers = 7
     package static let nodeIDRange = 1...65535
     package static let defaultMoveTimeout = Nanoseconds.seconds(2)
+    package static let defaultDrainTimeout = Nanoseconds.seconds(10)
     package static let defaultUpgradeTimeout = Nanoseconds.seconds(3600)
     package static let maxMoveTimeout = Nanoseconds.seconds(60)
 

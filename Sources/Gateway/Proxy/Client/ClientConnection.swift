@@ -92,11 +92,15 @@ struct ClientConnection {
     var parseProgress = HeadParseProgress()
     /// The part received so far of a request head that is too long for the I/O engine to buffer.
     var longHead = PooledBuffer.none
-    /// Whether the connection was accepted while its virtual address was moving to another node. Over HTTP/1.1, it
-    /// serves only one request.
+    /// Whether the connection was accepted while its virtual address was moving to another node, and cannot move with
+    /// it. Over HTTP/1.1, it serves only one request.
     var isLateArrival = false
-    /// Whether the migration of connections to another node or process is waiting for this connection's request to end.
+    /// Whether a move of the virtual address is waiting for this connection to finish its request, or to close.
     var isAwaitedByMigration = false
+    /// Whether the tunnel ends as soon as no WebSocket frame is partly sent, because its virtual address is moving.
+    var isTunnelEnding = false
+    /// The position in the frames that the backend sends. Nil unless the connection has become a WebSocket.
+    var webSocketFrames: WebSocketFrameScanner?
     /// The number of unsent bytes when the write timer was armed, used to measure the client's progress.
     var unsentAtCheck = 0
     var sharedState = PublishedConnectionState()
@@ -126,6 +130,13 @@ struct ClientConnection {
 
     @inline(__always)
     var isStream: Bool { parent != .none }
+
+    /// False while the client has yet to send its first request, for example during the TLS handshake.
+    var hasBeenUsed: Bool { lastRequestAt != .zero || state == .http2 }
+
+    /// Whether the connection is open and has no state outside the kernel between two requests. On a listener with h2c,
+    /// that includes a connection that has migrated here and has not sent a request since.
+    var canContinueElsewhere: Bool { isMigratable && (state == .open || state == .detectingProtocol) }
 
     var isGRPCStream: Bool { callIdleTimeout > .zero }
 

@@ -15,10 +15,9 @@ extension Worker where E: ~Copyable {
             case .setSettings(let listener, let settings): listeners.setSettings(listener, settings)
             case .removeListener(let listener): removeListener(listener)
             case .finishListener(let listener): if listeners.contains(listener) { engine.finishAccepting(on: listener) }
-            case .retire(let addresses, let closesIdle): retireAddresses(addresses, closesIdle: closesIdle)
             case .servePeer(let descriptor, let listener): acceptPeerConnection(descriptor, listener: listener)
             case .announceDeparture(let departing): announceDeparture(departing)
-            case .depart(let departing): depart(departing)
+            case .depart(let departing, let limits): depart(departing, limits)
             case .endDeparture: migration.endDeparture()
             case .adoptConnections(let connections): adoptConnections(connections)
             case .transferToNewProcess(let departing, let deadline): transferToNewProcess(departing, until: deadline)
@@ -54,27 +53,6 @@ extension Worker where E: ~Copyable {
         startDraining(until: deadline)
         for index in clients.touchedSlots where clients[ConnectionSlot(index)].pointee.isActive {
             closeWhenIdle(ConnectionSlot(index), clients[ConnectionSlot(index)])
-        }
-    }
-
-    private mutating func retireAddresses(_ addresses: Set<IPAddress>, closesIdle: Bool) {
-        migration.retire(addresses, closesIdle: closesIdle)
-        if addresses.isEmpty { return }
-        for index in clients.touchedSlots {
-            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
-            guard client.pointee.isActive, let local = engine.localAddress(slot), addresses.contains(local.ip) else {
-                continue
-            }
-            if !closesIdle {
-                closeAfterResponse(slot, client)
-            } else if let request = request(on: client), request.pointee.exchange.isTunnel {
-                handleEvent(.timeout(.tunnel), request)
-            } else if client.pointee.isLateArrival {
-                // A client that has only just connected is about to send its request, so serve that first.
-                closeAfterResponse(slot, client)
-            } else {
-                closeWhenIdle(slot, client)
-            }
         }
     }
 

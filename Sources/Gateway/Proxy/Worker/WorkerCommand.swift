@@ -13,9 +13,6 @@ enum WorkerCommand: Sendable {
     case removeListener(ListenerID)
     /// Accepts the connections that are already queued, and then closes the listening socket.
     case finishListener(ListenerID)
-    /// Makes clients of these virtual addresses reconnect: their responses carry `Connection: close` until the next
-    /// `retire` command. With `closesIdle`, idle connections and tunnels are closed immediately.
-    case retire(Set<IPAddress>, closesIdle: Bool)
     /// Wakes a request of this worker that is queued at an upstream.
     case wakeQueued(UpstreamRequestQueue.Waiter, SharedUpstreamState)
     /// Resumes a suspended request of this worker with the result that it was waiting for, such as a password check or
@@ -31,7 +28,7 @@ enum WorkerCommand: Sendable {
     /// migration can wait for them.
     case announceDeparture(DepartingConnections)
     /// Detaches the client connections that migrate to another node, each as soon as it has no request in flight.
-    case depart(DepartingConnections)
+    case depart(DepartingConnections, DepartureLimits)
     /// Ends a connection migration that has completed or was canceled.
     case endDeparture
     /// Continues serving connections that have migrated to this worker.

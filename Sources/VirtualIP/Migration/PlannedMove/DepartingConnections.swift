@@ -9,14 +9,19 @@ package final class DepartingConnections: Sendable {
     /// Whether all connections move to the new process of an upgrade on this machine. Those that cannot move then stay
     /// with the old process.
     package let isUpgrade: Bool
+    /// False if no connection can follow the addresses, so that all have to close.
+    package let migrates: Bool
     private let sockets = Lock<[DetachedSocket]>([])
+    private let resets = Lock<[ConnectionRebuildRecord.Flow]>([])
+    private let interruptions = Atomic(0)
     private let pendingRequests = Atomic(0)
     private let pendingWorkers: Atomic<Int>
 
     /// Starts collecting the client connections that move to another node with `addresses`. `workers` is the number of
     /// workers that will report their in-flight requests.
-    package init(addresses: Set<IPAddress>, workers: Int) {
+    package init(addresses: Set<IPAddress>, workers: Int, migrates: Bool = true) {
         self.addresses = addresses
+        self.migrates = migrates
         isUpgrade = false
         pendingWorkers = Atomic(workers)
     }
@@ -26,6 +31,7 @@ package final class DepartingConnections: Sendable {
     package init() {
         addresses = []
         isUpgrade = true
+        migrates = true
         pendingWorkers = Atomic(0)
     }
 
@@ -34,7 +40,7 @@ package final class DepartingConnections: Sendable {
     }
 
     /// Whether all requests have completed that were in flight when the workers were told that their connections are
-    /// moving.
+    /// moving, and the connections that cannot move have closed.
     package var isDrained: Bool {
         pendingWorkers.load(ordering: .acquiring) == 0 && pendingRequests.load(ordering: .acquiring) == 0
     }
@@ -63,6 +69,16 @@ package final class DepartingConnections: Sendable {
         pendingRequests.add(requests, ordering: .acquiringAndReleasing)
         pendingWorkers.subtract(1, ordering: .acquiringAndReleasing)
     }
+
+    /// The number of requests that the workers have ended because they outlasted the wait.
+    package var interruptedCount: Int { interruptions.load(ordering: .acquiring) }
+
+    /// The connections that the workers have reset. The next holder repeats that, because an RST can be lost.
+    package var resetFlows: [ConnectionRebuildRecord.Flow] { resets.withLock { $0 } }
+
+    package func recordInterruptedRequest() { interruptions.add(1, ordering: .acquiringAndReleasing) }
+
+    package func recordReset(_ flow: ConnectionRebuildRecord.Flow) { resets.withLock { $0.append(flow) } }
 
     package func recordCompletedRequest() { pendingRequests.subtract(1, ordering: .acquiringAndReleasing) }
 }

@@ -85,10 +85,10 @@ package final class HandoverPacketRelay: Sendable {
         wake.signal()
     }
 
-    /// Tells the packet relay thread to exit once it has finished forwarding for the current address move. Does not
-    /// wait for it.
+    /// Tells the packet relay thread to exit once it has finished forwarding for the current address move. Waits
+    /// for it, at most `duration`, so that no buffered packet is lost when the process exits.
     package func stop() {
-        stopWithoutWaiting()
+        requestStop()
         thread.withLock { $0.take() }?.join()
     }
 

@@ -5,8 +5,9 @@ import VirtualIP
 
 /// A planned move that migrates open client connections together with the virtual addresses.
 ///
-/// 1. In-flight requests get `timeout` to finish. Clients notice nothing yet.
-/// 2. New connections are held back, and the workers release each connection that is between two requests.
+/// 1. In-flight requests get `timeout` to finish. Clients whose connections cannot migrate are told to reconnect.
+/// 2. New connections are held back, and the workers release each connection that is between two requests. Tunnels
+/// and overdue requests are ended.
 /// 3. All packets for the addresses are dropped, because anything this kernel acknowledged from now on would be lost.
 /// 4. The connections are exported from the kernel and recreated on the target node, which does not use them yet.
 /// 5. Leadership is handed over, or the addresses are released to the node that borrows them or lent them. The target
@@ -31,21 +32,19 @@ extension VirtualIPMover {
         guard let exporter, let nextHolder, let view = view.current, view.fence == .kernel,
             view.connected.contains(nextHolder)
         else { return false }
-        let departing = workers.announceDeparture(from: addresses)
+        let (departing, startedAt) = awaitRequests(to: addresses, migrates: true)
         defer { workers.endDeparture() }
-        _ = wait(until: .now() + timeout) { departing.isDrained }
-        setHold(.newConnections, for: addresses)
-        workers.depart(departing)
+        holdNewConnections(departing, announcedAt: startedAt)
         let isComplete = waitUntilIdle(departing)
         guard setHold(.everything, for: addresses) else {
             rollBack(departing)
             return false
         }
         let exported = exporter.export(departing)
-        let abandoned =
-            (isComplete ? [] : abandonedFlows(to: addresses, excluding: exported))
-            + exporter.pendingResets(to: addresses)
-        guard exporter.offer(exported, flowsToReset: abandoned, to: nextHolder) else {
+        let abandoned = isComplete ? [] : abandonedFlows(to: addresses, excluding: exported)
+        reportCutRequests(departing.interruptedCount + abandoned.count)
+        let flowsToReset = abandoned + departing.resetFlows + exporter.pendingResets(to: addresses)
+        guard exporter.offer(exported, flowsToReset: flowsToReset, to: nextHolder) else {
             exporter.withdraw(exported, from: nextHolder)
             rollBack(exported, addresses)
             return false
@@ -77,16 +76,7 @@ extension VirtualIPMover {
         -> [ConnectionRebuildRecord
         .Flow]
     {
-        do throws(SystemError) {
-            let abandoned = Set(try SocketDiagnostics().flows(to: addresses)).subtracting(exported.images.map(\.flow))
-            if !abandoned.isEmpty {
-                Log.warning("vip: \(abandoned.count) connections are still busy after \(timeout); closing them")
-            }
-            return Array(abandoned)
-        } catch {
-            Log.warning("vip: cannot list open connections: \(error)")
-            return []
-        }
+        Array(Set(SocketDiagnostics.knownFlows(to: addresses)).subtracting(exported.images.map(\.flow)))
     }
 
     private func rollBack(_ exported: ExportedConnections, _ addresses: Set<IPAddress>) {

@@ -1,8 +1,10 @@
 import Admin
 import Glibc
+import Model
 import Posix
 import Proxy
 import Raft
+import State
 import Synchronization
 import VirtualIP
 
@@ -11,7 +13,7 @@ import VirtualIP
 ///
 /// Client connections are migrated (`migrateConnections`) if the kernel supports that. Otherwise:
 /// 1. The next response on each connection announces the close, and in-flight requests get `timeout` to finish.
-/// 2. New connections are held back, idle ones are closed, and remaining requests get `maxHoldTime` to finish.
+/// 2. New connections are held back, and overdue requests are ended. The others get `maxHoldTime` to finish.
 /// 3. Leadership is handed over, or the loan of the addresses starts or ends. The other node claims the addresses and
 /// receives the held connections (`HandoverPacketRelay`).
 ///
@@ -30,7 +32,8 @@ final class VirtualIPMover: Sendable {
     private let raft: RaftNode<GatewayRaftApplication>
     let workers: WorkerPool
     let view: SharedClusterStateView
-    let timeout: Nanoseconds
+    private let configuredTimeout: Nanoseconds?
+    private let isShuttingDown = Atomic(false)
     /// Exports client connections to the node that takes over their virtual address. Nil if connection migration is
     /// disabled or unsupported.
     let exporter: ConnectionExporter?
@@ -38,14 +41,24 @@ final class VirtualIPMover: Sendable {
     let departures = VirtualIPMoveCoordinator()
 
     init(
-        raft: RaftNode<GatewayRaftApplication>, workers: WorkerPool, view: SharedClusterStateView, timeout: Nanoseconds,
+        raft: RaftNode<GatewayRaftApplication>, workers: WorkerPool, view: SharedClusterStateView,
+        timeout: Nanoseconds?,
         exporter: ConnectionExporter?
     ) {
         self.raft = raft
         self.workers = workers
         self.view = view
-        self.timeout = timeout
+        configuredTimeout = timeout
         self.exporter = exporter
+    }
+
+    /// The time that requests in flight get to finish. Maintenance can wait longer than a move that relieves a node
+    /// with a problem.
+    var timeout: Nanoseconds {
+        let isDrained = view.current.map { $0.state.drained.contains($0.raft.id) } == true
+        let isMaintenance = isDrained || isShuttingDown.load(ordering: .relaxed)
+        let standard = isMaintenance ? NodeConfiguration.defaultDrainTimeout : NodeConfiguration.defaultMoveTimeout
+        return max(configuredTimeout ?? standard, Self.maxHoldTime)
     }
 
     /// Starts handing leadership to `target`, or to the most up-to-date voter, on a new thread, and returns
@@ -72,13 +85,14 @@ final class VirtualIPMover: Sendable {
 
     private func endMove() {
         setHold(.nothing, for: [])
-        workers.retire([], closesIdle: false)
+        workers.endDeparture()
         isMoving.store(false, ordering: .releasing)
     }
 
     /// Prepares the node for shutdown: a leader hands over leadership, and a follower returns the virtual addresses
     /// that it has borrowed. Blocks until the move has succeeded or failed.
     func handOverBeforeShutdown() {
+        isShuttingDown.store(true, ordering: .relaxed)
         let deadline = Instant.now() + timeout + Self.maxHoldTime + Self.handoverTimeout
         let isFree = wait(until: deadline) { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
         guard isFree else { return }
@@ -178,16 +192,17 @@ final class VirtualIPMover: Sendable {
     /// Drains the clients of the virtual `addresses` before these move to another node without their connections.
     /// Returns when all connections have closed or the timeouts have expired.
     private func drainClients(_ addresses: Set<IPAddress>) {
-        workers.retire(addresses, closesIdle: false)
-        let isFree = waitForNoConnections(addresses, until: .now() + timeout)
-        if view.current?.fence == .kernel {
-            setHold(.newConnections, for: addresses)
-            workers.retire(addresses, closesIdle: true)
-            if waitForNoConnections(addresses, until: .now() + Self.maxHoldTime) { return }
-        } else if isFree {
-            return
+        let (departing, startedAt) = awaitRequests(to: addresses, migrates: false)
+        guard view.current?.fence == .kernel else {
+            // New connections keep arriving, so the best time for the move is one at which none is open.
+            let deadline = startedAt + min(timeout, NodeConfiguration.defaultMoveTimeout)
+            if waitForNoConnections(addresses, until: deadline) { return }
+            return Log.warning("vip: some connections are still open; the move may close them")
         }
-        Log.warning("vip: some requests did not finish within \(timeout); the move closes their connections")
+        holdNewConnections(departing, announcedAt: startedAt)
+        let isComplete = waitForNoConnections(addresses, until: .now() + Self.maxHoldTime)
+        let remaining = isComplete ? 0 : SocketDiagnostics.knownFlows(to: addresses).count
+        reportCutRequests(departing.interruptedCount + remaining)
     }
 
     /// Sets which incoming packets for the virtual `addresses` are held back during their move to another node. Returns

@@ -136,14 +136,14 @@ import Testing
         let gateway = try TestGateway([backend.address], options: options, acceptsHTTP2: true)
         let early = try HTTP2TestPeer(gateway)
         _ = try early.next(.settings)
-        gateway.pool.retire([gateway.address.ip], closesIdle: false)
+        let departing = gateway.pool.announceDeparture(from: [gateway.address.ip])
         _ = try early.next(.goAway)
         let late = try HTTP2TestPeer(gateway)
         try late.sendRequest(1, HTTP2TestPeer.get())
         #expect(try late.readResponse(1).status == 204)
         if !goesIdle {
             #expect(!late.pendingFrames.contains { $0.kind == .goAway })
-            gateway.pool.retire([gateway.address.ip], closesIdle: true)
+            gateway.pool.depart(departing)
         }
         #expect(try late.next(.goAway).number(at: 0) == 0x7fff_ffff)
     }

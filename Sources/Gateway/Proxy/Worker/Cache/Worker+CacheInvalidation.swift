@@ -60,7 +60,7 @@ extension Worker where E: ~Copyable {
 extension LocalResponse {
     fileprivate var leavesEffectUnknown: Bool {
         switch self {
-        case .backendLost, .malformedResponse, .responseTimeout, .totalTimeout, .clientGone: true
+        case .backendLost, .malformedResponse, .responseTimeout, .totalTimeout, .addressMoved, .clientGone: true
         case _: false
         }
     }

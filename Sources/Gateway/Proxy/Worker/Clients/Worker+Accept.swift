@@ -24,6 +24,7 @@ extension Worker where E: ~Copyable {
         if listeners.settings(clients[slot].pointee.listener).acceptsHTTP2 {
             clients[slot].pointee.state = .detectingProtocol
         }
+        if migration.isDeparting { limitWaitIfMoving(slot, clients[slot]) }
         engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }
 
@@ -49,10 +50,7 @@ extension Worker where E: ~Copyable {
             refuseConnection(descriptor)
             return nil
         }
-        if migration.isLateArrival(descriptor) {
-            client.isLateArrival = true
-            client.session.closesAfterResponse = true
-        }
+        markIfLateArrival(&client, descriptor)
         guard let slot = clients.insert(client) else { preconditionFailure("no slot for an admitted client") }
         storeSchedule.recordActivity()
         do {

@@ -40,8 +40,7 @@ extension Worker where E: ~Copyable {
         // An HTTP/2 stream needs no closing here, because it always ends with its response.
         if client.pointee.isStream { return }
         client.pointee.session.closesAfterResponse = true
-        // An idle HTTP/2 connection gets the graceful two-step GOAWAY only while the worker is shutting down. When its
-        // virtual address is moving to another node, there is no time for that.
+        // An idle HTTP/2 connection gets the graceful two-step GOAWAY only while the worker is shutting down.
         if client.pointee.state == .http2, client.pointee.openStreams > 0 || drain.isActive {
             return shutDownHTTP2Gracefully(slot, client)
         }
@@ -55,8 +54,11 @@ extension Worker where E: ~Copyable {
             armWriteTimer(slot, client)
             return
         }
-        if migration.departure != nil, detachIfDeparting(slot, client) { return }
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
+        if migration.departure != nil {
+            if detachIfDeparting(slot, client) { return }
+            limitWaitIfMoving(slot, client)
+        }
         engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }
 
@@ -83,6 +85,7 @@ extension Worker where E: ~Copyable {
             return armWriteTimer(slot, client)
         }
         client.pointee.state = .lingering
+        notifyDepartureOfResponse(client)
         engine.finishSending(slot)
         setTimer(.linger, slot, options.timings.linger)
         engine.receive(slot, limit: ReceiveBufferLayout.capacity)

@@ -32,13 +32,10 @@ extension Worker where E: ~Copyable {
         client.pointee.state = .http2
         client.pointee.isMigratable = false
         client.pointee.receivedBytes = 0
-        // This HTTP/2 client connected while its virtual address is about to move to another node. If it got GOAWAY at
-        // once, it would reconnect here for every request, so let it stay until it is briefly idle or the address
-        // moves.
-        if client.pointee.isLateArrival, migration.acceptsLateArrivals {
-            client.pointee.session.closesAfterResponse = false
-        }
+        withdrawFromStore(slot)
+        markIfLateArrival(&client.pointee, engine.descriptor(slot))
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
+        if migration.isDeparting { limitWaitIfMoving(slot, client) }
         let policy = tables.current.pointee.clients
         engine.startHTTP2(
             slot, from: bytes, limits: policy.http2Limits, maxHeadBytes: policy.requestHeadLimits.bytes, now: now)
@@ -137,6 +134,7 @@ extension Worker where E: ~Copyable {
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<ClientConnection>
     ) {
         if connection.pointee.session.closesAfterResponse {
+            if isMovingAway(slot) { return awaitLastRequest(slot, connection) }
             setTimer(.keepAlive, slot, options.timings.linger)
         } else if connection.pointee.isLateArrival {
             setTimer(.lateClientIdle, slot, options.timings.lateClientIdle)

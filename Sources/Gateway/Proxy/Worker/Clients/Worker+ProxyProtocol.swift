@@ -9,6 +9,7 @@ extension Worker where E: ~Copyable {
 
     mutating func awaitProxyHeader(_ slot: ConnectionSlot) {
         setTimer(.proxyHeader, slot, clientTimeouts.requestHead)
+        if migration.isDeparting { limitWaitIfMoving(slot, clients[slot]) }
         engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }
 

@@ -28,6 +28,7 @@ extension Worker where E: ~Copyable {
         }
         connection.pointee.startResponse(head, of: UnsafeRawBufferPointer(bytes), fields)
         releaseReplayBuffer(request)
+        let switchesToWebSocket = actions.contains(.startTunnel) && namesWebSocket(head, UnsafeRawBufferPointer(bytes))
         var head = head
         if let plan = request.pointee.plan, !plan.pointee.features.isDisjoint(with: .affectingBodies),
             !actions.contains(.startTunnel)
@@ -40,7 +41,8 @@ extension Worker where E: ~Copyable {
         }
         let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[head.byteCount...])
         if actions.contains(.startTunnel) {
-            startTunnel(slot, request, Self.prepend(written, to: UnsafeRawBufferPointer(rest)))
+            if switchesToWebSocket { clients[request.pointee.client].pointee.webSocketFrames = WebSocketFrameScanner() }
+            startTunnel(slot, request, head: written, UnsafeRawBufferPointer(rest))
         } else {
             forwardResponseBody(slot, connection, head: written, rest, firstBodyPart)
         }

@@ -4,9 +4,18 @@ import Posix
 
 /// Tunnels, which relay bytes in both directions after a protocol upgrade (RFC 9110 section 7.8).
 extension Worker where E: ~Copyable {
+    @inline(never)
+    func namesWebSocket(_ head: ResponseHead, _ source: UnsafeRawBufferPointer) -> Bool {
+        (0..<head.fieldCount).contains {
+            source.equalsIgnoringCase(fields[$0].name, "upgrade")
+                && source.equalsIgnoringCase(fields[$0].value, "websocket")
+        }
+    }
+
     /// Sends the 101 response head and any bytes that followed it, and starts relaying in both directions.
     mutating func startTunnel(
-        _ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
+        _ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, head: UnsafeMutableRawBufferPointer,
+        _ bytes: UnsafeRawBufferPointer
     ) {
         // The new protocol cannot start in the middle of a buffered request body.
         if request.pointee.body.buffer != nil { return handleEvent(.backendLost(.possiblyReceived), request) }
@@ -18,10 +27,27 @@ extension Worker where E: ~Copyable {
         if engine.unsentBytes(backendSlot) == 0 {
             engine.receive(request.pointee.client, limit: ReceiveBufferLayout.capacity)
         }
-        tunnelToClient(backendSlot, request, bytes)
+        let client = clients[request.pointee.client]
+        client.pointee.webSocketFrames?.scan(bytes)
+        notifyDepartureOfResponse(client)
+        client.pointee.isTunnelEnding = migration.isDeparting && isMovingAway(request.pointee.client)
+        relayToClient(backendSlot, request, Self.prepend(head, to: bytes))
     }
 
     mutating func tunnelToClient(
+        _ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
+    ) {
+        let client = clients[request.pointee.client]
+        var count = bytes.count
+        if client.pointee.isTunnelEnding {
+            count = client.pointee.webSocketFrames?.scanToEndOfFrame(bytes) ?? count
+        } else {
+            client.pointee.webSocketFrames?.scan(bytes)
+        }
+        relayToClient(backendSlot, request, UnsafeRawBufferPointer(rebasing: bytes[..<count]))
+    }
+
+    private mutating func relayToClient(
         _ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) {
         request.pointee.logEntry?.pointee.bodyBytes += UInt64(bytes.count)
@@ -33,8 +59,28 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func continueTunnel(_ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) {
+        if clients[request.pointee.client].pointee.isTunnelEnding, endTunnelBetweenFrames(request) { return }
         setTimer(.tunnel, request, clientTimeouts.tunnel)
         engine.receive(backendSlot, limit: ReceiveBufferLayout.capacity)
+    }
+
+    /// Ends a tunnel whose virtual address is moving. A WebSocket client gets the rest of the current frame, and then a
+    /// Close frame.
+    mutating func endTunnelForMove(_ request: UnsafeMutablePointer<Request>) {
+        let client = clients[request.pointee.client]
+        client.pointee.isTunnelEnding = true
+        if !client.pointee.afterSend.contains(.resumeResponse) { _ = endTunnelBetweenFrames(request) }
+    }
+
+    /// Returns false if the tunnel has to continue, because the client has only a part of a WebSocket frame.
+    private mutating func endTunnelBetweenFrames(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        if let frames = clients[request.pointee.client].pointee.webSocketFrames, !request.pointee.exchange.backendEnded
+        {
+            guard frames.isBetweenFrames else { return false }
+            if !frames.hasSeenClose { _ = WebSocketFrameScanner.goingAway.withUnsafeBytes { send($0, to: request) } }
+        }
+        perform(request.pointee.exchange.interruptForMove(), request)
+        return true
     }
 
     mutating func tunnelToBackend(_ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer) {

@@ -6,49 +6,26 @@ import VirtualIP
 /// Connection migration: detaches client connections that continue on another node or in a new process, and adopts
 /// those that arrive.
 extension Worker where E: ~Copyable {
-    /// Prepares the migration of client connections to another node or process: counts their in-flight requests, so
-    /// that the migration can wait for them. Clients with migratable connections notice nothing; the others get
-    /// `Connection: close` or GOAWAY.
-    mutating func announceDeparture(_ departing: DepartingConnections) {
-        migration.announce(departing)
-        var inFlight = 0
-        for index in clients.touchedSlots {
-            let client = clients[ConnectionSlot(index)]
-            client.pointee.isAwaitedByMigration = false
-            guard client.pointee.isActive, belongs(ConnectionSlot(index), to: departing) else { continue }
-            if !client.pointee.isMigratable { closeAfterResponse(ConnectionSlot(index), client) }
-            guard let request = request(on: client), !request.pointee.exchange.isTunnel else { continue }
-            client.pointee.isAwaitedByMigration = true
-            inFlight += 1
-        }
-        departing.addInFlight(inFlight)
-    }
-
-    /// Starts migrating client connections to another node or process: detaches those that are between requests now,
-    /// and the others as soon as they are. When moving to another node, tunnels are closed because their backend
-    /// connection is here, and so are connections whose state cannot be migrated.
-    mutating func depart(_ departing: DepartingConnections) {
-        migration.depart(departing)
-        for index in clients.touchedSlots {
-            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
-            guard client.pointee.isActive, belongs(slot, to: departing) else { continue }
-            if let request = request(on: client), request.pointee.exchange.isTunnel {
-                if !departing.isUpgrade { handleEvent(.timeout(.tunnel), request) }
-            } else if !client.pointee.isMigratable, departing.isUpgrade {
-                closeAfterResponse(slot, client)
-            } else if !client.pointee.isMigratable {
-                closeWhenIdle(slot, client)
-            } else if client.pointee.isBetweenRequests {
-                detachClient(slot, client)
-            }
-        }
-    }
-
     /// Hands all migratable connections to the new process of an in-place upgrade, and drains the others until
     /// `deadline`.
     mutating func transferToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
         startDraining(until: deadline)
-        depart(departing)
+        releaseToNewProcess(departing)
+    }
+
+    /// Detaches the connections that are between requests now, and the others as soon as they are. Tunnels stay, and
+    /// the clients of other connections that cannot migrate get `Connection: close` or GOAWAY.
+    private mutating func releaseToNewProcess(_ departing: DepartingConnections) {
+        migration.depart(departing, idleUntil: .distantFuture)
+        for index in clients.touchedSlots {
+            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
+            guard client.pointee.isActive, request(on: client)?.pointee.exchange.isTunnel != true else { continue }
+            if !client.pointee.isMigratable {
+                closeAfterResponse(slot, client)
+            } else if client.pointee.isBetweenRequests {
+                detachClient(slot, client)
+            }
+        }
     }
 
     /// Closes every connection of a draining worker that could still start a request, because the worker's routes and
@@ -57,7 +34,7 @@ extension Worker where E: ~Copyable {
         drain.stopAdmitting()
         // Hand connections to the new process of an in-place upgrade once more: one that the kernel accepted just
         // before its listener closed has missed the first pass.
-        if let departure = migration.departure, departure.isUpgrade { depart(departure) }
+        if let departure = migration.departure, departure.isUpgrade { releaseToNewProcess(departure) }
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
             guard client.pointee.isActive, client.pointee.request == .none else { continue }
@@ -72,12 +49,10 @@ extension Worker where E: ~Copyable {
     ///
     /// - Returns: True if the connection is leaving, so that no further request may be read from it.
     mutating func detachIfDeparting(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
+        // A connection that cannot migrate is awaited until it closes.
+        guard migration.migrates(client.pointee) else { return false }
         notifyDepartureOfResponse(client)
-        guard migration.isDeparting, client.pointee.isMigratable, let departure = migration.departure,
-            belongs(slot, to: departure)
-        else {
-            return false
-        }
+        guard migration.isDeparting, migration.departure?.isUpgrade == true || isMovingAway(slot) else { return false }
         detachClient(slot, client)
         return true
     }
@@ -88,7 +63,7 @@ extension Worker where E: ~Copyable {
         migration.departure?.recordCompletedRequest()
     }
 
-    private mutating func detachClient(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
+    mutating func detachClient(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         engine.flushSends(slot)
         if engine.unsentBytes(slot) > 0 {
             client.pointee.afterSend = .nextRequest
@@ -121,11 +96,6 @@ extension Worker where E: ~Copyable {
             close(socket.descriptor)
         }
         freeClientSlot(slot)
-    }
-
-    private func belongs(_ slot: ConnectionSlot, to departing: DepartingConnections) -> Bool {
-        if departing.isUpgrade { return true }
-        return engine.localAddress(slot).map { departing.addresses.contains($0.ip) } ?? false
     }
 
     /// Continues serving client connections that have migrated here from another node or process, or that return after

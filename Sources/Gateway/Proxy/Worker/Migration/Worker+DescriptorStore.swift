@@ -33,7 +33,7 @@ extension Worker where E: ~Copyable {
     /// until the next scan.
     private mutating func scanForDescriptorStore() -> Nanoseconds {
         guard let guardGeneration = storeScanner?.store.guardGeneration, guardGeneration != 0,
-            migration.departure == nil
+            !migration.isDeparting
         else {
             return DescriptorStoreScanner.maxInterval
         }
@@ -59,7 +59,7 @@ extension Worker where E: ~Copyable {
     private mutating func examineForDescriptorStore(
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ guardGeneration: UInt64
     ) -> Bool {
-        guard client.pointee.state == .open, client.pointee.isMigratable,
+        guard client.pointee.canContinueElsewhere,
             let storeIndex = storeScanner?.storeIndex(slot)
         else {
             return false

@@ -11,15 +11,13 @@ extension Worker where E: ~Copyable {
     mutating func shareConnections() {
         guard let scanAt = publishingScanner?.nextScanAt, now >= scanAt, engine.isDrained else { return }
         publishingScanner?.startScan(at: now)
-        guard publishingScanner?.publisher.isEnabled == true, migration.departure == nil else { return }
+        guard publishingScanner?.publisher.isEnabled == true, !migration.isDeparting else { return }
         let slots = clients.touchedSlots
         var index = max(publishingScanner?.cursor ?? 0, slots.lowerBound)
         let end = min(index + ConnectionPublishingScanner.slotsPerScan, slots.upperBound)
         while index < end, publishingScanner?.isFull == false {
-            let client = clients[ConnectionSlot(index)]
-            if client.pointee.state == .open, client.pointee.isMigratable {
-                examineForSharing(ConnectionSlot(index), client)
-            }
+            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
+            if !client.pointee.isStream, isServed(slot) { examineForSharing(slot, client) }
             index += 1
         }
         publishingScanner?.cursor = index < slots.upperBound ? index : slots.lowerBound
@@ -31,6 +29,10 @@ extension Worker where E: ~Copyable {
         let isDue =
             client.pointee.sharedState.renewAt <= now
             || client.pointee.sharedState.publisherGeneration != publishingScanner?.publisherGeneration
+        guard client.pointee.canContinueElsewhere else {
+            if isDue { shareBusyConnection(slot, client) }
+            return
+        }
         guard isDue || client.pointee.sharedState.lastRequestAtRecord != client.pointee.lastRequestAt else { return }
         if client.pointee.isBetweenRequests, shareIdleConnection(slot, client) { return }
         if isDue { shareBusyConnection(slot, client) }
@@ -71,17 +73,19 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Publishes only the addresses of a busy connection, so that another node can reset its client if this machine
-    /// dies. A connection is skipped the first time, so that short connections cost nothing.
+    /// Publishes only the addresses of a connection that is busy or cannot be rebuilt, so that another node can reset
+    /// its client if this machine dies. A connection is skipped the first time, so that short connections cost nothing.
     private mutating func shareBusyConnection(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>)
     {
         guard client.pointee.sharedState.wasBusy else {
             client.pointee.sharedState.wasBusy = true
             return
         }
-        if let recordID = publishingScanner?.recordID(slot), let local = sharedAddress(slot) {
-            publishingScanner?.add(
-                ConnectionRebuildRecord(slot: recordID, local: local, peer: client.pointee.peer, idleState: nil))
+        // The socket's peer differs from the client's address if there was a PROXY header.
+        if let recordID = publishingScanner?.recordID(slot), let local = sharedAddress(slot),
+            let peer = Socket.peerAddress(of: engine.descriptor(slot))
+        {
+            publishingScanner?.add(ConnectionRebuildRecord(slot: recordID, local: local, peer: peer, idleState: nil))
         }
         // Make sure that the connection's full TCP state is published to other nodes as soon as it becomes idle.
         client.pointee.sharedState.lastRequestAtRecord = .distantFuture

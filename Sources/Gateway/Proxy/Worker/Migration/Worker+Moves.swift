@@ -1,0 +1,156 @@
+import HTTP
+import Posix
+import VirtualIP
+
+/// Planned moves of virtual addresses: lets requests finish, and ends the client connections that cannot migrate.
+///
+/// A request may be on its way on any idle connection, so a close is announced in a response or by GOAWAY wherever
+/// possible, and an idle connection first gets time for a last request.
+extension Worker where E: ~Copyable {
+    /// Counts what the move has to wait for while it holds nobody back: requests in flight, and connections that cannot
+    /// migrate and therefore get `Connection: close` or GOAWAY. The other clients notice nothing.
+    mutating func announceDeparture(_ departing: DepartingConnections) {
+        migration.announce(departing)
+        var awaited = 0
+        for index in clients.touchedSlots {
+            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
+            client.pointee.isAwaitedByMigration = false
+            guard isServed(slot), isMovingAway(slot), request(on: client)?.pointee.exchange.isTunnel != true else {
+                continue
+            }
+            let mustClose = !migration.migrates(client.pointee)
+            if mustClose { announceClose(slot, client) }
+            let isBusy =
+                client.pointee.request != .none || client.pointee.state == .closing
+                || client.pointee.afterSend.contains(.nextRequest)
+            guard isBusy || mustClose && !client.pointee.isLateArrival else { continue }
+            client.pointee.isAwaitedByMigration = true
+            awaited += 1
+        }
+        departing.addInFlight(awaited)
+    }
+
+    /// Starts the part of a move during which new connections are held back. Connections that can migrate are detached,
+    /// each as soon as it is between requests. Whatever would keep the move waiting in vain is ended.
+    mutating func depart(_ departing: DepartingConnections, _ limits: DepartureLimits) {
+        migration.depart(departing, idleUntil: limits.idleDeadline)
+        // Streams come first, because they need their HTTP/2 connection to send their last frames.
+        for wantsStreams in [true, false] {
+            for index in clients.touchedSlots {
+                let slot = ConnectionSlot(index)
+                guard clients[slot].pointee.isStream == wantsStreams, isServed(slot), isMovingAway(slot) else {
+                    continue
+                }
+                depart(slot, clients[slot], departing, overdueSince: limits.overdueSince)
+            }
+        }
+    }
+
+    private mutating func depart(
+        _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ departing: DepartingConnections,
+        overdueSince: Instant
+    ) {
+        let request = request(on: client)
+        let isTunnel = request?.pointee.exchange.isTunnel == true
+        let isOverdue = client.pointee.isAwaitedByMigration && client.pointee.lastRequestAt < overdueSince
+        if isTunnel || isOverdue, isBacklogged(slot) {
+            if client.pointee.state != .http2 { departing.recordInterruptedRequest() }
+            return resetForMove(slot, client, departing)
+        }
+        if let request, isTunnel { return endTunnelForMove(request) }
+        if let request, isOverdue {
+            departing.recordInterruptedRequest()
+            client.pointee.session.closesAfterResponse = true
+            return perform(request.pointee.exchange.interruptForMove(), request)
+        }
+        guard client.pointee.isActive else { return }
+        if migration.migrates(client.pointee) {
+            if client.pointee.isBetweenRequests { detachClient(slot, client) }
+        } else if isOverdue, client.pointee.hasBeenUsed, client.pointee.openStreams == 0, !client.pointee.isStream {
+            closeClientGracefully(slot, client)
+        } else {
+            announceClose(slot, client)
+        }
+    }
+
+    /// Whether the client still expects something of this connection or stream.
+    func isServed(_ slot: ConnectionSlot) -> Bool {
+        let client = clients[slot]
+        return client.pointee.isActive
+            || client.pointee.state == .closing && !client.pointee.isStream && engine.unsentBytes(slot) > 0
+    }
+
+    func isMovingAway(_ slot: ConnectionSlot) -> Bool { migration.isMovingAway(engine.descriptor(slot)) }
+
+    /// Marks a connection that was accepted, or turned out to be HTTP/2, while its address is moving without it.
+    func markIfLateArrival(_ client: inout ClientConnection, _ descriptor: Int32) {
+        guard !migration.migrates(client), migration.isMovingAway(descriptor) else { return }
+        client.isLateArrival = true
+        // An HTTP/2 client that got GOAWAY at once would reconnect here for every request, so it stays until it is
+        // briefly idle or new connections are held back.
+        client.session.closesAfterResponse = client.state != .http2 || migration.isDeparting
+    }
+
+    /// Announces the close of an idle connection whose address is moving without it, and limits the wait for its last
+    /// request. Call this after arming the connection's usual timer.
+    @inline(never)
+    mutating func limitWaitIfMoving(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
+        guard !migration.migrates(client.pointee), isMovingAway(slot) else { return }
+        if client.pointee.isLateArrival, client.pointee.lastRequestAt == .zero, !migration.isDeparting { return }
+        awaitLastRequest(slot, client)
+    }
+
+    private mutating func announceClose(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
+        guard client.pointee.isActive, !client.pointee.isStream else { return }
+        if let request = request(on: client) {
+            // A response head that has been sent has promised the client another request.
+            if request.pointee.response.status < 200 { client.pointee.session.closesAfterResponse = true }
+            return
+        }
+        if client.pointee.state == .http2 { closeAfterResponse(slot, client) }
+        if client.pointee.openStreams == 0, client.pointee.afterSend.isEmpty { awaitLastRequest(slot, client) }
+    }
+
+    mutating func awaitLastRequest(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
+        client.pointee.session.closesAfterResponse = true
+        if client.pointee.timer == .requestHead, !migration.isDeparting { return }
+        client.pointee.timer = .keepAlive
+        timers.set(slot, at: min(now + options.timings.lastRequest, migration.idleDeadline))
+    }
+
+    /// Whether output is queued that the client is not taking, so that a FIN behind it would not arrive in time.
+    private mutating func isBacklogged(_ slot: ConnectionSlot) -> Bool {
+        let client = clients[slot]
+        let isWaitingForClient = !client.pointee.afterSend.isEmpty || client.pointee.state == .closing
+        if client.pointee.isStream { return isWaitingForClient }
+        return isWaitingForClient && engine.unsentBytes(slot) > 0 || Socket.unsentBytes(engine.descriptor(slot)) > 0
+    }
+
+    private mutating func resetForMove(
+        _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ departing: DepartingConnections
+    ) {
+        if !client.pointee.isStream, let local = engine.localAddress(slot),
+            let peer = Socket.peerAddress(of: engine.descriptor(slot))
+        {
+            departing.recordReset(ConnectionRebuildRecord.Flow(local: local, peer: peer))
+        }
+        if let request = request(on: client) {
+            perform(request.pointee.exchange.abandonForMove(), request)
+        } else {
+            closeClient(slot, .reset)
+        }
+    }
+}
+
+/// What a move no longer waits for once it holds new connections back.
+package struct DepartureLimits: Sendable {
+    /// Requests that started before this time are ended at once.
+    var overdueSince: Instant
+    /// Connections that cannot migrate, and have not started a request by this time, are closed.
+    var idleDeadline: Instant
+
+    package init(overdueSince: Instant = .zero, idleDeadline: Instant = .distantFuture) {
+        self.overdueSince = overdueSince
+        self.idleDeadline = idleDeadline
+    }
+}

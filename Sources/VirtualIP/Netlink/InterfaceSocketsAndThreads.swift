@@ -28,12 +28,12 @@ final class InterfaceSocketsAndThreads {
             conflictMonitor = try AddressConflictMonitor(interface: interface, onChange: onChange)
         } catch {
             monitor.stop()
-            relay.stopWithoutWaiting()
+            relay.stop()
             throw error
         }
         do throws(SystemError) { addresses = try AddressLifetimeRenewer(interface: interface, netlink) } catch {
             monitor.stop()
-            relay.stopWithoutWaiting()
+            relay.stop()
             conflictMonitor.stop()
             throw error
         }
@@ -54,7 +54,7 @@ final class InterfaceSocketsAndThreads {
     func abandon() {
         monitor.stop()
         conflictMonitor.stop()
-        relay.stopWithoutWaiting()
+        relay.stop()
         addresses.stopWithoutWaiting()
     }
 }

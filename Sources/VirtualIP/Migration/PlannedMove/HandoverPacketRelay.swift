@@ -29,7 +29,6 @@ package final class HandoverPacketRelay: Sendable {
     private let interface: UInt32
     private let state = Lock(State())
     private let wake: WakeEvent
-    private let thread = Lock<Thread?>(nil)
 
     /// Opens the packet socket, which needs CAP_NET_RAW. It captures nothing until `start` is called.
     package init(interface: UInt32) throws(SystemError) {
@@ -40,8 +39,8 @@ package final class HandoverPacketRelay: Sendable {
         try? Socket.enlarge(socket.raw, .receiving, toHold: HandoverPacketRelayBuffer.Limit.maxBytes)
         var on: Int32 = 1
         setsockopt(socket.raw, SOL_PACKET, PACKET_IGNORE_OUTGOING, &on, socklen_t(MemoryLayout<Int32>.size))
-        let started = try Thread(name: "relay", stackBytes: 256 << 10) { [self] in run() }
-        thread.withLock { $0 = started }
+        let thread = try Thread(name: "relay", stackBytes: 256 << 10) { [self] in run() }
+        thread.detach()
     }
 
     /// Starts buffering packets for the virtual `addresses`, in addition to any current ones, in order to forward them
@@ -85,20 +84,9 @@ package final class HandoverPacketRelay: Sendable {
         wake.signal()
     }
 
-    /// Tells the packet relay thread to exit once it has finished forwarding for the current address move. Waits
-    /// for it, at most `duration`, so that no buffered packet is lost when the process exits.
+    /// Tells the thread to exit once it has finished forwarding for the current address move. This must not wait: after
+    /// a kill, the guard stops the relay before it serves the connections that the buffered packets are waiting for.
     package func stop() {
-        requestStop()
-        thread.withLock { $0.take() }?.join()
-    }
-
-    /// Detaches the packet relay thread, which exits once it has finished forwarding for the current address move.
-    func stopWithoutWaiting() {
-        requestStop()
-        thread.withLock { $0.take() }?.detach()
-    }
-
-    private func requestStop() {
         state.withLock { $0.isStopping = true }
         wake.signal()
     }

@@ -96,7 +96,18 @@ final class VirtualIPMover: Sendable {
         let deadline = Instant.now() + timeout + Self.maxHoldTime + Self.handoverTimeout
         let isFree = wait(until: deadline) { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
         guard isFree else { return }
-        isFollower ? returnBorrowedAddresses() : move(to: nil)
+        if isFollower { return returnBorrowedAddresses() }
+        let addresses = Set(view.current?.heldAddresses ?? [])
+        move(to: nil)
+        // The packets that were held back are lost if the guard exits before the next holder has announced itself.
+        if isFollower, view.current?.fence == .kernel { waitUntilHeldElsewhere(addresses) }
+    }
+
+    private func waitUntilHeldElsewhere(_ addresses: Set<IPAddress>) {
+        _ = wait(until: .now() + Self.handoverTimeout) {
+            let others = view.current?.lastReports.values.flatMap(\.report.heldAddresses) ?? []
+            return view.current?.heldAddresses.isEmpty == true && addresses.isSubset(of: others)
+        }
     }
 
     /// Gives the virtual addresses that this node has borrowed back to the leader, and blocks until another node holds
@@ -106,10 +117,7 @@ final class VirtualIPMover: Sendable {
         guard !addresses.isEmpty, isFollower else { return }
         let leave = { [self] in
             raft.perform { $0.stopBorrowing() }
-            _ = wait(until: .now() + Self.handoverTimeout) {
-                let others = view.current?.lastReports.values.flatMap(\.report.heldAddresses) ?? []
-                return view.current?.heldAddresses.isEmpty == true && addresses.isSubset(of: others)
-            }
+            waitUntilHeldElsewhere(addresses)
         }
         let didMigrate = migrateConnections(addresses, to: view.current?.raft.leader) { leader in
             guard view.current?.raft.leader == leader else { return .refused }

@@ -222,13 +222,15 @@ package struct NftablesBatch {
             protocolNumber: protocolNumber, protocolAt: protocolOffset, field: field, held, flags: 0x02, among: 0x12)
     }
 
-    /// Adds rules that drop outgoing RSTs whose source address is in a `muted` set.
+    /// Adds rules that drop outgoing RSTs whose source address is in a `muted` set. Those with PSH pass: the kernel
+    /// never sets that flag on an RST, and `EarlyConnectionResets` does.
     package mutating func addResetDropRules() {
-        let reset: UInt8 = 0x04
+        let reset = TCPSegmentHeader.Flags.reset.rawValue
+        let mask = TCPSegmentHeader.Flags([.reset, .push]).rawValue
         addSegmentRule(
-            protocolNumber: UInt16(ETH_P_IP), protocolAt: 9, field: (12, 4), .muted4, flags: reset, among: reset)
+            protocolNumber: UInt16(ETH_P_IP), protocolAt: 9, field: (12, 4), .muted4, flags: reset, among: mask)
         addSegmentRule(
-            protocolNumber: UInt16(ETH_P_IPV6), protocolAt: 6, field: (8, 16), .muted6, flags: reset, among: reset)
+            protocolNumber: UInt16(ETH_P_IPV6), protocolAt: 6, field: (8, 16), .muted6, flags: reset, among: mask)
     }
 
     /// Adds a rule that drops TCP segments whose address at `field` is in the set and whose flags, after masking, equal

@@ -22,6 +22,7 @@ struct ConnectionRebuildDriver: ~Copyable {
     private(set) var outcome = ConnectionRebuildStateMachine.Outcome()
     private let host: any ConnectionMigrationDelegate
     private var rebuild: ConnectionRebuildStateMachine
+    private var earlyResets: EarlyConnectionResets
     private var sockets: [IPAddress: RawTCPSocket] = [:]
     private var awaitingData: [PendingRetransmission] = []
     private var ready: [MigratedConnection] = []
@@ -35,6 +36,7 @@ struct ConnectionRebuildDriver: ~Copyable {
             }
         }
         let sockets = sockets
+        earlyResets = EarlyConnectionResets(records, at: .now())
         rebuild = ConnectionRebuildStateMachine(records.filter { sockets[$0.local.ip] != nil }, at: .now())
     }
 
@@ -51,25 +53,39 @@ struct ConnectionRebuildDriver: ~Copyable {
                     resetter.add(ending)
                 }
             }
+            if !rebuild.isFinished { probeForEarlyResets() }
             receiveSegments(&resetter)
             checkRetransmissions(&resetter)
             host.adopt(ready)
             ready = []
             resetter.turn()
-            wait(atMostUntil: resetter.nextDeadline)
+            wait(
+                atMostUntil: rebuild.isFinished
+                    ? resetter.nextDeadline
+                    : [resetter.nextDeadline, earlyResets.nextDeadline].compactMap(\.self).min())
         }
         outcome.ended += rebuild.outcome.ended
         outcome.gone += rebuild.outcome.gone
     }
 
+    private mutating func probeForEarlyResets() {
+        let addresses = Set(sockets.keys)
+        for record in earlyResets.turn(at: .now(), openFlows: { SocketDiagnostics.knownFlows(to: addresses) }) {
+            sockets[record.local.ip]?.sendProbe(record)
+        }
+    }
+
     private mutating func receiveSegments(_ resetter: inout ConnectionResetter) {
         for (address, socket) in sockets {
             while let (bytes, total, peer) = socket.receive(&buffer) {
-                guard let segment = TCPSegmentHeader(parsing: buffer[bytes], total: total),
-                    case .restore(let image, let unacknowledged) = rebuild.handleSegment(
-                        segment, at: address, from: peer)
-                else { continue }
-                restore(image, unacknowledged, &resetter)
+                guard let segment = TCPSegmentHeader(parsing: buffer[bytes], total: total) else { continue }
+                if let reset = earlyResets.handleSegment(segment, at: address, from: peer) {
+                    socket.send(reset.encoded(from: address, to: peer), to: peer)
+                } else if case .restore(let image, let unacknowledged) = rebuild.handleSegment(
+                    segment, at: address, from: peer)
+                {
+                    restore(image, unacknowledged, &resetter)
+                }
             }
         }
     }

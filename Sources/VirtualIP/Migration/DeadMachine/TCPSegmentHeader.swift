@@ -8,6 +8,7 @@ package struct TCPSegmentHeader: Equatable, Sendable {
         package static let fin = Flags(rawValue: 0x01)
         package static let syn = Flags(rawValue: 0x02)
         package static let reset = Flags(rawValue: 0x04)
+        package static let push = Flags(rawValue: 0x08)
         package static let acknowledgement = Flags(rawValue: 0x10)
     }
 

@@ -1,6 +1,7 @@
 """gwnode on the machines."""
 import json, os, subprocess
 
+from https import PORT, certificate
 from machines import BACKEND_PORTS, CLIENT, VIP, on, wait_for
 from side import Side
 
@@ -17,8 +18,10 @@ class Gwnode(Side):
         peers = ", ".join(
             f'{{ id: {n}, name: "m{n}", raft: "10.78.0.{n}:8101", admin: "10.78.0.{n}:8091" }}' for n in lab.numbers)
         backends = ", ".join(f'{{ address: "{CLIENT}:{port}" }}' for port in self.backend_ports)
+        pem = certificate(directory)
         with open(f"{directory}/gateway.json5", "w") as file:
-            file.write(f"""{{ virtualAddresses: ["{VIP}"], listeners: [{{ name: "web", port: 8080 }}],
+            file.write(f"""{{ virtualAddresses: ["{VIP}"], listeners: [{{ name: "web", port: 8080 }},
+                {{ name: "tls", port: {PORT}, tls: {{ certificates: [{{ certificate: "{pem}", key: "{pem}" }}] }} }}],
                 routes: [{{ path: "/", upstream: "app" }}],
                 upstreams: [{{ name: "app", backends: [{backends}] }}] }}""")
         for n in lab.numbers:

@@ -1,6 +1,7 @@
 """keepalived on the machines, with a proxy."""
 import os, time
 
+from https import PORT, certificate
 from machines import BACKEND_PORTS, CLIENT, VIP
 from side import Side
 
@@ -11,6 +12,7 @@ class Keepalived(Side):
 
     def __init__(self, lab, directory, name, advert):
         self.name, self.advert = name, advert
+        pem = certificate(directory)
         for n in lab.numbers:
             with open(f"{directory}/{self.name}-{n}.conf", "w") as file:
                 file.write(f"""global_defs {{\n vrrp_version 3\n}}
@@ -22,7 +24,8 @@ events {{ worker_connections 4096; }}
 http {{ access_log off; client_body_temp_path {directory}/t{n}; proxy_temp_path {directory}/t{n};
  fastcgi_temp_path {directory}/t{n}; uwsgi_temp_path {directory}/t{n}; scgi_temp_path {directory}/t{n};
  upstream app {{ server {CLIENT}:{BACKEND_PORTS[0]}; keepalive 32; }}
- server {{ listen 8080; location / {{ proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection ""; }} }} }}
+ server {{ listen 8080; listen {PORT} ssl; ssl_certificate {pem}; ssl_certificate_key {pem};
+  location / {{ proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection ""; }} }} }}
 """)
         super().__init__(lab, directory)
         self.settle()
@@ -69,6 +72,7 @@ defaults
  timeout server 60s
 frontend web
  bind :8080
+ bind :{PORT} ssl crt {certificate(directory)}
  default_backend app
 backend app
  server b {CLIENT}:{BACKEND_PORTS[0]}

@@ -2,6 +2,8 @@
 import statistics, time
 
 from clients import Attempts, RestingConnections
+from https import HTTPSClients
+from machines import VIP
 from observer import NoSingleOwner
 
 # Between connections that are opened, and between questions.
@@ -10,11 +12,12 @@ INTERVAL = 0.002
 TWO_OWNERS_SECONDS = 1
 
 
-def one_round(observer, inject, former, patience):
+def one_round(observer, inject, former, patience, with_https=False):
     """Causes a fault, and returns what was found until another machine has the address and clients were served for a
     while. `former` has it before; None: any machine may. Connections and questions are begun in one loop, which never
     waits for either; for `patience` seconds at the most.
     """
+    secure = HTTPSClients(VIP) if with_https else None
     resting, attempts = RestingConnections(), Attempts()
     observer.begin()
     start = due = time.monotonic()
@@ -38,9 +41,12 @@ def one_round(observer, inject, former, patience):
     attempts.end()
     failed = attempts.failed
     outage = max(failed) - min(failed) + INTERVAL if failed else 0
+    if secure:
+        secure.stopping.set()
     rested, kept = resting.end()
     return {"outage": outage * 1000, "failed": len(failed), "two": observer.doubles * INTERVAL * 1000,
-            "opened": attempts.opened, "moved": observer.owner != former, "rested": rested, "kept": kept}
+            "opened": attempts.opened, "moved": observer.owner != former, "rested": rested, "kept": kept,
+            "https": secure and secure.end(injected or start)}
 
 
 def measure(side, observer, fault, rounds, report, patience=12):
@@ -48,7 +54,7 @@ def measure(side, observer, fault, rounds, report, patience=12):
     results, unsettled = [], 0
     former = observer.find_owner()
     for _ in range(rounds):
-        result = one_round(observer, side.inject(fault, former), former, patience)
+        result = one_round(observer, side.inject(fault, former), former, patience, with_https=True)
         results.append(result)
         side.repair(fault, former)
         try:
@@ -69,5 +75,13 @@ def measure(side, observer, fault, rounds, report, patience=12):
         "connections_kept": round(
             sum(result["kept"] for result in results) / max(sum(result["rested"] for result in results), 1), 3)}
     figures = report[fault]
+    secure = [result["https"] for result in results]
+    figures["https"] = https = {
+        "median_ms": round(statistics.median(one["outage"] for one in secure), 1),
+        "max_ms": round(max(one["outage"] for one in secure), 1),
+        "opened": sum(one["opened"] for one in secure), "failed": sum(one["failed"] for one in secure),
+        "notified": round(sum(one["notified"] for one in secure) / max(sum(one["waiting"] for one in secure), 1), 3),
+        "notified_max_ms": round(max(one["notified_ms"] for one in secure))}
     print(f"{side.name:16} {fault:13} {figures['median_ms']:8.1f} {figures['max_ms']:8.1f} {figures['failed']:7} "
-          f"{figures['two_owners_ms']:7} {figures['connections_kept']:6.1%}", flush=True)
+          f"{figures['two_owners_ms']:7} {figures['connections_kept']:6.1%} | {https['median_ms']:12.1f} "
+          f"{https['failed']:7} {https['notified']:9.1%} {https['notified_max_ms']:7}", flush=True)

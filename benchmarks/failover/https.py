@@ -1,0 +1,111 @@
+"""HTTPS clients: some open a connection for each request, and some wait on an idle one while a fault happens."""
+
+import os
+import socket
+import ssl
+import subprocess
+import threading
+import time
+
+PORT = 8443
+REQUEST = b"GET / HTTP/1.1\r\nHost: bench\r\n\r\n"
+# A handshake costs the load generator far more than a plain connection, so these clients are slower.
+INTERVAL_SECONDS = 0.01
+TIMEOUT_SECONDS = 0.2
+WAITING_CLIENTS = 10
+# How long after the end of a round a waiting client may still learn that its connection is gone.
+NOTICE_SECONDS = 1.0
+
+
+def certificate(directory: str) -> str:
+    """Returns the path of a file with a self-signed certificate and its key, and creates it if necessary."""
+    path = f"{directory}/bench.pem"
+    if not os.path.exists(path):
+        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -subj /CN=bench"
+        options = ["-addext", "subjectAltName=DNS:bench", "-keyout", "-", "-out", "-"]
+        pem = subprocess.run(command.split() + options, capture_output=True, check=True).stdout
+        with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
+            file.write(pem)
+    return path
+
+
+class HTTPSClients:
+    """The HTTPS clients of one round. They run on threads from construction until `end`."""
+
+    def __init__(self, host: str) -> None:
+        self.address = (host, PORT)
+        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self.context.check_hostname = False
+        self.context.verify_mode = ssl.CERT_NONE
+        self.opened = 0
+        self.failures: list[float] = []
+        self.closed_at: list[float] = []
+        self.stopping = threading.Event()
+        self.waiting = [link for _ in range(WAITING_CLIENTS) if (link := self.request(timeout=2))]
+        self.watchers = [threading.Thread(target=self.watch, args=(link,)) for link in self.waiting]
+        self.opener = threading.Thread(target=self.open_connections)
+        for thread in [*self.watchers, self.opener]:
+            thread.start()
+
+    def request(self, timeout: float) -> ssl.SSLSocket | None:
+        """Opens a connection and returns it if its first request succeeds."""
+        try:
+            with socket.create_connection(self.address, timeout=timeout) as plain:
+                plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                link = self.context.wrap_socket(plain, server_hostname="bench")
+        except OSError:
+            return None
+        try:
+            link.sendall(REQUEST)
+            if link.recv(4096).startswith(b"HTTP/1.1 200"):
+                return link
+        except OSError:
+            pass
+        link.close()
+        return None
+
+    def visit(self) -> None:
+        started = time.monotonic()
+        if link := self.request(TIMEOUT_SECONDS):
+            link.close()
+        else:
+            self.failures.append(started)
+
+    def open_connections(self) -> None:
+        visits = []
+        while not self.stopping.wait(INTERVAL_SECONDS):
+            visits.append(threading.Thread(target=self.visit))
+            visits[-1].start()
+        for visit in visits:
+            visit.join()
+        self.opened = len(visits)
+
+    def watch(self, link: ssl.SSLSocket) -> None:
+        link.settimeout(NOTICE_SECONDS)
+        with link:
+            while True:
+                is_last_wait = self.stopping.is_set()
+                try:
+                    if not link.recv(4096):
+                        break
+                except TimeoutError:
+                    if is_last_wait:
+                        return
+                except OSError:
+                    break
+        self.closed_at.append(time.monotonic())
+
+    def end(self, fault_at: float) -> dict[str, float]:
+        """Stops the clients and returns the round's figures."""
+        self.stopping.set()
+        for thread in [self.opener, *self.watchers]:
+            thread.join()
+        outage = max(self.failures) - min(self.failures) + INTERVAL_SECONDS if self.failures else 0
+        return {
+            "outage": outage * 1000,
+            "opened": self.opened,
+            "failed": len(self.failures),
+            "waiting": len(self.waiting),
+            "notified": len(self.closed_at),
+            "notified_ms": (max(self.closed_at, default=fault_at) - fault_at) * 1000,
+        }

@@ -4,8 +4,8 @@ package enum HelpText {
     private static let indent = "  "
 
     package static var overview: String {
-        let nameWidth = CommandName.allCases.map(\.rawValue.count).max() ?? 0
         let topics = CommandHelpSection.allCases.map { topic in
+            let nameWidth = topic.commands.map(\.rawValue.count).max() ?? 0
             let commands = topic.commands.map { (left: $0.rawValue, right: $0.syntax.summary) }
             return "\(topic.rawValue):\n" + columns(commands, leftWidth: nameWidth)
         }

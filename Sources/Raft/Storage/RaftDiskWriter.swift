@@ -92,9 +92,10 @@ package final class RaftDiskWriter<D: RaftFileSystem>: Sendable {
             defer { threads = (nil, nil) }
             return threads
         }
-        jobs.post(.stop)
+        // A full queue is one reason to stop, and must not drop the request.
+        jobs.post(reply: .stop)
         stopping.writer?.join()
-        snapshotJobs.post(.stop)
+        snapshotJobs.post(reply: .stop)
         stopping.snapshotter?.join()
     }
 

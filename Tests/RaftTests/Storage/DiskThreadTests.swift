@@ -99,6 +99,20 @@ import Testing
         #expect(disk.memory.paths.contains { $0.hasSuffix("5.snapshot") })
     }
 
+    @Test func stopIsNotLostInAFullQueue() throws {
+        let completions = CompletionRecorder()
+        let thread = try makeThread(on: MemoryDisk(), completions)
+        var term: UInt64 = 1
+        while thread.submit(.write(vote(term))) { term += 1 }
+        thread.stop()
+        try thread.start()
+        #expect(completions.wait(for: "written \(term - 1)"))
+        // The thread has ended at the queued request, so it never sees this job.
+        #expect(thread.submit(.write(vote(term))))
+        thread.stop()
+        #expect(!completions.all.contains("written \(term)"))
+    }
+
     @Test("fsync failure: after the first one neither thread writes any more", arguments: 0..<2)
     func afterAFailureNothingIsWritten(operation: Int) throws {
         let disk = MemoryDisk()

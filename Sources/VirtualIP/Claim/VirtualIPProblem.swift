@@ -10,6 +10,8 @@ package struct VirtualIPProblem: Equatable, Sendable {
         case heldElsewhere = 2
         /// Another program removed the address from this machine. It will be claimed again.
         case removedExternally = 3
+        /// The operator's command fails to release the address, and it cannot be claimed before that succeeds.
+        case notReleased = 4
     }
 
     package var address: IPAddress

@@ -17,6 +17,10 @@ package final class HookVirtualIPController: VirtualIPController {
     private var isDetached = false
     /// The virtual addresses that this node should hold but does not, each with the reason.
     private var refusals: [IPAddress: VirtualIPProblem] = [:]
+    /// The addresses whose last release failed.
+    private var failedReleases: [IPAddress: VirtualIPProblem] = [:]
+    /// Whether the old process of an upgrade may have left the addresses of the first configuration in place.
+    private var isUpgrade: Bool
     private var reportedProblems: [VirtualIPProblem] = []
     private let onProblemsChanged: ([VirtualIPProblem]) -> Void
 
@@ -24,7 +28,7 @@ package final class HookVirtualIPController: VirtualIPController {
     /// thread when a command has finished and `turn` must be called. `onProblemsChanged` is called from `turn` when the
     /// address problems change.
     package init(
-        _ hook: VirtualIPHookSettings, cluster: String, node: NodeID, name: String,
+        _ hook: VirtualIPHookSettings, cluster: String, node: NodeID, name: String, isUpgrade: Bool = false,
         onChange: @escaping @Sendable () -> Void, onProblemsChanged: @escaping ([VirtualIPProblem]) -> Void = { _ in }
     ) throws(VirtualIPError) {
         guard access(hook.command, X_OK) == 0 else {
@@ -33,6 +37,7 @@ package final class HookVirtualIPController: VirtualIPController {
                 hint: "set virtualAddress.command to a program that this user can run")
         }
         self.hook = hook
+        self.isUpgrade = isUpgrade
         self.onProblemsChanged = onProblemsChanged
         do throws(SystemError) {
             runner = try VirtualIPHookRunner(
@@ -64,8 +69,8 @@ package final class HookVirtualIPController: VirtualIPController {
     package var fence: VirtualIPFenceKind { .lease }
     package var canHoldAddresses: Bool { true }
     package var isClear: Bool { machines.values.allSatisfy(\.isClear) }
-    package var occupied: Set<IPAddress> { Set(machines.filter { !$0.value.isClear }.keys) }
-    package var refused: Set<IPAddress> { reportedProblems.refused }
+    package var occupied: Set<IPAddress> { Set(machines.filter(\.value.isOccupied).keys) }
+    package var refused: Set<IPAddress> { reportedProblems.refused.union(failedReleases.keys) }
     package var ingressBlock: IngressBlockLevel { .nothing }
 
     /// Does nothing, because a hook command cannot block traffic.
@@ -74,8 +79,9 @@ package final class HookVirtualIPController: VirtualIPController {
     package func configure(addresses: [IPAddress], ports: [UInt16]) {
         configured = addresses
         for address in addresses where machines[address] == nil {
-            machines[address] = VirtualIPHookStateMachine(address, hook.limits)
+            machines[address] = VirtualIPHookStateMachine(address, hook.limits, isUpgrade: isUpgrade)
         }
+        if !addresses.isEmpty { isUpgrade = false }
     }
 
     package func turn(now: Instant, lease: LeaderLease?, share: VirtualIPsToHold, isShuttingDown: Bool)
@@ -94,15 +100,19 @@ package final class HookVirtualIPController: VirtualIPController {
         for (address, failure) in failures where claim.held.contains(address) {
             let reason: VirtualIPClaimStateMachine.Reason =
                 switch failure {
-                case .claimFailed: .claimFailed
+                case .claimFailed, .releaseFailed: .claimFailed
                 case .notPresent: .removedExternally
                 }
-            refusals[address] = VirtualIPProblem(
-                address, failure == .claimFailed ? .refused : .removedExternally, "\(hook.command): \(reason)")
+            if failure != .releaseFailed {
+                refusals[address] = VirtualIPProblem(
+                    address, failure == .claimFailed ? .refused : .removedExternally, "\(hook.command): \(reason)")
+            }
             resignation = execute(claim.refuse(address, because: reason, conditions), conditions) ?? resignation
         }
         refusals = refusals.filter { lease != nil && configured.contains($0.key) && machines[$0.key]?.isHeld != true }
-        let problems = configured.compactMap { refusals[$0] }
+        let problems =
+            configured.compactMap { failedReleases[$0] == nil ? refusals[$0] : nil }
+            + failedReleases.values.sorted { $0.address.description < $1.address.description }
         if problems != reportedProblems {
             reportedProblems = problems
             onProblemsChanged(problems)
@@ -119,6 +129,12 @@ package final class HookVirtualIPController: VirtualIPController {
         -> VirtualIPHookStateMachine.Failure?
     {
         let failure = machines[completion.call.address]?.handleExit(completion.outcome, at: now)
+        if completion.call.verb == .release {
+            let address = completion.call.address
+            let detail = "\(hook.command): \(completion.outcome)"
+            let output = completion.lastOutputLine.isEmpty ? "" : ": \(completion.lastOutputLine)"
+            failedReleases[address] = failure.map { _ in VirtualIPProblem(address, .notReleased, detail + output) }
+        }
         let text = "vip: `\(completion.call)` ended after \(completion.duration): \(completion.outcome)"
         switch completion.outcome {
         case .exited(status: 0):

@@ -48,7 +48,8 @@ package enum VirtualIPHookOutcome: Equatable, Sendable, CustomStringConvertible 
 /// - A successful claim is verified with `status` at once and then periodically, because a command may be wrong or the
 ///   address may be removed externally. Only "not here" counts as a loss; a `status` that fails or hangs is
 ///   inconclusive.
-/// - A release is retried until it succeeds.
+/// - A release is retried until it succeeds. No claim is possible until then, so its failure is reported.
+/// - After an upgrade, `status` tells whether the old process held the address, which is then claimed without a release.
 package struct VirtualIPHookStateMachine: Equatable, Sendable {
     package struct Limits: Equatable, Sendable {
         package var timeout: Nanoseconds
@@ -72,6 +73,7 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
     package enum Failure: Equatable, Sendable {
         case claimFailed
         case notPresent
+        case releaseFailed
     }
 
     private enum Presence: Equatable, Sendable {
@@ -80,6 +82,10 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
         /// A hook command that ran in this Raft term may have assigned the virtual address to this node, so it must be
         /// released before it is claimed again.
         case unknown(Term)
+        /// The old process of an upgrade may have held the address.
+        case unchecked
+        /// The old process of an upgrade held the address.
+        case inherited
     }
 
     private struct RunningCall: Equatable, Sendable {
@@ -88,17 +94,21 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
         var isKilled = false
     }
 
+    /// How long an inherited address stays in place until it is known whether this process is to hold it.
+    private static let inheritancePeriod = Nanoseconds.milliseconds(500)
+
     private let address: IPAddress
     private let limits: Limits
     /// Whether the address is on this node. It starts as unknown, because an earlier process may have left the address
     /// behind.
-    private var presence = Presence.unknown(.zero)
+    private var presence: Presence
     private var run: RunningCall?
     private var wantedTerm: Term?
     /// The earliest time at which the hook command is next run with `status` or `release`.
     private var notBefore = Instant.zero
 
-    package init(_ address: IPAddress, _ limits: Limits) {
+    package init(_ address: IPAddress, _ limits: Limits, isUpgrade: Bool = false) {
+        presence = isUpgrade ? .unchecked : .unknown(.zero)
         self.address = address
         self.limits = limits
     }
@@ -109,6 +119,10 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
 
     /// Whether the address is known to be released and no hook call is running.
     package var isClear: Bool { presence == .absent && run == nil }
+
+    /// Whether the address counts as being on this node. After an upgrade, a leader keeps all such addresses, so one that
+    /// has not been checked yet does not count.
+    package var isOccupied: Bool { !isClear && presence != .unchecked }
 
     /// Sets the term in which this node should hold the address, or nil if it should not hold it.
     package mutating func setWantedTerm(_ term: Term?) {
@@ -121,13 +135,15 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
     /// it returns nil.
     package mutating func nextAction(at now: Instant) -> Action? {
         if let run {
-            let isUnwanted = run.call.verb != .release && run.call.epoch != wantedTerm
+            let isUnwanted = run.call.verb != .release && presence != .unchecked && run.call.epoch != wantedTerm
             guard !run.isKilled, isUnwanted || now >= run.deadline else { return nil }
             self.run?.isKilled = true
             return .kill
         }
         switch presence {
-        case .absent:
+        case .unchecked: return start(.status, .zero, now)
+        case .inherited where wantedTerm == nil: return now >= notBefore ? start(.release, .zero, now) : nil
+        case .absent, .inherited:
             guard let wantedTerm else { return nil }
             presence = .unknown(wantedTerm)
             return start(.claim, wantedTerm, now)
@@ -139,7 +155,7 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
     }
 
     /// Records that the running hook command and all its processes have exited. Returns a failure if the virtual
-    /// address is wanted but cannot be held.
+    /// address is wanted but cannot be held, or cannot be released.
     package mutating func handleExit(_ outcome: VirtualIPHookOutcome, at now: Instant) -> Failure? {
         guard let call = run?.call else { return nil }
         run = nil
@@ -150,6 +166,13 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
             return nil
         case (.claim, _):
             return isWanted ? .claimFailed : nil
+        case (.status, .exited(status: 0)) where presence == .unchecked:
+            presence = .inherited
+            notBefore = now + Self.inheritancePeriod
+            return nil
+        case (.status, _) where presence == .unchecked:
+            presence = outcome == .exited(status: 1) ? .absent : .unknown(.zero)
+            return nil
         case (.status, .exited(status: 1)):
             presence = .unknown(call.epoch)
             return isWanted ? .notPresent : nil
@@ -160,8 +183,9 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
             presence = .absent
             return nil
         case (.release, _):
+            presence = .unknown(call.epoch)
             notBefore = now + limits.releaseRetryInterval
-            return nil
+            return .releaseFailed
         }
     }
 

@@ -82,6 +82,14 @@ private final class HookFixture {
         #expect(hook.contents("calls") == "release \(one) 0\nclaim \(one) 4\nrelease \(one) 4\n")
     }
 
+    @Test func aNodeThatCannotReleaseIsUnfitAndResigns() throws {
+        let hook = try HookFixture("[ -e $DIR/repaired ] || exit 254")
+        #expect(hook.follow { hook.controller.refused == [one] })
+        #expect(hook.lead { hook.resignation == .claimFailed })
+        try "".write(toFile: "\(hook.directory)/repaired", atomically: false, encoding: .utf8)
+        #expect(hook.follow { hook.controller.refused.isEmpty })
+    }
+
     @Test func statusExposesAnIneffectiveClaim() throws {
         let hook = try HookFixture("[ $1 != status ] || exit 1")
         #expect(hook.lead { hook.resignation == .removedExternally })

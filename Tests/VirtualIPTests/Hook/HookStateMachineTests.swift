@@ -38,6 +38,31 @@ private func call(_ verb: VirtualIPHookCall.Verb, _ epoch: UInt64) -> VirtualIPH
         #expect(machine.isHeld)
     }
 
+    @Test mutating func aFailedReleaseIsReportedAndPreventsTheClaim() {
+        machine.setWantedTerm(Term(3))
+        #expect(machine.nextAction(at: at(1)) == call(.release, 0))
+        #expect(machine.handleExit(.exited(status: 254), at: at(1)) == .releaseFailed)
+        #expect(machine.nextAction(at: at(2)) == call(.release, 0))
+    }
+
+    @Test(arguments: [true, false])
+    func anUpgradeReleasesOnlyAnAddressThatIsNotWanted(isWanted: Bool) {
+        var machine = VirtualIPHookStateMachine(address, limits, isUpgrade: true)
+        #expect(machine.nextAction(at: at(1)) == call(.status, 0))
+        #expect(machine.nextAction(at: at(1)) == nil && !machine.isOccupied)
+        #expect(machine.handleExit(.exited(status: 0), at: at(1)) == nil)
+        #expect(machine.nextAction(at: at(1)) == nil && machine.isOccupied)
+        machine.setWantedTerm(isWanted ? Term(3) : nil)
+        #expect(machine.nextAction(at: at(2)) == (isWanted ? call(.claim, 3) : call(.release, 0)))
+    }
+
+    @Test func anUpgradeLeavesTheAddressOfAnotherNodeAlone() {
+        var machine = VirtualIPHookStateMachine(address, limits, isUpgrade: true)
+        _ = machine.nextAction(at: at(1))
+        #expect(machine.handleExit(.exited(status: 1), at: at(1)) == nil)
+        #expect(machine.isClear && machine.nextAction(at: at(9)) == nil)
+    }
+
     @Test func checksStatusRightAfterAClaimAndThenPeriodically() {
         var machine = Self.claimed()
         #expect(machine.nextAction(at: at(1)) == call(.status, 7))

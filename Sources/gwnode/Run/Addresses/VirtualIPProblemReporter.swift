@@ -15,6 +15,9 @@ final class VirtualIPProblemReporter: Sendable {
     /// because another node may be able to hold them.
     private let refused = Lock<Set<IPAddress>>([])
 
+    /// The addresses that cannot be released, which count as refused only while that lasts.
+    private let stuck = Lock<Set<IPAddress>>([])
+
     init(node: String, _ reportExtension: LocalNodeReportExtension) {
         self.node = node
         self.reportExtension = reportExtension
@@ -24,6 +27,7 @@ final class VirtualIPProblemReporter: Sendable {
     /// from any thread.
     func report(_ addressProblems: [VirtualIPProblem]) {
         refused.withLock { $0.formUnion(addressProblems.refused) }
+        stuck.withLock { $0 = Set(addressProblems.filter { $0.kind == .notReleased }.map(\.address)) }
         let problems = addressProblems.map(describe)
         reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
         publish()
@@ -40,7 +44,7 @@ final class VirtualIPProblemReporter: Sendable {
     }
 
     private func publish() {
-        let count = UInt16(clamping: refused.withLock { $0.count })
+        let count = UInt16(clamping: refused.withLock { $0 }.union(stuck.withLock { $0 }).count)
         reportExtension.update { $0.refusedAddresses = count }
     }
 
@@ -56,6 +60,12 @@ final class VirtualIPProblemReporter: Sendable {
             ClusterProblem(
                 "\(Self.subjectPrefix)\(address)", .outage, summary: "\(node) lost \(address): \(problem.detail)",
                 effect: "clients of \(address) get no response until it returns", command: "ip address", since: .now())
+        case .notReleased:
+            ClusterProblem(
+                "\(Self.subjectPrefix)\(address)", .degraded,
+                summary: "\(node) cannot release \(address): \(problem.detail)",
+                effect: "\(node) cannot take this address over until its release command succeeds",
+                command: "journalctl -u gwnode", since: .now())
         case .heldElsewhere:
             ClusterProblem(
                 "\(Self.subjectPrefix)\(address)", .outage,

@@ -50,7 +50,9 @@ enum ControlLoop {
                     proposals.observe(verdict, on: backend)
                 case .perform(let body): body()
                 case .reloadCertificates: dataPlane.reloadCertificates()
-                case .stop: return dataPlane.stop()
+                case .stop:
+                    scaling.stop()
+                    return dataPlane.stop()
                 }
             }
             limits.update(services.view.current)

@@ -63,6 +63,13 @@ final class ScalingController {
         startHook(view, at: now)
     }
 
+    /// Ends a running hook, because nobody would enforce its timeout, and the next process or leader runs it again.
+    func stop() {
+        guard let hook = activeHook.take(), let process = hook.process else { return }
+        process.kill()
+        Log.info("scaling: killed the hook for upstream \(hook.upstream), because this process ends; it will run again")
+    }
+
     private func decide(_ view: ClusterStateView, at now: Instant) {
         let scaled = (services.dataPlane.configuration?.upstreams ?? []).filter { $0.scaling != nil }
         evaluators = evaluators.filter { entry in scaled.contains { $0.name == entry.key } }

@@ -14,6 +14,12 @@ final class ScalingHookProcess {
         self.deadline = deadline
     }
 
+    /// Kills the hook's process group. Call it only while `poll` has not returned an outcome.
+    func kill() {
+        captured.process.signalGroup(SIGKILL)
+        _ = captured.process.wait()
+    }
+
     /// Returns the scaling hook's outcome, or nil while it is running. After the deadline, the hook's entire process
     /// group is killed.
     func poll(at now: Instant) -> ScalingHookOutcome? {

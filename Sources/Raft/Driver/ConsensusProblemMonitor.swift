@@ -14,6 +14,9 @@ package struct ConsensusProblem: Equatable, Sendable {
 
     /// The prefix of every consensus problem's `subject`.
     package static let subjectPrefix = "consensus: "
+    fileprivate static let diskSubject = "\(subjectPrefix)disk"
+
+    package var isFullDisk: Bool { subject == Self.diskSubject && isUrgent }
 }
 
 /// Checks once per second for problems that affect consensus, and logs each one when it first appears.
@@ -115,7 +118,7 @@ struct ConsensusProblemMonitor {
         let isFull = diskSpace.logBytes < DiskSpaceThresholds.reportedAsFull
         guard isFull || diskSpace.fileBytes < Self.lowSpaceBytes else { return nil }
         return ConsensusProblem(
-            subject: "\(ConsensusProblem.subjectPrefix)disk", isUrgent: isFull,
+            subject: ConsensusProblem.diskSubject, isUrgent: isFull,
             summary: "the disk with \(directory) is \(isFull ? "" : "nearly ")full; free some space",
             effect: isFull ? "clients are served, but changes are refused" : "once it is full, changes are refused",
             command: "df -h \(directory)")

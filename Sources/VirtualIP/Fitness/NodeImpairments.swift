@@ -12,6 +12,7 @@ package struct NodeImpairments: Sendable, Comparable, CustomStringConvertible {
     package var unreachableUpstreams: Int
     /// The number of virtual addresses that the node failed to claim when it should have held them.
     package var refusedAddresses: Int
+    package var storage = StorageImpairments()
 
     package init(
         closedPorts: Int = 0, unreachableUpstreams: Int = 0, refusedAddresses: Int = 0, unreadableSecrets: Int = 0
@@ -23,8 +24,11 @@ package struct NodeImpairments: Sendable, Comparable, CustomStringConvertible {
     }
 
     package static func < (left: Self, right: Self) -> Bool {
-        (left.closedPorts, left.unreadableSecrets, left.unreachableUpstreams, left.refusedAddresses)
-            < (right.closedPorts, right.unreadableSecrets, right.unreachableUpstreams, right.refusedAddresses)
+        (left.closedPorts, left.unreadableSecrets, left.unreachableUpstreams, left.refusedAddresses, left.storage)
+            < (
+                right.closedPorts, right.unreadableSecrets, right.unreachableUpstreams, right.refusedAddresses,
+                right.storage
+            )
     }
 
     package var description: String {
@@ -39,6 +43,6 @@ package struct NodeImpairments: Sendable, Comparable, CustomStringConvertible {
         if refusedAddresses > 0 {
             parts.append("it cannot add \(counted(refusedAddresses, "virtual address", plural: "virtual addresses"))")
         }
-        return parts.joined(separator: ", ")
+        return (parts + storage.descriptions).joined(separator: ", ")
     }
 }

@@ -210,7 +210,10 @@ final class GatewayRaftApplication: RaftApplication {
                 command: $0.command,
                 since: .now())
         }
-        reportExtension.update { $0.problems.replace(ConsensusProblem.subjectPrefix, with: problems) }
+        reportExtension.update {
+            $0.problems.replace(ConsensusProblem.subjectPrefix, with: problems)
+            $0.storage.isLogFull = raftProblems.contains(where: \.isFullDisk)
+        }
     }
 
     private func conditions(_ turn: RaftApplicationTurnContext) -> VirtualIPSpreader.Conditions {

@@ -31,6 +31,17 @@ private func at(_ seconds: UInt64) -> Instant { .zero + .seconds(1000 + seconds)
         #expect(nextHolder(3, nodes) == two && evaluator.unfit == [one])
     }
 
+    @Test(arguments: 0..<3)
+    mutating func aLeaderWithADiskProblemHandsOver(kind: Int) {
+        var impaired = healthy
+        impaired.storage.fileRoots = kind == 0 ? 1 : 0
+        impaired.storage.cannotBuffer = kind == 1
+        impaired.storage.isLogFull = kind == 2
+        let nodes = [one: impaired, two: portClosed, three: healthy]
+        #expect(nextHolder(0, nodes) == nil && !impaired.description.isEmpty)
+        #expect(nextHolder(3, nodes) == three)
+    }
+
     @Test mutating func briefImpairmentIsIgnored() {
         let nodes = [one: portClosed, two: healthy, three: healthy]
         #expect(nextHolder(0, nodes) == nil)

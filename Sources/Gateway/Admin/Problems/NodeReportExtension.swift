@@ -22,6 +22,7 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var closedPorts: UInt16 = 0
     /// The number of virtual addresses that the node was supposed to hold but could not.
     package var refusedAddresses: UInt16 = 0
+    package var storage = StorageImpairments()
     /// False if the node's virtual address provider is `none`. Nil for older versions, which do not report this.
     package var canHoldAddresses: Bool?
     package var levelCheckpoint: FeatureLevelCheckpoint?
@@ -68,6 +69,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case encryptionKeyID = 30
         case acmeChallengeMark = 31
         case cacheSecret = 32
+        case storage = 50
         case otherEncryptionKeyIDs = 70
         case unreadableSecrets = 71
     }
@@ -87,6 +89,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             writer.write(closedPorts)
             writer.write(refusedAddresses)
         }
+        if storage != StorageImpairments() { write(.storage, storage.write) }
         if let canHoldAddresses { write(.canHoldAddresses) { $0.write(canHoldAddresses) } }
         if let levelCheckpoint { write(.levelCheckpoint, levelCheckpoint.write) }
         if hasSkippedChanges { write(.hasSkippedChanges) { $0.write(true) } }
@@ -124,6 +127,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .serving:
                 closedPorts = try attribute.read()
                 refusedAddresses = try attribute.read()
+            case .storage: storage = try StorageImpairments(from: &attribute)
             case .canHoldAddresses: canHoldAddresses = try attribute.readBool("can hold addresses")
             case .levelCheckpoint: levelCheckpoint = try FeatureLevelCheckpoint(from: &attribute)
             case .hasSkippedChanges: hasSkippedChanges = try attribute.readBool("has skipped changes")

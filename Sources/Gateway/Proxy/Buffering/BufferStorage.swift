@@ -14,6 +14,7 @@ package final class BufferStorage: Sendable {
         var diskBytes = 0
         var files = 0
         var lastFailure: (reason: BufferFailure, time: Instant)?
+        var lastDiskFailure: Instant?
         var isChecking = false
     }
 
@@ -81,7 +82,13 @@ package final class BufferStorage: Sendable {
 
     func record(_ failure: BufferFailure) {
         let now = Instant.now()
-        state.withLock { $0.lastFailure = (failure, now) }
+        state.withLock { state in
+            state.lastFailure = (failure, now)
+            switch failure {
+            case .diskFull, .unresponsive, .system: state.lastDiskFailure = now
+            case .diskLimit, .fileLimit: break
+            }
+        }
     }
 
     /// Starts to check that the directory is usable, so that the operator learns of a failure before a client does.
@@ -99,6 +106,12 @@ package final class BufferStorage: Sendable {
             state.withLock { $0.isChecking = false }
         }
         if !isStarted { state.withLock { $0.isChecking = false } }
+    }
+
+    /// Returns whether the disk itself failed recently. Reaching a limit does not count, because the load that causes
+    /// it would move to another node together with the virtual addresses.
+    package func hasDiskFailed(at now: Instant) -> Bool {
+        state.withLock { $0.lastDiskFailure }.map { now < $0 + Self.problemDuration } ?? false
     }
 
     /// Returns the problem to show in the cluster's status if there was a failure recently.

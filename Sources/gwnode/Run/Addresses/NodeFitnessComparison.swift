@@ -33,6 +33,7 @@ struct NodeFitnessComparison {
                 unreachableUpstreams: reach.unreachableUpstreams(from: id).count,
                 refusedAddresses: Int(reportExtension.refusedAddresses),
                 unreadableSecrets: Int(reportExtension.unreadableSecrets))
+            nodes[id]?.storage = reportExtension.storage
             guard let member = directory[id], member.votingRole == .voter, member.transition != .leaving else { return }
             if !member.isDrained && !reach.hasPendingChecks(on: id) { voters.insert(id) }
         }

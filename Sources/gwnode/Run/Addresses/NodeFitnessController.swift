@@ -62,7 +62,8 @@ final class NodeFitnessController {
             avoided = evaluator.unfit
             avoid(avoided)
         }
-        guard view.raft.role == .leader, !view.heldAddresses.isEmpty else { return }
+        let isLogFull = dataPlane.reportExtension.current.storage.isLogFull
+        guard view.raft.role == .leader, !view.heldAddresses.isEmpty || isLogFull else { return }
         handOver(fitness, at: now)
     }
 

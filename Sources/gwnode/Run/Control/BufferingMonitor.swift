@@ -2,6 +2,7 @@ import Admin
 import Model
 import Posix
 import Proxy
+import VirtualIP
 
 /// Reports a problem while buffered bodies cannot be written to disk. Confined to the control thread.
 struct BufferingMonitor {
@@ -27,6 +28,8 @@ struct BufferingMonitor {
             nextCheck = now + BufferStorage.checkInterval
         }
         let problem = storage.problem(at: now)
+        let cannotBuffer = isInUse && storage.hasDiskFailed(at: now)
+        reportExtension.update { $0.storage.cannotBuffer = cannotBuffer }
         guard problem?.summary != reportedSummary else { return }
         reportedSummary = problem?.summary
         if let problem {

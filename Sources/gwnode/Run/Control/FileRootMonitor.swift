@@ -3,6 +3,7 @@ import Model
 import Posix
 import Proxy
 import Synchronization
+import VirtualIP
 
 /// Checks the roots of the routes that serve files, and reports those that this node cannot serve. Confined to the
 /// control thread, which leaves the checks to a disk thread because a file system can hang.
@@ -81,7 +82,10 @@ final class FileRootMonitor {
         guard summaries != reported else { return }
         for summary in summaries.subtracting(reported).sorted() { Log.warning("files: \(summary)") }
         reported = summaries
-        report.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+        report.update {
+            $0.problems.replace(Self.subjectPrefix, with: problems)
+            $0.storage.fileRoots = UInt16(clamping: problems.count)
+        }
     }
 
     private static func describe(_ found: FileRootProblem, of root: String) -> ClusterProblem {

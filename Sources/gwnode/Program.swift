@@ -125,8 +125,9 @@ package enum Program {
                 return try NodeDrainCommands.undrain(client(access), node)
             case .upgrade(let access):
                 return try UpgradeCommand.run(singleNodeClient(access))
-            case .drill(let access, let kind, let count, let isConfirmed):
-                return try FailoverDrillCommand.run(client(access), kind, count: count, isConfirmed: isConfirmed)
+            case .drill(let access, let kind, let count, let isConfirmed, let format):
+                return try FailoverDrillCommand.run(
+                    client(access), kind, count: count, isConfirmed: isConfirmed, format)
             case .makeAuthority(let directory, let days):
                 return try CertificateCommands.makeAuthority(in: directory, days: days)
             case .issueCertificates(let directory, let file, let node, let days, let renew):

@@ -48,6 +48,6 @@ extension CLIInvocation {
         guard let count = Int(text), 1...1000 ~= count else {
             throw UsageError("--count \(printable(text)) is not a number from 1 to 1000")
         }
-        return .drill(try access(parsed), kind, count: count, isConfirmed: parsed.has("--yes"))
+        return .drill(try access(parsed), kind, count: count, isConfirmed: parsed.has("--yes"), try format(parsed))
     }
 }

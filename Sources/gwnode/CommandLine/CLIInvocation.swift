@@ -52,7 +52,7 @@ package enum CLIInvocation: Equatable, Sendable {
     case drainNode(AdminClientOptions, String)
     case undrainNode(AdminClientOptions, String)
     case upgrade(AdminClientOptions)
-    case drill(AdminClientOptions, DrillFaultKind, count: Int, isConfirmed: Bool)
+    case drill(AdminClientOptions, DrillFaultKind, count: Int, isConfirmed: Bool, OutputFormat)
     case makeAuthority(directory: String, days: Int)
     case issueCertificates(directory: String, nodeFile: String, only: UInt64?, days: Int, renew: Bool)
     case issueOperatorCertificate(directory: String, nodeFile: String, name: String, days: Int, renew: Bool)

@@ -71,7 +71,7 @@ extension CommandName {
         options: accessOptions + [
             .value("--kind", "KIND", "Fault to inject: kill, stop, cut or transfer. Default: transfer."),
             .value("--count", "N", "Number of rounds, 1 to 1000. Default: 5."),
-            .flag("--yes", "Do not ask for confirmation."),
+            .flag("--yes", "Do not ask for confirmation."), formatOption,
         ],
         summary: "Injects a fault into the leader and measures the failover.",
         details: """

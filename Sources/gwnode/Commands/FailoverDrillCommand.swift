@@ -9,47 +9,77 @@ import State
 /// Implements `gwnode drill`, which injects faults into the leader and measures the failover.
 enum FailoverDrillCommand {
     static func run(
-        _ client: ClusterAdminClient, _ kind: DrillFaultKind, count: Int, isConfirmed: Bool
+        _ client: ClusterAdminClient, _ kind: DrillFaultKind, count: Int, isConfirmed: Bool, _ format: OutputFormat
     ) throws(CommandError) -> ExitCode {
         let status = try client.status()
         let service = try serviceAddress(client, status)
         try checkPreconditions(kind, status)
-        if kind.isFault, !isConfirmed, !isOnOneMachine(status) { try confirm(kind, count, status) }
+        if kind.isFault, !isConfirmed, !isOnOneMachine(status) {
+            try confirm(kind, count, status, mayAsk: format == .table)
+        }
         let signalHandler: DrillSignalHandler
         do throws(SystemError) { signalHandler = try DrillSignalHandler() } catch {
             throw CommandError(.failure, "\(error); \(error.hint)")
         }
+        if !kind.isFault, FailoverDrill.remoteTargets(status) == [] {
+            Terminal.writeNotice(
+                "moves to and from this machine lose the drill's own requests, but not those of other clients; "
+                    + "run the drill on another machine")
+        }
+        let drill = FailoverDrill(client, kind, service: service, signalHandler)
+        switch format {
+        case .json:
+            var document = FailoverDrillDocument(cluster: status.cluster, kind: kind.rawValue)
+            let error = runRounds(drill, count) { _, round, from, to in
+                document.rounds.append(.init(round, from: from, to: to))
+            }
+            document.error = error
+            Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
+            return document.error == nil ? .success : .failure
+        case .table: return printRounds(drill, count, kind, status, service)
+        }
+    }
+
+    private static func printRounds(
+        _ drill: FailoverDrill, _ count: Int, _ kind: DrillFaultKind, _ status: StatusDocument, _ service: SocketAddress
+    ) -> ExitCode {
         let target =
             status.virtualAddresses.count == 1 ? "http://\(service)/" : "a virtual address on port \(service.port)"
         Terminal.write(
             printable(
                 "\(kind.rawValue) of cluster \(status.cluster)'s leader; a test client requests \(target) every 5 ms")
                 + "\n")
-        let drill = FailoverDrill(client, kind, service: service, signalHandler)
-        return runRounds(drill, count)
-    }
-
-    private static func runRounds(_ drill: FailoverDrill, _ count: Int) -> ExitCode {
         var report = FailoverDrillFormatter()
-        var exitCode = ExitCode.success
         Terminal.write(FailoverDrillFormatter.heading + "\n")
-        for number in 1...count {
-            do throws(FailoverDrillError) {
-                let (round, leaders) = try drill.runRound()
-                report.add(round)
-                Terminal.write(FailoverDrillFormatter.line(number, round, leaders: leaders) + "\n")
-            } catch {
-                switch error {
-                case .interrupted: Terminal.writeError("interrupted in round \(number); the fault is repaired")
-                case .failed(let reason): Terminal.writeError("round \(number) failed: \(printable(reason))")
-                }
-                exitCode = .failure
-                break
-            }
-            if exitCode != .success { break }
+        let error = runRounds(drill, count) { number, round, from, to in
+            report.add(round)
+            Terminal.write(
+                FailoverDrillFormatter.line(number, round, leaders: printable("\(from) -> \(to ?? "?")")) + "\n")
         }
         for line in report.summary { Terminal.write(line + "\n") }
-        return exitCode
+        return error == nil ? .success : .failure
+    }
+
+    /// Passes the result of each round to `record`. If a round fails, prints the reason and returns it.
+    private static func runRounds(
+        _ drill: FailoverDrill, _ count: Int,
+        record: (_ number: Int, FailoverDrillRoundResult, _ from: String, _ to: String?) -> Void
+    ) -> String? {
+        for number in 1...count {
+            do throws(FailoverDrillError) {
+                let (round, from, to) = try drill.runRound()
+                record(number, round, from, to)
+            } catch {
+                let message =
+                    switch error {
+                    case .interrupted: "interrupted in round \(number); the fault is repaired"
+                    case .failed(let reason): "round \(number) failed: \(printable(reason))"
+                    }
+                Terminal.writeError(message)
+                return message
+            }
+        }
+        return nil
     }
 
     /// Returns the address for test traffic: the first virtual address, with the port of the first plaintext HTTP
@@ -106,11 +136,13 @@ enum FailoverDrillCommand {
         status.nodes.allSatisfy { HostPort(parsing: $0.raft)?.numericAddress?.ip.isLoopback == true }
     }
 
-    private static func confirm(_ kind: DrillFaultKind, _ count: Int, _ status: StatusDocument) throws(CommandError) {
+    private static func confirm(_ kind: DrillFaultKind, _ count: Int, _ status: StatusDocument, mayAsk: Bool)
+        throws(CommandError)
+    {
         let plan =
             "would \(kind.actionDescription) in cluster \(printable(status.cluster)), \(counted(count, "time")), "
             + "and some requests fail each time"
-        guard isatty(STDIN_FILENO) == 1 else { throw CommandError(.failure, "\(plan); add --yes to confirm") }
+        guard mayAsk, isatty(STDIN_FILENO) == 1 else { throw CommandError(.failure, "\(plan); add --yes to confirm") }
         Terminal.write("\(plan). Continue? [y/N] ")
         guard readLine()?.lowercased() == "y" else { throw CommandError(.failure, "canceled; nothing was changed") }
     }

@@ -67,12 +67,12 @@ final class FailoverDrill {
         case kill(LocalNodeProcess)
         case stop(LocalNodeProcess)
         case cut(NetworkPartitionInjector)
-        case transfer
+        case transfer(to: UInt64?)
     }
 
     /// Runs one round of the failover drill: injects a fault, measures the takeover and reverts the fault. Returns the
     /// measurements, and the names of the leaders before and after.
-    func runRound() throws(FailoverDrillError) -> (FailoverDrillRoundResult, leaders: String) {
+    func runRound() throws(FailoverDrillError) -> (FailoverDrillRoundResult, from: String, to: String?) {
         let plan = try prepare()
         let nodes = plan.status.nodes.filter { !kind.isFault || $0.id != plan.leader.id }
         let endpoints = nodes.compactMap { AdminAddress(parsing: $0.admin) }
@@ -81,7 +81,8 @@ final class FailoverDrill {
         let service = SocketAddress(ip: plan.address ?? service.ip, port: service.port)
         do throws(SystemError) {
             probe = try DrillTrafficGenerator(service)
-            poller = try DrillStatusPoller(endpoints.map(client.targeting))
+            // The addresses of the other admin APIs may work only on their own machines.
+            poller = try DrillStatusPoller(kind.isFault ? endpoints.map(client.targeting) : [client])
         } catch { throw .failed("\(error)") }
         defer {
             probe.stop()
@@ -103,7 +104,7 @@ final class FailoverDrill {
             return status.term > plan.status.term && (kind != .kill || leader?.pid != plan.leader.pid)
         }
         let next = after.nodes.first { $0.id == after.leader }
-        return (timeline.result, printable("\(plan.leader.name) -> \(next?.name ?? "?")"))
+        return (timeline.result, plan.leader.name, next?.name)
     }
 
     private func watchTakeover(_ plan: RoundPlan, _ probe: DrillTrafficGenerator, _ poller: DrillStatusPoller)
@@ -139,7 +140,8 @@ final class FailoverDrill {
                 throw .failed(error.reason)
             }
             return Instant.now()
-        case .transfer: try send(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: nil))))
+        case .transfer(let target):
+            try send(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: target))))
         }
         return faultTime
     }
@@ -167,18 +169,26 @@ final class FailoverDrill {
         guard let leader = status.nodes.first(where: { $0.id == status.leader }) else {
             throw .failed("there is no leader")
         }
-        if !kind.isFault { return RoundPlan(status: status, leader: leader, fault: .transfer) }
+        if !kind.isFault {
+            let targets = Self.remoteTargets(status)?.filter { $0 != leader.id } ?? []
+            guard let target = targets.first, Self.isOnThisMachine(leader) else {
+                return RoundPlan(status: status, leader: leader, fault: .transfer(to: targets.first))
+            }
+            return try prepare(after: status, leader: target)
+        }
         let node: LocalNodeProcess
         do throws(CommandError) { node = try Self.targetProcess(status, kind) } catch {
             throw .failed(error.lines.joined(separator: "; "))
         }
-        guard node.id == leader.id else {
-            do throws(CommandError) { _ = try client.transferLeadership(from: status, to: node.id) } catch {
-                throw .failed(error.lines.joined(separator: "; "))
-            }
-            return try prepare()
-        }
+        guard node.id == leader.id else { return try prepare(after: status, leader: node.id) }
         return RoundPlan(status: status, leader: leader, fault: try fault(of: node))
+    }
+
+    private func prepare(after status: StatusDocument, leader: UInt64) throws(FailoverDrillError) -> RoundPlan {
+        do throws(CommandError) { _ = try client.transferLeadership(from: status, to: leader) } catch {
+            throw .failed(error.lines.joined(separator: "; "))
+        }
+        return try prepare()
     }
 
     private func fault(of node: LocalNodeProcess) throws(FailoverDrillError) -> InjectedFault {
@@ -189,7 +199,7 @@ final class FailoverDrill {
             do throws(NetworkPartitionInjector.PartitionError) { return .cut(try NetworkPartitionInjector()) } catch {
                 throw .failed(error.reason)
             }
-        case .transfer: return .transfer
+        case .transfer: return .transfer(to: nil)
         }
     }
 

@@ -95,9 +95,9 @@ package struct FailoverDrillTimeline: Sendable {
     }
 
     /// The time at which service resumed after the failover: the earliest completion among the successful test requests
-    /// that started after the last lost one.
+    /// that started after the fault and after the last lost one.
     private var firstResponse: Instant? {
-        let bound = lastLossStart.map { $0 + Nanoseconds(1) } ?? .zero
+        let bound = max(faultTime, lastLossStart.map { $0 + Nanoseconds(1) } ?? .zero)
         return successfulRequests.filter { $0.startTime >= bound }.map(\.endTime).min()
     }
 

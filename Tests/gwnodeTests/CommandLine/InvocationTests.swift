@@ -40,8 +40,11 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
                 ], directory: nil, prints: true)
         ),
         ("demo", .demo(directory: nil, basePort: 8080)),
-        ("drill", .drill(defaultOptions, .transfer, count: 5, isConfirmed: false)),
-        ("drill --kind kill --count 30 --yes", .drill(defaultOptions, .kill, count: 30, isConfirmed: true)),
+        ("drill", .drill(defaultOptions, .transfer, count: 5, isConfirmed: false, .table)),
+        (
+            "drill --kind kill --count 30 --yes --format json",
+            .drill(defaultOptions, .kill, count: 30, isConfirmed: true, .json)
+        ),
         ("demo --directory d --base-port=9000", .demo(directory: "d", basePort: 9000)),
         (
             "demo-backend --listen 127.0.0.1:9001 --name b1",

@@ -27,6 +27,20 @@ extension ClusterTests {
             #expect(isRecovered == true, "\(cluster.logs())")
         }
 
+        @Test func printsJSONAndProvesTheLeadersDeath() throws {
+            let cluster = try TestCluster()
+            defer { cluster.killStrayNodes() }
+            try cluster.waitUntilCaughtUp()
+            let isProven = { (1...3).contains { cluster.log(of: $0).contains("has ended, and with it its lease") } }
+            // On a slow machine, a leader can be killed before it has told the others of its lease.
+            for _ in 1...10 where !isProven() {
+                let drill = try cluster.run(["drill", "--kind", "kill", "--count", "1", "--format", "json"])
+                try #require(drill.status == 0, "\(drill.output)\n\(cluster.logs())")
+                #expect(drill.output.contains("\"firstAnswerMilliseconds\"") && !drill.output.contains("ROUND"))
+            }
+            #expect(isProven(), "\(cluster.logs())")
+        }
+
         /// Ctrl-C in the middle of a round still undoes the fault.
         @Test func recoversWhenInterrupted() throws {
             let cluster = try TestCluster()

@@ -1,4 +1,5 @@
 import Glibc
+import Model
 import Namespaces
 import Posix
 import Testing
@@ -39,6 +40,30 @@ struct KilledGatewayTests {
             }
         }
         #expect(backend.problems == [])
+    }
+
+    @Test func idleConnectionsOfABorrowerMigrateToTheLeader() throws {
+        let backend = try NumberedBackend()
+        defer { backend.stop() }
+        let addresses = ["10.77.0.100", "10.77.0.101", "10.77.0.102"]
+        let cluster = try NetworkCluster(timing: .wan, addresses: addresses, isSpread: true, hasNumberedBackend: true)
+        let loan = eventually(every: 50) { () -> (address: String, borrower: Int, leader: Int)? in
+            let holders = addresses.flatMap { (try? cluster.network.holders(of: $0)) ?? [] }
+            guard holders.count == 3, Set(holders).count == 3, let leader = try? cluster.leader(via: 1) else {
+                return nil
+            }
+            return zip(addresses, holders).first { $0.1 != leader }.map { ($0.0, $0.1, leader) }
+        }
+        let (address, borrower, leader) = try #require(loan, "\(cluster.logs())")
+        var clients = try IdleClients(10, to: [SocketAddress("\(address):8080")!])
+        try #require(clients.requestOnAll() == [], "\(cluster.logs())")
+        try waitUntilGuarded(10, by: borrower, cluster)
+        cluster.signal(SIGKILL, borrower)
+        let isTaken = eventually {
+            cluster.log("gw\(leader)").contains("took over 10 open connections of a killed node") ? true : nil
+        }
+        try #require(isTaken == true, "\(cluster.logs())")
+        #expect(clients.requestOnAll() == [], "\(cluster.logs())")
     }
 
     /// In a single-node cluster no other node can take the connections, so the restarted gateway does.

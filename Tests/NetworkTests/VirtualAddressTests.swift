@@ -10,7 +10,7 @@ import Waiting
 struct NetworkTests {
     @Test(arguments: [
         "VirtualAddressTests", "PlannedMoveTests", "OpenConnectionTests", "KilledGatewayTests", "HostDeathTests",
-        "FaultTests", "FilterChurnTests", "SpreadTests", "DrillTests", "FitnessTests",
+        "FaultTests", "FilterChurnTests", "SpreadTests", "DrillTests", "FitnessTests", "FirewallTests",
     ])
     func inANamespace(suite: String) throws {
         let outcome = try Namespace.run(filter: "NetworkTests.\(suite)/", .root)

@@ -5,25 +5,38 @@ import VirtualIP
 /// A provider for virtual addresses in 127.0.0.0/8, which every Linux machine has, so holding one just means listening
 /// on it. It needs no privileges and is meant for demos and tests on one machine.
 package final class LoopbackVirtualIPProvider: VirtualIPProvider {
-    /// Callbacks that open and close listeners in the worker pool. Both take effect before they return.
+    /// Callbacks that open and close listeners in the worker pool. All take effect before they return.
     package struct Listeners {
         package let open: (SocketAddress) throws(SystemError) -> ListenerID
-        package let close: (ListenerID) -> Void
+        /// Stops accepting. With `mayMove`, clients that arrive from now on can wait for the next holder.
+        package let close: (ListenerID, SocketAddress, _ mayMove: Bool) -> Void
+        /// Returns the listeners whose sockets another process has shut down since the last call.
+        package var takeLost: () -> [SocketAddress] = { [] }
 
         package init(
-            open: @escaping (SocketAddress) throws(SystemError) -> ListenerID, close: @escaping (ListenerID) -> Void
+            open: @escaping (SocketAddress) throws(SystemError) -> ListenerID,
+            close: @escaping (ListenerID, SocketAddress, _ mayMove: Bool) -> Void
         ) {
             self.open = open
             self.close = close
         }
 
-        package init(of pool: WorkerPool) {
-            open = { address throws(SystemError) in try pool.addListener(address).0 }
-            close = { pool.removeListener($0) }
+        package init(of pool: WorkerPool, _ link: LoopbackPeerLink) {
+            open = { endpoint throws(SystemError) in
+                let shared = link.takeOver(endpoint, workers: pool.count)
+                let listener = try pool.addListener(endpoint, sharing: shared).0
+                link.hold(endpoint, on: pool.duplicatedSockets(of: listener))
+                return listener
+            }
+            close = { listener, endpoint, mayMove in
+                pool.removeListener(listener, keepsListening: link.leave(endpoint) && mayMove)
+            }
+            takeLost = link.takeLost
         }
     }
 
     private let listeners: Listeners
+    private var configured: [IPAddress] = []
     private var ports: [UInt16] = []
     private var openListeners: [SocketAddress: ListenerID] = [:]
     private var held: [IPAddress] = []
@@ -52,21 +65,30 @@ package final class LoopbackVirtualIPProvider: VirtualIPProvider {
 
     package func extend(_ held: [IPAddress], until end: Instant) -> Bool { true }
 
+    /// Opens again what another node has shut down because it took the address for abandoned.
+    package func pollChanges() {
+        let lost = listeners.takeLost()
+        if lost.isEmpty { return }
+        close(mayMove: false, where: lost.contains)
+        for address in held { _ = openMissing(on: address) }
+    }
+
     package func announce(_ address: IPAddress) {}
 
     package func blockIngress(_ hold: IngressBlockLevel, for addresses: [IPAddress]) {}
 
     package func release(_ address: IPAddress) {
         held.removeAll { $0 == address }
-        close { $0.ip == address }
+        close(mayMove: configured.contains(address)) { $0.ip == address }
     }
 
     package func lostAddresses(among held: [IPAddress]) -> [IPAddress] { [] }
 
     package func configure(addresses: [IPAddress], ports: [UInt16]) {
+        configured = addresses
         guard ports != self.ports else { return }
         self.ports = ports
-        close { !ports.contains($0.port) }
+        close(mayMove: false) { !ports.contains($0.port) }
         for address in held { _ = openMissing(on: address) }
     }
 
@@ -87,9 +109,9 @@ package final class LoopbackVirtualIPProvider: VirtualIPProvider {
         return failures
     }
 
-    private func close(where isUnwanted: (SocketAddress) -> Bool) {
+    private func close(mayMove: Bool, where isUnwanted: (SocketAddress) -> Bool) {
         for (endpoint, listener) in openListeners where isUnwanted(endpoint) {
-            listeners.close(listener)
+            listeners.close(listener, endpoint, mayMove)
             openListeners[endpoint] = nil
         }
     }

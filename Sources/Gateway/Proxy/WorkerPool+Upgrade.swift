@@ -35,6 +35,11 @@ extension WorkerPool {
         }
     }
 
+    /// Returns new duplicates of the workers' sockets of one listener, which the caller owns.
+    func duplicatedSockets(of listener: ListenerID) -> [Int32] {
+        state.withLock { $0.listeners[listener.value].map(FileDescriptor.duplicate) }
+    }
+
     /// Hands the listeners to the new process of an in-place upgrade, and each connection as soon as it is idle. The
     /// workers exit when their remaining connections have ended, or at the deadline.
     package func transferToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {

@@ -131,15 +131,17 @@ package final class WorkerPool: Sendable {
 
     /// Listens on `address` with one SO_REUSEPORT socket per worker, across which the kernel spreads connections.
     ///
+    /// - Parameter shared: Sockets that already listen on `address`, at most one per worker. The pool takes ownership.
     /// - Returns: The listener's ID and its bound address, which has the port that the kernel chose if port 0 was
     ///   requested.
     package func addListener(
-        _ address: SocketAddress, options: Socket.ListenOptions = []
+        _ address: SocketAddress, options: Socket.ListenOptions = [], sharing shared: [Int32] = []
     ) throws(SystemError) -> (ListenerID, SocketAddress) {
+        defer { for descriptor in shared { close(descriptor) } }
         guard let settings = state.withLock({ $0.settingsMap.settings(at: address) }) else {
             throw SystemError("listen on", "\(address): the listener has no usable certificate", code: ENOKEY)
         }
-        let (descriptors, bound) = try openSockets(address, options.union(.reusePort))
+        let (descriptors, bound) = try openSockets(address, options.union(.reusePort), sharing: shared)
         let id = state.withLock { state -> ListenerID? in
             guard !state.isStopping, !state.isTransferredToNewProcess, let id = state.allocateListenerID() else {
                 return nil
@@ -183,13 +185,14 @@ package final class WorkerPool: Sendable {
     /// Once this returns, no new connection can be made, however busy the workers are. Existing connections close when
     /// idle, or else after the response in flight, so that their clients reconnect to the node that takes over the
     /// virtual address. With `acceptsQueued`, each worker instead first accepts the connections in its accept queue,
-    /// and all connections stay open.
-    package func removeListener(_ id: ListenerID, acceptsQueued: Bool = false) {
+    /// and all connections stay open. With `keepsListening`, new connections are queued for another process that has
+    /// duplicates of the sockets.
+    package func removeListener(_ id: ListenerID, acceptsQueued: Bool = false, keepsListening: Bool = false) {
         state.withLock { state in
             let descriptors = state.listeners[id.value]
             guard !descriptors.isEmpty, !state.isStopping, !state.isTransferredToNewProcess else { return }
             state.listeners[id.value] = []
-            if !acceptsQueued {
+            if !acceptsQueued, !keepsListening {
                 // Shut the listening sockets down at once, however busy the workers are. The descriptors are still
                 // valid, because the workers close them only on the command below.
                 for descriptor in descriptors { shutdown(descriptor, Int32(SHUT_RDWR)) }
@@ -280,9 +283,10 @@ package final class WorkerPool: Sendable {
     }
 
     private func openSockets(
-        _ address: SocketAddress, _ options: Socket.ListenOptions
+        _ address: SocketAddress, _ options: Socket.ListenOptions, sharing shared: [Int32]
     ) throws(SystemError) -> ([Int32], SocketAddress) {
         var descriptors = takeInherited(address)
+        if descriptors.isEmpty { descriptors = shared.map(FileDescriptor.duplicate) }
         var bound = address
         do {
             for _ in workers.dropFirst(descriptors.count) {

@@ -41,6 +41,11 @@ struct NftablesTable: ~Copyable {
         try expectAcknowledgements(operation, first: first, count: count)
     }
 
+    borrowing func sendUnacknowledged(_ messages: [UInt8]) {
+        _ = retryingOnInterrupt { Glibc.send(descriptor.raw, messages, messages.count, 0) }
+        drain()
+    }
+
     /// Waits for the kernel to acknowledge each message of a batch. An error for one message aborts the whole batch.
     private borrowing func expectAcknowledgements(_ operation: String, first: UInt32, count: Int) throws(SystemError) {
         var remaining = count

@@ -40,6 +40,9 @@ package final class OutgoingTCPResetFilter: Sendable {
         }
     }
 
+    /// Sends requests to another netfilter subsystem on this socket, and ignores the errors.
+    func send(_ messages: [UInt8]) { table.withLock { $0.sendUnacknowledged(messages) } }
+
     package func disable() throws(SystemError) {
         try table.withLock { table throws(SystemError) in
             try table.commit("disable the TCP reset filter") { batch in

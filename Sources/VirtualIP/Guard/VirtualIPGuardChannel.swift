@@ -17,6 +17,14 @@ package final class VirtualIPGuardChannel: Sendable {
         return (ends[0], ends[1])
     }
 
+    /// Opens a non-blocking socket of the channel's type, for `connect` or `listen`.
+    static func openSocket() throws(SystemError) -> FileDescriptor {
+        let type = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
+        let raw = socket(AF_UNIX, type, 0)
+        guard raw >= 0 else { throw SystemError("open a Unix socket") }
+        return FileDescriptor(owning: raw)
+    }
+
     package var raw: Int32 { descriptor.raw }
 
     /// Sends a datagram without blocking, and passes up to `CLINUX_MAX_DESCRIPTORS` descriptors with SCM_RIGHTS. Returns false

@@ -22,18 +22,20 @@ final class ConnectionImporter: Sendable {
     private let interface: String
     private let host: any ConnectionMigrationDelegate
     private let stats: ConnectionMigrationStats
-    private let rebuilder: ConnectionRebuilder?
+    private let rebuilder: ConnectionRebuilder
+    private let tracking: ConnectionTracking
     private let mailbox: Mailbox<Message>
     private let thread = Lock<Posix.Thread?>(nil)
 
     init(
         on interface: String, _ host: any ConnectionMigrationDelegate, stats: ConnectionMigrationStats,
-        rebuilder: ConnectionRebuilder?
+        rebuilder: ConnectionRebuilder, tracking: ConnectionTracking
     ) throws(SystemError) {
         self.interface = interface
         self.host = host
         self.stats = stats
         self.rebuilder = rebuilder
+        self.tracking = tracking
         mailbox = try Mailbox(capacity: Self.mailboxCapacity)
         let started = try Posix.Thread(name: "importer", stackBytes: 256 << 10) { [self] in run() }
         thread.withLock { $0 = started }
@@ -77,6 +79,7 @@ final class ConnectionImporter: Sendable {
                         imports.drop(offer.move, by: node)
                         continue
                     }
+                    tracking.admit(offer.images.map(\.flow))
                     imports.add(
                         offer.images.filter(isServed), to: offeredAddresses, of: offer.move, by: node, at: .now())
                     if offer.isLast { acknowledgeOffer(node, offer.move, imports.count(of: offer.move, by: node)) }
@@ -93,11 +96,11 @@ final class ConnectionImporter: Sendable {
                 case .list(let list):
                     stats.addLost(list.ended.count)
                     let flows = takeOver(list.images.filter(isServed))
-                    rebuilder?.didImport(flows, ended: list.flowsToReset(resumed: flows))
+                    rebuilder.didImport(flows, ended: list.flowsToReset(resumed: flows))
                 case .connections(let recovered):
                     resume(with: recovered.connections)
-                    rebuilder?.didImport(Set(recovered.connections.lazy.map(\.flow)), ended: recovered.ended)
-                case .unavailable: rebuilder?.didImport([], ended: [])
+                    rebuilder.didImport(Set(recovered.connections.lazy.map(\.flow)), ended: recovered.ended)
+                case .unavailable: rebuilder.didImport([], ended: [])
                 }
             }
         }
@@ -110,6 +113,7 @@ final class ConnectionImporter: Sendable {
     private func takeOver(_ images: [TCPConnectionImage]) -> Set<ConnectionRebuildRecord.Flow> {
         var flows: Set<ConnectionRebuildRecord.Flow> = []
         for batch in images.chunks(of: Self.restoreBatchSize) {
+            tracking.admit(batch.map(\.flow))
             let sockets = TCPRepairSocket.restored(batch)
             stats.addLost(batch.count - sockets.count)
             resume(with: sockets)

@@ -6,8 +6,8 @@ import Raft
 package final class ConnectionMigration: Sendable {
     package let exporter: ConnectionExporter
     private let importer: ConnectionImporter
-    /// Recovers connections after a machine failure. Nil if that feature is disabled.
-    private let recovery: DeadMachineConnectionRecovery?
+    /// Resets the clients of lost connections, and rebuilds those of a dead machine if that is enabled.
+    private let recovery: DeadMachineConnectionRecovery
 
     /// Starts the threads that move open client connections between nodes.
     ///
@@ -19,17 +19,16 @@ package final class ConnectionMigration: Sendable {
         resetFilter: OutgoingTCPResetFilter?,
         moves: ConnectionMigrationStats, rebuilds: ConnectionRebuildStats
     ) throws(SystemError) {
-        recovery = try sharing.map { sharing throws(SystemError) in
-            DeadMachineConnectionRecovery(
-                host, sharing, try ConnectionRebuilder(host, resetFilter: resetFilter, stats: rebuilds))
-        }
-        exporter = ConnectionExporter(host, stats: moves, rebuilder: recovery?.rebuilder)
-        importer = try ConnectionImporter(on: interface, host, stats: moves, rebuilder: recovery?.rebuilder)
+        let rebuilder = try ConnectionRebuilder(host, resetFilter: resetFilter, stats: rebuilds)
+        recovery = DeadMachineConnectionRecovery(host, sharing, rebuilder)
+        exporter = ConnectionExporter(host, stats: moves, rebuilder: sharing == nil ? nil : rebuilder)
+        importer = try ConnectionImporter(
+            on: interface, host, stats: moves, rebuilder: rebuilder, tracking: ConnectionTracking(through: resetFilter))
     }
 
     package func stop() {
         importer.stop()
-        recovery?.stop()
+        recovery.stop()
     }
 
     // MARK: Called on the consensus thread
@@ -38,18 +37,18 @@ package final class ConnectionMigration: Sendable {
 
     /// Passes the held virtual addresses and the Raft status to the code that lets connections survive a machine
     /// failure. Call it at the end of each iteration of the consensus loop.
-    package func turn(_ turn: RaftApplicationTurnContext, held: [IPAddress]) { recovery?.turn(turn, held: held) }
+    package func turn(_ turn: RaftApplicationTurnContext, held: [IPAddress]) { recovery.turn(turn, held: held) }
 
     package func handleMessage(_ message: ConnectionMigrationMessage, from node: NodeID) {
         switch message {
         case .offer(let offer):
             importer.handleOffer(offer, by: node)
-            recovery?.rebuilder.handleOffer(offer, by: node)
+            recovery.rebuilder.handleOffer(offer, by: node)
         case .acknowledgement(let move, let count):
             exporter.handleAcknowledgement(move: move, by: node, restoredCount: count)
         case .withdrawn(let move): importer.handleWithdrawal(move: move, by: node)
-        case .shared(let records): recovery?.rebuilder.handleSharedRecords(records, by: node)
-        case .abandoned(let records): recovery?.rebuilder.handleAbandonedRecords(records, by: node)
+        case .shared(let records): if recovery.isEnabled { recovery.rebuilder.handleSharedRecords(records, by: node) }
+        case .abandoned(let records): recovery.rebuilder.handleAbandonedRecords(records, by: node)
         }
     }
 
@@ -60,7 +59,7 @@ package final class ConnectionMigration: Sendable {
     package func handleOrphanNotice(
         _ notice: VirtualIPReleaseNotice, key: ReleaseNoticeSigningKey, by sender: ReleaseNoticeListener.ReplyAddress
     ) {
-        recovery?.rebuilder.handleKilledGateway(on: notice.node)
+        recovery.rebuilder.handleKilledGateway(on: notice.node)
         importer.handleOrphanNotice(notice, key: key, by: sender)
     }
 

@@ -27,6 +27,8 @@ final class GatewayNode: Sendable {
     let limits: RateLimitController
     let admin: AdminServer
     let notices: ReleaseNoticeListener?
+    private let loopbackLink: LoopbackPeerLink?
+    private let network: NetworkMonitor?
     private let events: Mailbox<ControlLoop.Event>
     private let control: Posix.Thread
     private let failure = Lock<RaftNodeError?>(nil)
@@ -76,12 +78,17 @@ final class GatewayNode: Sendable {
         let raft = try Self.makeRaft(configuration, inheriting: inherited?.raft)
         workers.tokenKeys.joinCluster { message, node in raft.send(peerMessage: message, to: node) }
         let addressProblems = VirtualIPProblemReporter(node: configuration.node.name, dataPlane.reportExtension)
+        let noticeKey = ReleaseNoticeSigningKey.random()
+        let loopbackLink = try VirtualAddressSetup.makeLoopbackLink(configuration, key: noticeKey, view, raft)
+        let network = try NetworkMonitor(configuration, view, dataPlane) {
+            raft.status?.peers.compactMap(\.resolved) ?? []
+        }
         // The virtual address controller is created on this thread so that its errors fail the startup. Only the
         // consensus thread uses it afterwards.
         nonisolated(unsafe) let virtualIP = try VirtualAddressSetup.makeController(
-            configuration, workers, migrationSetup.descriptorStore, inheriting: inherited?.guard,
+            configuration, workers, migrationSetup.descriptorStore, loopbackLink, inheriting: inherited?.guard,
+            isUpgrade: inherited != nil,
             onChange: { raft.perform { _ in } }, reportProblems: addressProblems.report)
-        let noticeKey = ReleaseNoticeSigningKey.random()
         let migration = try migrationSetup.makeMigration(raft, workers, view)
         let mover = VirtualIPMover(
             raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
@@ -104,10 +111,12 @@ final class GatewayNode: Sendable {
         self.raft = raft
         self.mover = mover
         self.migration = migration
+        self.loopbackLink = loopbackLink
+        self.network = network
         self.limits = limits
         self.events = events
         notices = VirtualAddressSetup.makeNoticeListener(
-            on: raft.listenAddress, inheriting: inherited?.notices, view, raft, migration)
+            on: raft.listenAddress, inheriting: inherited?.notices, view, raft, migration, network)
         let services = NodeAdminServices(
             configuration, view: view, dataPlane: dataPlane, liveStats: LiveTrafficStatsStore(), raft: raft,
             control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
@@ -158,6 +167,8 @@ final class GatewayNode: Sendable {
     func markProven() { isProvenFlag.store(true, ordering: .releasing) }
 
     func stopControl() {
+        loopbackLink?.stop()
+        network?.stop()
         events.post(blocking: .stop)
         control.join()
     }

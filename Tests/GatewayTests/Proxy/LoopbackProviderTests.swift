@@ -25,7 +25,7 @@ private final class FakeWorkerPool {
                 self.open[id] = endpoint
                 return id
             },
-            close: { self.open[$0] = nil })
+            close: { listener, _, _ in self.open[listener] = nil })
     }
 }
 

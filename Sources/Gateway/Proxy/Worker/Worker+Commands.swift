@@ -77,7 +77,8 @@ extension Worker where E: ~Copyable {
         for index in clients.touchedSlots {
             let client = clients[ConnectionSlot(index)]
             guard client.pointee.listener == listener, client.pointee.isActive else { continue }
-            if client.pointee.state == .http2 {
+            // A client that has connected during a planned move is about to send its request.
+            if client.pointee.state == .http2 || client.pointee.isLateArrival {
                 closeAfterResponse(ConnectionSlot(index), client)
             } else {
                 closeWhenIdle(ConnectionSlot(index), client)

@@ -89,6 +89,7 @@ struct ConnectionRebuilderState: ~Copyable {
     /// answers their ACKs with RSTs.
     private mutating func resetClients(_ records: [ConnectionRebuildRecord]) {
         resetFilter?.allowResets()
+        ConnectionTracking(through: resetFilter).admit(records.map(\.flow))
         resetter.add(records)
     }
 
@@ -96,6 +97,7 @@ struct ConnectionRebuilderState: ~Copyable {
         if records.isEmpty { return }
         let startedAt = Instant.now()
         resetFilter?.suppressResets(Set(records.map(\.local.ip)))
+        ConnectionTracking(through: resetFilter).admit(records.map(\.flow))
         var driver = ConnectionRebuildDriver(records, host)
         driver.run(&resetter) { [resetFilter] in resetFilter?.allowResets() }
         stats.add(driver.outcome)

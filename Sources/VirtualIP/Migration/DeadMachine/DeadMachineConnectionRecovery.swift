@@ -13,19 +13,23 @@ final class DeadMachineConnectionRecovery: Sendable {
 
     let rebuilder: ConnectionRebuilder
     private let host: any ConnectionMigrationDelegate
-    private let sharing: ConnectionRebuildPublisher
+    /// Nil if connections need not survive a machine failure. The rebuilder then only resets clients.
+    private let sharing: ConnectionRebuildPublisher?
     private let inputs = Lock(SharingInputs())
 
     init(
-        _ host: any ConnectionMigrationDelegate, _ sharing: ConnectionRebuildPublisher, _ rebuilder: ConnectionRebuilder
+        _ host: any ConnectionMigrationDelegate, _ sharing: ConnectionRebuildPublisher?,
+        _ rebuilder: ConnectionRebuilder
     ) {
         self.host = host
         self.sharing = sharing
         self.rebuilder = rebuilder
     }
 
+    var isEnabled: Bool { sharing != nil }
+
     func stop() {
-        sharing.stop()
+        sharing?.stop()
         rebuilder.stop()
     }
 
@@ -47,6 +51,7 @@ final class DeadMachineConnectionRecovery: Sendable {
     }
 
     private func share(connectionsTo held: [IPAddress], with peers: [NodeID]) {
+        guard let sharing else { return }
         if held.isEmpty || peers.isEmpty { return sharing.stop() }
         sharing.share(connectionsTo: Set(held)) { [host] records in
             host.send(.shared(ConnectionRebuildRecordBatch(records).encoded()), to: peers)

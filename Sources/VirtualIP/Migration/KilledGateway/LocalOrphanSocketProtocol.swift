@@ -18,17 +18,11 @@ enum LocalOrphanSocketProtocol {
 
     /// Connects to the abstract socket `name`. Returns nil unless a trusted process listens there.
     fileprivate static func connectToGuard(_ name: String) -> FileDescriptor? {
-        guard let socket = try? open(), AbstractUnixAddress(name).withSockaddr({ connect(socket.raw, $0, $1) }) == 0,
+        guard let socket = try? VirtualIPGuardChannel.openSocket(),
+            AbstractUnixAddress(name).withSockaddr({ connect(socket.raw, $0, $1) }) == 0,
             isTrustedPeer(socket.raw)
         else { return nil }
         return socket
-    }
-
-    fileprivate static func open() throws(SystemError) -> FileDescriptor {
-        let type = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
-        let raw = socket(AF_UNIX, type, 0)
-        guard raw >= 0 else { throw SystemError("open a Unix socket") }
-        return FileDescriptor(owning: raw)
     }
 
     fileprivate static func isTrustedPeer(_ raw: Int32) -> Bool { [0, geteuid()].contains(clinux_peer_uid(raw)) }
@@ -45,7 +39,7 @@ final class LocalOrphanSocketServer: Sendable {
     /// Starts listening for a restarted gateway that wants its killed predecessor's connections. Throws if another
     /// guard process is already listening for this interface.
     init(of interface: String) throws(SystemError) {
-        let socket = try LocalOrphanSocketProtocol.open()
+        let socket = try VirtualIPGuardChannel.openSocket()
         let name = LocalOrphanSocketProtocol.name(interface)
         var isBound = AbstractUnixAddress(name).withSockaddr { bind(socket.raw, $0, $1) } == 0
         if !isBound, LocalOrphanSocketProtocol.connectToGuard(name) == nil {

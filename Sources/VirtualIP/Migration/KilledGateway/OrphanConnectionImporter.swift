@@ -13,32 +13,33 @@ struct OrphanConnectionImporter: ~Copyable {
         case unavailable
     }
 
-    private var pending: RemoteOrphanConnectionFetch?
+    private var pending: [NodeID: RemoteOrphanConnectionFetch] = [:]
     /// The connection to the guard process of this machine's killed previous gateway, from which that gateway's client
     /// sockets are fetched.
     private var previousGuard: LocalOrphanSocketClient?
     private let previousGuardDeadline: Instant
-    /// The last notice that another node's gateway was killed, which is kept so that its UDP retransmissions do not
+    /// The last notice from each node that its gateway was killed, which is kept so that its UDP retransmissions do not
     /// restart the fetch.
-    private var lastNotice: VirtualIPReleaseNotice?
+    private var lastNotices: [NodeID: VirtualIPReleaseNotice] = [:]
 
     init(on interface: String) {
         previousGuard = LocalOrphanSocketClient(on: interface)
         previousGuardDeadline = .now() + LocalOrphanSocketClient.timeout
     }
 
-    var isEmpty: Bool { pending == nil && previousGuard == nil }
+    var isEmpty: Bool { pending.isEmpty && previousGuard == nil }
 
     mutating func add(
         _ notice: VirtualIPReleaseNotice, key: ReleaseNoticeSigningKey, from sender: ReleaseNoticeListener.ReplyAddress,
         at now: Instant
     ) {
-        guard lastNotice != notice else { return }
-        lastNotice = notice
-        pending = RemoteOrphanConnectionFetch(notice, key: key, from: sender, at: now)
+        guard lastNotices.updateValue(notice, forKey: notice.node) != notice else { return }
+        pending[notice.node] = RemoteOrphanConnectionFetch(notice, key: key, from: sender, at: now)
     }
 
-    mutating func handle(_ message: OrphanConnectionMessage, at now: Instant) { pending?.handle(message, at: now) }
+    mutating func handle(_ message: OrphanConnectionMessage, at now: Instant) {
+        pending[message.node]?.handle(message, at: now)
+    }
 
     /// Continues fetching the client connections of killed gateways, and passes each complete result to `deliver`.
     mutating func turn(_ view: ConnectionMigrationContext?, at now: Instant, _ deliver: (ImportResult) -> Void) {
@@ -47,19 +48,21 @@ struct OrphanConnectionImporter: ~Copyable {
             deliver(.connections(recovered))
         }
         if now > previousGuardDeadline { previousGuard = nil }
-        switch pending?.turn(view, at: now) {
-        case .waiting, nil: return
-        case .abandoned: deliver(.unavailable)
-        case .list(let list):
-            deliver(.list(list))
-            pending?.acknowledge(by: view)
+        for node in Array(pending.keys) {
+            switch pending[node]?.turn(view, at: now) {
+            case .waiting, nil: continue
+            case .abandoned: deliver(.unavailable)
+            case .list(let list):
+                deliver(.list(list))
+                pending[node]?.acknowledge(by: view)
+            }
+            pending[node] = nil
         }
-        pending = nil
     }
 }
 
-/// Fetches a killed gateway's client connections over UDP from its guard process on another machine, once this node
-/// holds their virtual addresses.
+/// Fetches a killed gateway's client connections over UDP from its guard process on another machine. Only the
+/// leader does so, because it takes over the addresses of both a former leader and a borrower.
 private struct RemoteOrphanConnectionFetch {
     enum Progress {
         case waiting
@@ -72,6 +75,9 @@ private struct RemoteOrphanConnectionFetch {
     /// capturing many of them with TCP_REPAIR.
     private static let responseTimeout = Nanoseconds.seconds(2)
 
+    /// How long the connections wait for those of their addresses that this node does not hold yet.
+    private static let addressTimeout = Nanoseconds.seconds(1)
+
     private let notice: VirtualIPReleaseNotice
     private let key: ReleaseNoticeSigningKey
     private let sender: ReleaseNoticeListener.ReplyAddress
@@ -80,6 +86,7 @@ private struct RemoteOrphanConnectionFetch {
     /// first request.
     private var responseDeadline: Instant?
     private var reassembler: OrphanConnectionReassembler
+    private var fetched: (list: OrphanConnectionList, addresses: Set<IPAddress>, at: Instant)?
 
     init(
         _ notice: VirtualIPReleaseNotice, key: ReleaseNoticeSigningKey, from sender: ReleaseNoticeListener.ReplyAddress,
@@ -104,14 +111,26 @@ private struct RemoteOrphanConnectionFetch {
 
     mutating func turn(_ view: ConnectionMigrationContext?, at now: Instant) -> Progress {
         guard let view, now < min(deadline, responseDeadline ?? deadline) else { return .abandoned }
-        guard view.raft.term > notice.term, let leader = view.raft.leader else { return .waiting }
+        let firstTerm = notice.cause == .borrowerGone ? notice.term : notice.term.next
+        guard view.raft.term >= firstTerm, let leader = view.raft.leader else { return .waiting }
         guard leader == view.raft.id else { return .abandoned }
         guard !view.heldAddresses.isEmpty else { return .waiting }
-        if let encodedList = reassembler.completeList {
-            do throws(BinaryDecodingError) { return .list(try OrphanConnectionList(decoding: encodedList)) } catch {
+        if fetched == nil, let encodedList = reassembler.completeList {
+            do throws(BinaryDecodingError) {
+                let list = try OrphanConnectionList(decoding: encodedList)
+                fetched = (list, Set(list.images.map(\.local.ip) + list.ended.map(\.local.ip)), now)
+            } catch {
                 Log.error("vip: cannot read the connections of node \(notice.node): \(error)")
                 return .abandoned
             }
+        }
+        if let fetched {
+            // With spread addresses, this node may have held others all along.
+            let missing = fetched.addresses.subtracting(view.heldAddresses)
+            guard missing.isEmpty || now - fetched.at >= Self.addressTimeout else { return .waiting }
+            var list = fetched.list
+            list.images.removeAll { missing.contains($0.local.ip) }
+            return .list(list)
         }
         if let request = reassembler.nextRequest(at: now) {
             if responseDeadline == nil { responseDeadline = now + Self.responseTimeout }

@@ -4,12 +4,12 @@ import Posix
 
 /// The UDP sockets, one per address family, on which a guard process tells other nodes that it has released the virtual
 /// addresses, and receives their replies.
-final class ReleaseNoticeSocket: Sendable {
+package final class ReleaseNoticeSocket: Sendable {
     private let ipv4: FileDescriptor
     /// The IPv6 socket, or nil if the machine has no IPv6.
     private let ipv6: Int32?
 
-    init() throws(SystemError) {
+    package init() throws(SystemError) {
         ipv4 = try Self.open(AF_INET)
         ipv6 = (try? Self.open(AF_INET6))?.take()
     }
@@ -26,7 +26,7 @@ final class ReleaseNoticeSocket: Sendable {
     }
 
     /// Sends a datagram on a best-effort basis, ignoring errors.
-    func send(_ bytes: [UInt8], to receiver: SocketAddress) {
+    package func send(_ bytes: [UInt8], to receiver: SocketAddress) {
         guard let raw = receiver.ip.isIPv4 ? ipv4.raw : ipv6 else { return }
         _ = receiver.withSockaddr { sendto(raw, bytes, bytes.count, Int32(MSG_NOSIGNAL), $0, $1) }
     }

@@ -23,14 +23,13 @@ struct ConnectionMigrationSetup {
 
     init(_ configuration: NodeConfiguration) throws(StartupError) {
         let interface = Self.migrationInterface(configuration)
-        let rebuildInterface = configuration.rebuildsConnections ? interface : nil
-        let resetFilter = rebuildInterface.flatMap(Self.makeResetFilter(on:))
+        let resetFilter = interface.flatMap(Self.makeResetFilter(on:))
         self.interface = interface
         self.resetFilter = resetFilter
         descriptorStore = try StartupError.wrap { () throws(SystemError) in
             interface == nil ? nil : try DescriptorStore(resetFilter)
         }
-        sharing = rebuildInterface == nil ? nil : ConnectionRebuildPublisher()
+        sharing = interface != nil && configuration.rebuildsConnections ? ConnectionRebuildPublisher() : nil
     }
 
     private static func migrationInterface(_ configuration: NodeConfiguration) -> String? {

@@ -3,6 +3,7 @@ import Model
 import Posix
 import Proxy
 import Raft
+import State
 import VirtualIP
 
 /// Creates the components that hold this node's virtual addresses and that learn when another node has released its
@@ -13,19 +14,20 @@ enum VirtualAddressSetup {
     /// called from any thread.
     static func makeController(
         _ configuration: NodeConfiguration, _ workers: WorkerPool, _ descriptorStore: DescriptorStore?,
-        inheriting inherited: VirtualIPGuardUpgradeHandoff?,
+        _ loopbackLink: LoopbackPeerLink?, inheriting inherited: VirtualIPGuardUpgradeHandoff?, isUpgrade: Bool,
         onChange: @escaping @Sendable () -> Void, reportProblems: @escaping @Sendable ([VirtualIPProblem]) -> Void
     ) throws(StartupError) -> any VirtualIPController {
         switch configuration.virtualAddress {
         case .none: return VirtualIPClaimDriver(provider: NullVirtualIPProvider())
         case .loopback:
-            let provider = LoopbackVirtualIPProvider(listeners: LoopbackVirtualIPProvider.Listeners(of: workers))
+            guard let loopbackLink else { preconditionFailure("the provider loopback always has a link") }
+            let provider = LoopbackVirtualIPProvider(listeners: .init(of: workers, loopbackLink))
             return VirtualIPClaimDriver(provider: provider, onProblemsChanged: reportProblems)
         case .exec(let hook):
             do throws(VirtualIPError) {
                 return try HookVirtualIPController(
                     hook, cluster: configuration.cluster, node: configuration.node.id, name: configuration.node.name,
-                    onChange: onChange,
+                    isUpgrade: isUpgrade, onChange: onChange,
                     onProblemsChanged: reportProblems)
             } catch {
                 throw StartupError("\(error)")
@@ -36,6 +38,30 @@ enum VirtualAddressSetup {
                     interface, descriptorStore, inheriting: inherited, onChange, reportProblems)
             } catch {
                 throw StartupError("\(error)")
+            }
+        }
+    }
+
+    /// Starts the link to the other nodes on this machine. Returns nil unless the provider is `loopback`.
+    static func makeLoopbackLink(
+        _ configuration: NodeConfiguration, key: ReleaseNoticeSigningKey, _ view: SharedClusterStateView,
+        _ raft: RaftNode<GatewayRaftApplication>
+    ) throws(StartupError) -> LoopbackPeerLink? {
+        guard case .loopback = configuration.virtualAddress else { return nil }
+        return try StartupError.wrap { () throws(SystemError) in
+            try LoopbackPeerLink(key: key) {
+                view.current.map { view in
+                    LoopbackPeerLink.Cluster(
+                        peers: view.lastReports.mapValues(\.report.noticeKey), lease: view.raft.lease,
+                        sharesSockets: view.state.level >= .third)
+                }
+            } deliver: { event in
+                switch event {
+                case .leaderDied(let node, let term):
+                    raft.handleLeaderRelease(term, by: node, processGone: true)
+                    Log.info("vip: the process of node \(node) has ended, and with it its lease of term \(term)")
+                case .socketsLost: raft.perform { _ in }
+                }
             }
         }
     }
@@ -74,7 +100,7 @@ enum VirtualAddressSetup {
     /// leader's lease to expire.
     static func makeNoticeListener(
         on address: SocketAddress, inheriting inherited: Int32?, _ view: SharedClusterStateView,
-        _ raft: RaftNode<GatewayRaftApplication>, _ migration: ConnectionMigration?
+        _ raft: RaftNode<GatewayRaftApplication>, _ migration: ConnectionMigration?, _ network: NetworkMonitor?
     ) -> ReleaseNoticeListener? {
         do throws(SystemError) {
             let key: @Sendable (NodeID) -> ReleaseNoticeSigningKey? = { node in
@@ -83,13 +109,15 @@ enum VirtualAddressSetup {
             return try ReleaseNoticeListener(on: address, inheriting: inherited, key: key) { arrival in
                 switch arrival {
                 case .notice(let notice, let sender):
+                    // This comes first, or the addresses could arrive and their connections be rebuilt from records.
+                    if notice.connections > 0, let key = key(notice.node) {
+                        migration?.handleOrphanNotice(notice, key: key, by: sender)
+                    }
                     switch notice.cause {
                     case .processGone: raft.handleLeaderRelease(notice.term, by: notice.node, processGone: true)
                     case .leaseExpired: raft.handleLeaderRelease(notice.term, by: notice.node, processGone: false)
                     case .borrowerGone: raft.handleBorrowerDeath(notice.node, boot: notice.bootID)
-                    }
-                    if notice.connections > 0, let key = key(notice.node) {
-                        migration?.handleOrphanNotice(notice, key: key, by: sender)
+                    case .probe: network?.didReceiveProbe(from: notice.node)
                     }
                 case .orphanMessage(let message): migration?.handleOrphanMessage(message)
                 }

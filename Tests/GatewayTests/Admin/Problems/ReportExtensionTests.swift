@@ -18,6 +18,8 @@ import VirtualIP
 
     @Test func roundTrip() throws {
         var reportExtension = NodeReportExtension(pid: 7)
+        reportExtension.storage.fileRoots = 2
+        reportExtension.storage.isLogFull = true
         (reportExtension.closedPorts, reportExtension.refusedAddresses) = (2, 300)
         reportExtension.problems.record(Self.problem("listener web", .outage, since: 5))
         reportExtension.problems.record(Self.problem("disk", .warning, since: 3))

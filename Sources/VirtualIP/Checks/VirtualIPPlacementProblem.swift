@@ -1,0 +1,21 @@
+import Posix
+
+/// A mismatch between a configured virtual address and the addresses of this machine.
+package enum VirtualIPPlacementProblem: Equatable, Sendable {
+    /// No interface has an address in the same network, so clients may not be on the link where it is announced.
+    case outsideLocalNetworks
+    /// Another program has added the address as /32 or /128, and the gate drops its packets.
+    case addedExternally(interface: UInt32)
+
+    package init?(of address: IPAddress, among present: [InterfaceAddress]) {
+        if let foreign = present.first(where: { $0.address == address && !$0.isVirtual }) {
+            // A node reports its own address as a failed claim.
+            if present.hostAddresses.contains(address) { return nil }
+            self = .addedExternally(interface: foreign.interface)
+        } else if present.contains(where: { $0.isNeighbour(address) }) {
+            return nil
+        } else {
+            self = .outsideLocalNetworks
+        }
+    }
+}

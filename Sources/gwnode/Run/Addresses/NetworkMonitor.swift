@@ -1,0 +1,155 @@
+import Admin
+import CLinux
+import Glibc
+import Model
+import Posix
+import Raft
+import State
+import Synchronization
+import VirtualIP
+
+/// Warns of network settings that keep clients from a virtual address or slow a failover down: firewalls, and addresses
+/// that do not fit this machine's networks. Runs on a thread of its own, because probes wait for responses.
+///
+/// All findings are warnings, since a firewall may admit clients but not the other nodes, and an address may be routed.
+final class NetworkMonitor: Sendable {
+    private static let subjectPrefix = "network: "
+    private static let interval = Nanoseconds.seconds(3)
+    private static let probeTimeout = Nanoseconds.milliseconds(1500)
+    private static let maxEndpoints = 128
+    /// The number of consecutive checks that must fail, so that a move or a lost packet is not reported.
+    private static let failuresToReport = 3
+
+    private let node: NodeConfiguration
+    private let view: SharedClusterStateView
+    private let dataPlane: DataPlaneState
+    private let noticeAddresses: @Sendable () -> [SocketAddress]
+    private let socket: ReleaseNoticeSocket
+    private let stopping: WakeEvent
+    /// The number of checks since each peer's last UDP probe.
+    private let silentChecks = Lock<[NodeID: Int]>([:])
+    private let thread = Lock<Posix.Thread?>(nil)
+
+    /// Starts the checks. Returns nil unless the provider is `netlink`.
+    init?(
+        _ node: NodeConfiguration, _ view: SharedClusterStateView, _ dataPlane: DataPlaneState,
+        noticeAddresses: @escaping @Sendable () -> [SocketAddress]
+    ) throws(StartupError) {
+        guard case .netlink = node.virtualAddress else { return nil }
+        self.node = node
+        self.view = view
+        self.dataPlane = dataPlane
+        self.noticeAddresses = noticeAddresses
+        do throws(SystemError) {
+            socket = try ReleaseNoticeSocket()
+            stopping = try WakeEvent()
+            let started = try Posix.Thread(name: "network", stackBytes: 512 << 10) { [self] in run() }
+            thread.withLock { $0 = started }
+        } catch { throw StartupError("\(error); \(error.hint)") }
+    }
+
+    func stop() {
+        stopping.signal()
+        thread.withLock { $0.take() }?.join()
+    }
+
+    func didReceiveProbe(from peer: NodeID) { silentChecks.withLock { $0[peer] = nil } }
+
+    private func run() {
+        var portFailures: [SocketAddress: Int] = [:]
+        var reported: Set<String> = []
+        var entry = pollfd(fd: stopping.raw, events: Int16(POLLIN), revents: 0)
+        while retryingOnInterrupt({ poll(&entry, 1, Int32(Self.interval.milliseconds)) }) == 0 {
+            guard let view = view.current, var netlink = try? NetlinkSocket(), let present = try? netlink.addresses()
+            else { continue }
+            let addresses = dataPlane.configuration?.virtualAddresses ?? []
+            let placement = addresses.compactMap { address in
+                VirtualIPPlacementProblem(of: address, among: present).map { (address, $0) }
+            }
+            let local = addresses.filter { address in !placement.contains { $0.0 == address } }
+            let problems =
+                placement.map(describe) + checkNotices(view, isNeeded: !addresses.isEmpty)
+                + checkPorts(of: local, view, &portFailures)
+            for problem in problems where !reported.contains(problem.subject) { Log.warning("vip: \(problem.summary)") }
+            reported = Set(problems.map(\.subject))
+            dataPlane.reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+        }
+    }
+
+    private func describe(_ address: IPAddress, _ problem: VirtualIPPlacementProblem) -> ClusterProblem {
+        switch problem {
+        case .outsideLocalNetworks:
+            return warning(
+                "\(address)", "\(address) is in none of the networks of \(node.node.name)",
+                effect: "clients reach it there only if a router sends it to the interface in the node file",
+                command: "ip -brief address")
+        case .addedExternally(let index):
+            return warning(
+                "\(address)", "another program has added the virtual address \(address) on \(node.node.name)",
+                effect: "its packets are dropped while another node holds it",
+                command:
+                    "ip address delete \(address)/\(address.isIPv4 ? 32 : 128) dev \(interfaceName(at: index) ?? "?")")
+        }
+    }
+
+    /// Sends each peer a datagram by the way that a guard's notice takes, and reports the peers whose own do not arrive.
+    private func checkNotices(_ view: ClusterStateView, isNeeded: Bool) -> [ClusterProblem] {
+        let probe = VirtualIPReleaseNotice(node: node.node.id, term: .zero, cause: .probe).encoded(key: view.noticeKey)
+        for address in noticeAddresses() { socket.send(probe, to: address) }
+        let senders = view.reachable(at: .now()).filter { peer in
+            guard isNeeded, let last = view.lastReports[peer] else { return false }
+            return last.report.guardIdentity != nil && last.reportExtension.newestLevel >= FeatureLevel.third.rawValue
+        }
+        let counts = silentChecks.withLock { counts in
+            counts = Dictionary(senders.map { ($0, counts[$0, default: 0] + 1) }, uniquingKeysWith: max)
+            return counts
+        }
+        let directory = MemberDirectory(of: view, node)
+        let silent = senders.filter { counts[$0, default: 0] > Self.failuresToReport }
+        if silent.isEmpty { return [] }
+        let names = silent.map { directory[$0]?.name ?? "node \($0)" }.joined(separator: ", ")
+        return [
+            warning(
+                "notices", "\(node.node.name) receives no UDP from \(names); allow UDP on its Raft port as well as TCP",
+                effect: "after a killed gateway, the failover takes longer and idle connections may be lost",
+                command: "nft list ruleset")
+        ]
+    }
+
+    /// Probes the client ports of the addresses that other nodes hold. A holder cannot do that itself, because its own
+    /// packets bypass most of its firewall.
+    private func checkPorts(
+        of addresses: [IPAddress], _ view: ClusterStateView, _ failureCounts: inout [SocketAddress: Int]
+    ) -> [ClusterProblem] {
+        var holders: [IPAddress: NodeID] = [:]
+        for peer in view.reachable(at: .now()) {
+            guard let last = view.lastReports[peer], last.reportExtension.closedPorts == 0 else { continue }
+            for address in last.report.heldAddresses where addresses.contains(address) { holders[address] = peer }
+        }
+        let ports = dataPlane.configuration?.listeners.map(\.port) ?? []
+        let endpoints = addresses.filter { holders[$0] != nil }.flatMap { ip in
+            ports.map { SocketAddress(ip: ip, port: $0) }
+        }
+        let failures =
+            TCPPortProbe.failures(
+                of: Array(endpoints.prefix(Self.maxEndpoints)), within: Self.probeTimeout, interruption: stopping.raw)
+            ?? [:]
+        failureCounts = Dictionary(uniqueKeysWithValues: failures.keys.map { ($0, failureCounts[$0, default: 0] + 1) })
+        let blocked = endpoints.filter { failureCounts[$0, default: 0] >= Self.failuresToReport }
+        guard let first = blocked.first, let holder = holders[first.ip], let code = failures[first] else { return [] }
+        let name = MemberDirectory(of: view, node)[holder]?.name ?? "node \(holder)"
+        let others = blocked.count > 1 ? " (and \(blocked.count - 1) more)" : ""
+        return [
+            warning(
+                "client ports",
+                "\(node.node.name) cannot connect to \(first) on \(name)\(others): \(SystemError.message(for: code)); "
+                    + "check the firewall of \(name)",
+                effect: "if it blocks clients too, they are not served", command: "nft list ruleset")
+        ]
+    }
+
+    private func warning(_ subject: String, _ summary: String, effect: String, command: String) -> ClusterProblem {
+        ClusterProblem(
+            Self.subjectPrefix + subject, .warning, summary: summary, effect: effect, command: command, since: .now())
+    }
+}

@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 import Posix
 import Raft
@@ -42,15 +43,23 @@ package final class ConnectionExporter: Sendable {
     package func export(_ departing: DepartingConnections) -> ExportedConnections {
         var exported = ExportedConnections(departing.addresses)
         for socket in departing.take() {
+            let hasClientLeft = socket.unread.isEmpty && Self.isClosedWithoutInput(socket.descriptor)
             do throws(SystemError) {
                 let captured = try TCPRepairSocket(capturing: FileDescriptor(owning: socket.descriptor))
                 exported.add(captured, unread: socket.unread)
             } catch {
-                stats.addLost(1)
+                if !hasClientLeft { stats.addLost(1) }
                 Log.debug("vip: \(error)")
             }
         }
         return exported
+    }
+
+    /// Whether the client has closed the connection after its last response, so that it loses nothing.
+    private static func isClosedWithoutInput(_ descriptor: Int32) -> Bool {
+        var byte: UInt8 = 0
+        let count = recv(descriptor, &byte, 1, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
+        return count == 0 || count < 0 && errno == ECONNRESET
     }
 
     /// Sends the connections to `nextHolder` and blocks until it acknowledges them. Returns false on a timeout.

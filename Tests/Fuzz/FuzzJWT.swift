@@ -3,6 +3,9 @@
 func fuzzJWT(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let bytes = Array(UnsafeBufferPointer(start: data, count: size))
     checkToken(bytes)
+    if let value = StrictJSON(bytes) {
+        check(StrictJSON(Array(value.text.utf8))?.text == value.text, "JSON changes when it is written and read again")
+    }
     guard let first = bytes.first else { return 0 }
     let text = bytes.dropFirst()
     let parts: [[UInt8]] = [Array(text.prefix(Int(first))), Array(text.dropFirst(Int(first))), [1, 2, 3]]

@@ -103,6 +103,10 @@ extension GatewayConfiguration {
         at: "upstreams", \.neverCombinesHedgingWithSticky,
         message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them"
     ).warning(
+        unless: \.hasGroupsForForwardAuthRoutes,
+        message: "a route lists a group in consumers, but its forward auth provider yields no groups",
+        hint: "set groupsHeader of the provider"
+    ).warning(
         unless: \.hasDistinctStickyCookies,
         message: "several sticky upstreams have the same cookie, so a browser that uses two of them loses its backends",
         hint: "give each its own sticky.cookie, or use the default")

@@ -1,3 +1,4 @@
+import HTTP
 import Model
 import Posix
 
@@ -11,7 +12,10 @@ private enum AuthProviderType: String, CaseIterable {
 extension SchemaField where Value == [AuthProvider] {
     static var authProviders: SchemaField {
         .optional(
-            "authProviders", .array(of: .authProvider, count: 0...GatewayConfiguration.Limit.authProviders),
+            "authProviders",
+            .array(of: .authProvider, count: 0...GatewayConfiguration.Limit.authProviders).rule(
+                \.agreeOnAuthorities, message: "providers with the same keys have different tls settings",
+                hint: "give them the same tls.authority"),
             default: [],
             "Authentication methods that routes can list in auth, besides the built-in \"key\" and \"basic\"."
         ).since(.second).definingNames.example(
@@ -38,12 +42,23 @@ extension Schema where Value == AuthProvider {
                 at: "keys", \.hasKeysForItsAlgorithms, message: "no key matches an accepted algorithm",
                 hint: "set algorithms; a shared secret needs HS256, HS384 or HS512"
             ).rule(
-                at: "groupSeparators", \.hasClaimForItsSeparators, message: "has no effect without groupsClaim",
-                hint: "set groupsClaim, or remove it")
+                at: "groupSeparators", \.hasGroupsForItsSeparators, message: "has no effect without groupsClaim",
+                hint: "set groupsClaim, or remove it"
+            ).rule(
+                at: "issuer", \.canDiscoverItsKeys, message: "is not a URL, so its keys cannot be discovered",
+                hint: "use a URL such as \"https://id.example.org\", or set keys"
+            ).rule(
+                at: "tls", \.usesItsAuthority, message: "has no effect, because the keys are not fetched from a URL",
+                hint: "remove it"
+            ).warning(
+                unless: \.restrictsDiscoveredTokens, message: "accepts the issuer's tokens for any other service too",
+                hint: "set audiences")
         case .forward:
             object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .forward) { name, settings in
                 AuthProvider(name: name, .forward(settings))
-            }
+            }.rule(
+                at: "groupSeparators", \.hasGroupsForItsSeparators, message: "has no effect without groupsHeader",
+                hint: "set groupsHeader, or remove it")
         }
     }
 
@@ -65,17 +80,46 @@ extension Schema where Value == AuthProvider {
 }
 
 extension AuthProvider {
-    fileprivate var hasClaimForItsSeparators: Bool {
-        guard case .jwt(let settings) = kind else { return true }
-        return settings.groupSeparators == nil || settings.groupsClaim != nil
+    fileprivate var hasGroupsForItsSeparators: Bool {
+        switch kind {
+        case .key: true
+        case .jwt(let settings): settings.groupSeparators == nil || settings.groupsClaim != nil
+        case .forward(let settings): settings.groupSeparators == nil || settings.groupsHeader != nil
+        }
+    }
+
+    /// The settings of a JWT provider whose keys come from its issuer's discovery document.
+    private var discovering: JWTSettings? {
+        guard case .jwt(let settings) = kind, let issuer = settings.issuer else { return nil }
+        return settings.keys == .url(OIDCProviderMetadata.location(of: issuer)) ? settings : nil
+    }
+
+    fileprivate var canDiscoverItsKeys: Bool { discovering?.issuer.map { HTTPURL($0) != nil } ?? true }
+
+    fileprivate var restrictsDiscoveredTokens: Bool {
+        discovering.map { !$0.audiences.isEmpty || !$0.conditions.isEmpty } ?? true
+    }
+
+    fileprivate var usesItsAuthority: Bool {
+        guard case .jwt(let settings) = kind, settings.authority != nil else { return true }
+        return if case .url = settings.keys { true } else { false }
     }
 
     /// False if the JWT keys are inline in the configuration and none of them fits an accepted algorithm. Keys from a
     /// URL or file are not checked.
     fileprivate var hasKeysForItsAlgorithms: Bool {
         guard case .jwt(let settings) = kind, case .inline(let text) = settings.keys,
-            let keys = try? JWTVerificationKeySet(reading: Array(text.utf8))
+            let document = try? JWTKeyDocument(Array(text.utf8)), !document.hasKeyForOtherOperations
         else { return true }
-        return settings.algorithms.contains { algorithm in keys.all.contains { $0.supports(algorithm) } }
+        return settings.algorithms.contains { algorithm in document.keys.all.contains { $0.supports(algorithm) } }
+    }
+}
+
+extension [AuthProvider] {
+    /// The keys at one URL are fetched once for all providers.
+    fileprivate var agreeOnAuthorities: Bool {
+        let settings = compactMap { if case .jwt(let settings) = $0.kind { settings } else { nil } }
+        return settings.allSatisfy { one in settings.allSatisfy { $0.keys != one.keys || $0.authority == one.authority }
+        }
     }
 }

@@ -1,4 +1,6 @@
+import HTTP
 import Model
+import Posix
 
 extension SchemaFieldGroup where Value == ForwardAuthSettings {
     /// The configuration keys of an auth provider of type `forward`.
@@ -19,9 +21,46 @@ extension SchemaFieldGroup where Value == ForwardAuthSettings {
         ).example("[\"X-Auth-Request-User\"]"),
         .optional(
             "signIn", Schema<Template>.signInTarget,
-            "Where to redirect browsers that are not signed in. {url} is the requested URL. Default: respond with 401."
+            "Where to redirect browsers that are not signed in. {url} is the requested URL. "
+                + "Default: the auth server's Location, or else respond with 401."
         ).example("\"/oauth2/start?rd={url}\""),
-        make: { ForwardAuthSettings(upstream: $0, path: $1, copyHeaders: $2, signIn: $3) })
+        host, groupsHeader, groupSeparators, clientHeaders,
+        make: { upstream, path, copyHeaders, signIn, host, groupsHeader, separators, clientHeaders in
+            var settings = ForwardAuthSettings(upstream: upstream, path: path, copyHeaders: copyHeaders, signIn: signIn)
+            (settings.host, settings.clientHeaders) = (host, clientHeaders)
+            (settings.groupsHeader, settings.groupSeparators) = (groupsHeader, separators)
+            return settings
+        })
+
+    private static var host: SchemaField<String?> {
+        .optional(
+            "host", Schema<String>.hostField,
+            "Host header of the request to the auth server. Default: the host that the client requested."
+        ).since(.third).example("\"auth.example.org\"")
+    }
+
+    private static var groupsHeader: SchemaField<String?> {
+        .optional(
+            "groupsHeader", Schema<String>.headerName(isAllowed: HeaderEdits.isUsableForIdentity),
+            "Header of the auth response that lists the consumer's groups. Default: no groups."
+        ).since(.third).example("\"X-Auth-Request-Groups\"")
+    }
+
+    private static var groupSeparators: SchemaField<String?> {
+        .optional(
+            "groupSeparators", Schema<String>.claimText,
+            "Characters that separate the groups in groupsHeader. Default: a comma."
+        ).since(.third).example("\"|\"")
+    }
+
+    private static var clientHeaders: SchemaField<[String]> {
+        .optional(
+            "clientHeaders",
+            .array(of: .headerName(isAllowed: HeaderEdits.isUsableForClients).distinct(), count: 0...16),
+            default: ForwardAuthSettings.standardClientHeaders,
+            "Headers to copy from the auth response to the client. From a 2xx response, only Set-Cookie is copied."
+        ).since(.third)
+    }
 }
 
 extension HeaderEdits {
@@ -29,6 +68,11 @@ extension HeaderEdits {
     /// headers are reserved for the gateway.
     static func isUsableForIdentity(_ name: String) -> Bool {
         isEditableInRequests(name) && !name.lowercased().hasPrefix("x-consumer-")
+    }
+
+    /// Returns false for headers that describe the auth server's connection or body, which the client does not get.
+    fileprivate static func isUsableForClients(_ name: String) -> Bool {
+        KnownField.named(name) == .unknown && !name.lowercased().hasPrefix("content-")
     }
 }
 
@@ -39,6 +83,20 @@ extension GatewayConfiguration {
         let names = Set(authProviders.compactMap { if case .forward = $0.kind { $0.name } else { nil } })
         return routes.allSatisfy { route in
             route.behavior.auth.count { if case .provider(let name) = $0 { names.contains(name) } else { false } } <= 1
+        }
+    }
+}
+
+extension GatewayConfiguration {
+    /// False if a route admits a group, although its only way to authenticate is a server that reports no groups.
+    var hasGroupsForForwardAuthRoutes: Bool {
+        let groupless = authProviders.compactMap { provider -> AuthMethod? in
+            guard case .forward(let settings) = provider.kind, settings.groupsHeader == nil else { return nil }
+            return .provider(provider.name)
+        }
+        return !routes.contains { route in
+            route.behavior.consumers.contains { $0.hasPrefix("group:") }
+                && route.behavior.auth.allSatisfy(groupless.contains)
         }
     }
 }

@@ -1,3 +1,4 @@
+import HTTP
 import Model
 import Posix
 
@@ -5,12 +6,18 @@ extension SchemaFieldGroup where Value == JWTSettings {
     /// The configuration keys of an auth provider of type `jwt`.
     static let jwt = SchemaFieldGroup(
         issuer, audiences, keys, algorithms, leeway, claims, claimHeaders, consumerClaim, groupsClaim, groupSeparators,
+        tokenTypes, tokenCookie, tokenQuery, forwardToken, tls,
         make: {
-            issuer, audiences, keys, algorithms, leeway, conditions, headers, consumerClaim, groupsClaim, separators in
-            JWTSettings(
-                issuer: issuer, audiences: audiences, keys: keys, algorithms: algorithms, leeway: leeway,
-                conditions: conditions, headers: headers, consumerClaim: consumerClaim, groupsClaim: groupsClaim,
-                groupSeparators: separators)
+            issuer, audiences, keys, algorithms, leeway, conditions, headers, consumerClaim, groupsClaim, separators,
+            types, cookie, query, forwardsToken, authority in
+            var settings = JWTSettings(
+                issuer: issuer, audiences: audiences,
+                keys: keys ?? .url(OIDCProviderMetadata.location(of: issuer ?? "")), algorithms: algorithms,
+                leeway: leeway, conditions: conditions, headers: headers, consumerClaim: consumerClaim,
+                groupsClaim: groupsClaim, groupSeparators: separators)
+            (settings.types, settings.tokenCookie, settings.tokenQuery) = (types, cookie, query)
+            (settings.forwardsToken, settings.authority) = (forwardsToken, authority)
+            return settings
         })
 
     private static var issuer: SchemaField<String?> {
@@ -25,11 +32,49 @@ extension SchemaFieldGroup where Value == JWTSettings {
         ).example("[\"shop\"]")
     }
 
-    private static var keys: SchemaField<JWTSettings.KeySource> {
-        .required(
-            "keys", .tokenKeys,
-            "Keys that verify token signatures: the URL or path of a JWK set, or an inline JWK set or PEM public key."
-        ).example("\"https://id.example.org/jwks.json\"")
+    private static var keys: SchemaField<JWTSettings.KeySource?> {
+        .optional(
+            "keys", Schema<JWTSettings.KeySource>.tokenKeys,
+            "Keys that verify token signatures: a JWK set, or public keys or certificates in PEM, given as a URL, as a "
+                + "path or inline. Default: the keys that the discovery document of issuer names."
+        ).optional(since: .third).required(unless: "issuer").example("\"https://id.example.org/jwks.json\"")
+    }
+
+    private static var tokenTypes: SchemaField<[String]> {
+        .optional(
+            "tokenTypes", .array(of: .claimText.distinct(), count: 0...16), default: [],
+            "The typ in the token's header must be one of these. Default: any type."
+        ).since(.third).example("[\"at+jwt\"]")
+    }
+
+    private static var tokenCookie: SchemaField<String?> {
+        .optional(
+            "tokenCookie", Schema<String>.credentialName(of: "a cookie", { ASCIICharacterSet.token.contains($0) }),
+            "Cookie that carries the token if the request has no bearer token."
+        ).since(.third).example("\"access_token\"")
+    }
+
+    private static var tokenQuery: SchemaField<String?> {
+        .optional(
+            "tokenQuery",
+            Schema<String>.credentialName(of: "a query parameter", { ASCIICharacterSet.unreserved.contains($0) }),
+            "Query parameter that carries the token if the request has no bearer token. The access log hides its value."
+        ).since(.third).example("\"access_token\"")
+    }
+
+    private static var forwardToken: SchemaField<Bool> {
+        .optional("forwardToken", .boolean, default: false, "Leave the verified token in the request to the backend.")
+            .since(.third)
+    }
+
+    static var tls: SchemaField<String?> {
+        let authority = SchemaField<String>.required(
+            "authority", .absolutePath,
+            "PEM file with the CA certificates that verify the issuer. Must exist on every node.")
+        return .optional(
+            "tls", Schema<String>.object(authority, make: { $0 }),
+            "TLS settings for connections to the issuer. Default: trust the system's CA certificates."
+        ).since(.third).example("{ authority: \"/etc/gwnode/id-ca.pem\" }")
     }
 
     private static var algorithms: SchemaField<[JWTAlgorithm]> {
@@ -39,40 +84,40 @@ extension SchemaFieldGroup where Value == JWTSettings {
             "Accepted signature algorithms. The HS algorithms use a shared secret and must be listed explicitly.")
     }
 
-    private static var leeway: SchemaField<Nanoseconds> {
+    static var leeway: SchemaField<Nanoseconds> {
         .optional(
             "leeway", .duration(from: .zero, to: .seconds(600)), default: .seconds(60),
             "Clock skew to tolerate when checking the exp and nbf claims.")
     }
 
-    private static var claims: SchemaField<[JWTSettings.ClaimCondition]> {
+    static var claims: SchemaField<[JWTSettings.ClaimCondition]> {
         .optional(
             "claims", .claimConditions, default: [],
             "Claims that a token must have, each mapped to its required value or an array of allowed values."
         ).example("{ email_verified: true, scope: \"orders\" }")
     }
 
-    private static var claimHeaders: SchemaField<[JWTSettings.ClaimHeader]> {
+    static var claimHeaders: SchemaField<[JWTSettings.ClaimHeader]> {
         .optional(
             "claimHeaders", .claimHeaders, default: [],
             "Headers to send to backends, each mapped to the claim that supplies its value."
         ).example("{ \"X-Email\": \"email\" }")
     }
 
-    private static var consumerClaim: SchemaField<String> {
+    static var consumerClaim: SchemaField<String> {
         .optional(
             "consumerClaim", .claimText, default: "sub",
             "Claim that identifies the consumer. The consumer's name is PROVIDER/VALUE, such as accounts/anna.")
     }
 
-    private static var groupsClaim: SchemaField<String?> {
+    static var groupsClaim: SchemaField<String?> {
         .optional(
             "groupsClaim", Schema<String>.claimText, "Claim that lists the consumer's groups. Default: no groups."
         )
         .example("\"groups\"")
     }
 
-    private static var groupSeparators: SchemaField<String?> {
+    static var groupSeparators: SchemaField<String?> {
         .optional(
             "groupSeparators", Schema<String>.claimText,
             "Characters that separate groups if the groups claim is a string. Default: a string is one group, "
@@ -82,6 +127,16 @@ extension SchemaFieldGroup where Value == JWTSettings {
 }
 
 extension Schema where Value == String {
+    fileprivate static func credentialName(of kind: String, _ allows: @escaping @Sendable (UInt8) -> Bool) -> Schema {
+        let expected = "the name of \(kind), such as \"access_token\""
+        return text(expected) { text throws(SchemaValueError) in
+            guard 1...128 ~= text.utf8.count, text.utf8.allSatisfy(allows) else {
+                throw SchemaValueError(message: "\(quoted(text)) is not allowed here", hint: "use \(expected)")
+            }
+            return text
+        }
+    }
+
     /// The schema of a JWT claim's name or value.
     static var claimText: Schema {
         let expected = "a string of 1 to 256 bytes"
@@ -96,6 +151,23 @@ extension Schema where Value == String {
 
 extension Schema where Value == JWTSettings.KeySource {
     fileprivate static var tokenKeys: Schema {
+        let source = keySource
+        return Schema(source.shape, write: source.write) { node, reader in
+            let keys = source.read(node, &reader)
+            if case .url(let url)? = keys, HTTPURL(url) == nil {
+                reader.warn(
+                    at: node.offset, "not a valid URL, so every token is refused",
+                    "use a URL such as \"https://id.example.org/jwks.json\"")
+            }
+            if case .inline(let text)? = keys, let document = try? JWTKeyDocument(Array(text.utf8)) {
+                if document.needsThirdLevel { reader.requireLevel(.third) }
+                if let defect = document.defect { reader.warn(at: node.offset, "\(defect)", "list the keys in use") }
+            }
+            return keys
+        }
+    }
+
+    private static var keySource: Schema {
         text("a URL, a path, a JWK set, or a public key in PEM", write: { _ in "\"…\"" }) {
             text throws(SchemaValueError) in
             if text.hasPrefix("https://") || text.hasPrefix("http://") {
@@ -113,7 +185,13 @@ extension Schema where Value == JWTSettings.KeySource {
                 }
                 return .file(text)
             }
-            do throws(JWTVerificationKeyError) { _ = try JWTVerificationKeySet(reading: Array(text.utf8)) } catch {
+            do throws(JWTVerificationKeyError) {
+                let document = try JWTKeyDocument(Array(text.utf8))
+                // Releases ignored `key_ops`, so a file that has only such keys gets a warning.
+                if document.keys.all.isEmpty, !document.hasKeyForOtherOperations, let defect = document.defect {
+                    throw defect
+                }
+            } catch {
                 throw SchemaValueError(message: "\(error)", hint: "use a JWK set, or a public key in PEM")
             }
             return .inline(text)
@@ -151,5 +229,25 @@ extension Schema where Value == [JWTSettings.ClaimHeader] {
                 try checkHeaderName(name, isAllowed: HeaderEdits.isUsableForIdentity)
             }
         ).map(write: { _ in "{}" }) { $0.map { JWTSettings.ClaimHeader(name: $0.key, claim: $0.value) } }
+    }
+}
+
+extension JSON5Value {
+    /// The value as the strings with which claims are compared: one for a scalar, and one for each scalar in an array.
+    fileprivate var claimStrings: [String] {
+        if case .array(let elements) = content {
+            elements.compactMap(\.claimString)
+        } else {
+            [claimString].compactMap(\.self)
+        }
+    }
+
+    private var claimString: String? {
+        switch content {
+        case .string(let text): text
+        case .number(let number): number.integer.map { String($0) } ?? number.literal
+        case .boolean(let value): "\(value)"
+        case .null, .array, .object: nil
+        }
     }
 }

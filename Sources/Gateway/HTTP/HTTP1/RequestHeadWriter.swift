@@ -114,9 +114,9 @@ public enum RequestHeadWriter {
         } else {
             output.write(head.path, of: source)
         }
-        if head.hasQuery {
+        if head.hasQuery, edits.query?.isEmpty != true {
             output.write(edits.pathHasQuery ? UInt8(ascii: "&") : .questionMark)
-            output.write(head.query, of: source)
+            output.write(edits.query ?? UnsafeRawBufferPointer(rebasing: source[head.query.range]))
         }
         output.write(" HTTP/1.1\r\n")
     }

@@ -37,6 +37,8 @@ public struct RequestHeadEdits: @unchecked Sendable {
     public var pathPrefix = UnsafeRawBufferPointer.empty
     /// Whether `pathPrefix` ends with a query, to which the client's query is appended.
     public var pathHasQuery = false
+    /// The query that replaces the client's, without the question mark.
+    public var query: UnsafeRawBufferPointer?
     /// The Host value to send to the backend, or empty to keep the host that the client requested.
     public var host = UnsafeRawBufferPointer.empty
 

@@ -36,7 +36,8 @@ public final class MemoryArena {
     public func copy<Value>(_ value: Value) -> UnsafePointer<Value> { copy([value]).baseAddress! }
 
     public func copy(_ text: String) -> UnsafeRawBufferPointer {
-        if let interned = internedStrings[text] { return interned }
+        // Strings with different bytes can be equal.
+        if let interned = internedStrings[text], interned.elementsEqual(text.utf8) { return interned }
         let copy = UnsafeRawBufferPointer(copy(Array(text.utf8)))
         internedStrings[text] = copy
         return copy

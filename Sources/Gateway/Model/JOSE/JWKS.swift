@@ -56,7 +56,6 @@ extension JWTVerificationKeySet {
             if algorithm == nil, key.algorithm != nil { continue }
             keys.append(try JWTVerificationKey(publicKey: key.publicKey, id: key.id, algorithm: algorithm))
         }
-        guard !keys.isEmpty else { throw JWTVerificationKeyError("there is no key that can verify signatures") }
         self.init(keys)
     }
 }

@@ -8,6 +8,8 @@ package struct JWT: Sendable {
     package let algorithm: JWTAlgorithm
     /// The `kid` header parameter, which names the signing key.
     package let keyID: String?
+    /// The `typ` header parameter.
+    package let type: String?
     package let claims: JWTClaims
     package let signingInput: [UInt8]
     package let signature: [UInt8]
@@ -17,77 +19,110 @@ package struct JWT: Sendable {
     package init?(_ text: some Collection<UInt8>) {
         guard text.count <= Self.maxLength else { return nil }
         let parts = text.split(separator: UInt8(ascii: "."), maxSplits: 3, omittingEmptySubsequences: false)
-        guard parts.count == 3, let header = Self.decodeObject(parts[0]), let claims = Self.decodeObject(parts[1]),
-            case .string(let name)? = header.member("alg")?.value.content,
-            let algorithm = JWTAlgorithm(rawValue: name), header.member("crit") == nil,
+        guard parts.count == 3, let header = Self.decode(parts[0]),
+            let claims = Self.decode(parts[1]).flatMap({ JWTClaims($0) }),
+            let name = header["alg"]?.string, let algorithm = JWTAlgorithm(rawValue: name), header["crit"] == nil,
             let signature = Base64.url.decode(parts[2])
         else { return nil }
         self.algorithm = algorithm
-        if case .string(let id)? = header.member("kid")?.value.content { keyID = id } else { keyID = nil }
-        self.claims = JWTClaims(claims)
+        keyID = header["kid"]?.string
+        type = header["typ"]?.string
+        self.claims = claims
         signingInput = Array(parts[0]) + [UInt8(ascii: ".")] + Array(parts[1])
         self.signature = signature
     }
 
-    private static func decodeObject(_ text: some Collection<UInt8>) -> JSON5Value? {
-        guard let bytes = Base64.url.decode(text), let value = try? JSON5Parser.parse(bytes),
-            case .object = value.content
-        else { return nil }
-        return value
+    private static func decode(_ text: some Collection<UInt8>) -> StrictJSON? {
+        Base64.url.decode(text).flatMap { StrictJSON($0) }
     }
 }
 
 /// The claims set of a JWT (RFC 7519 section 4).
 package struct JWTClaims: Sendable {
-    private let object: JSON5Value
+    private let members: [[UInt8]: StrictJSON]
 
-    init(_ object: JSON5Value) { self.object = object }
+    /// Returns nil unless the value is an object.
+    package init?(_ value: StrictJSON) {
+        guard case .object(let members) = value else { return nil }
+        self.members = members
+    }
 
-    /// Returns a claim by name, or a nested claim by a dotted path such as `realm_access.roles`.
-    package subscript(name: String) -> JSON5Value? {
-        if let member = object.member(name) { return member.value }
-        var value = object
-        for part in name.split(separator: ".", omittingEmptySubsequences: false) {
-            guard let member = value.member(String(part)) else { return nil }
-            value = member.value
+    private init(members: [[UInt8]: StrictJSON]) { self.members = members }
+
+    /// Returns these claims, and those of `other` that they lack.
+    package func supplemented(by other: JWTClaims) -> JWTClaims {
+        JWTClaims(members: members.merging(other.members) { own, _ in own })
+    }
+
+    /// Returns a claim by name, or a nested claim by a dotted path such as `realm_access.roles`. Names may contain dots
+    /// themselves, so the longest name is tried first at each level.
+    package subscript(name: String) -> StrictJSON? { Self.find(Array(name.utf8)[...], in: members) }
+
+    private static func find(_ path: ArraySlice<UInt8>, in members: [[UInt8]: StrictJSON]) -> StrictJSON? {
+        if let value = members[Array(path)] { return value }
+        for dot in path.indices.reversed() where path[dot] == UInt8(ascii: ".") {
+            guard case .object(let inner)? = members[Array(path[..<dot])] else { continue }
+            if let value = find(path[(dot + 1)...], in: inner) { return value }
         }
-        return value
+        return nil
     }
 
     /// Returns a time claim in seconds since the Unix epoch, or nil if it is missing or not a finite number.
     package func numericDate(_ name: String) -> Double? {
-        if case .number(let number)? = self[name]?.content, number.value.isFinite { number.value } else { nil }
+        guard case .number(let literal)? = self[name], let seconds = Double(literal) else { return nil }
+        return seconds.isFinite ? seconds : nil
     }
 
-    /// Returns the value of a scalar claim, or the elements of an array claim, as strings.
-    package func strings(_ name: String) -> [String] { self[name]?.claimStrings ?? [] }
+    /// Returns the value of a scalar claim, or the scalar elements of an array claim, as strings.
+    package func strings(_ name: String) -> [String] {
+        if case .array(let elements)? = self[name] { return elements.compactMap(\.scalarText) }
+        return self[name]?.scalarText.map { [$0] } ?? []
+    }
 
     /// Returns the elements of a claim that is either an array or one string delimited by any of `separators`. Array
     /// elements are never split: a member of "former staff" is not in "staff".
     package func list(_ name: String, separatedBy separators: String) -> [String] {
-        if case .array? = self[name]?.content { return strings(name).filter { !$0.isEmpty } }
-        return strings(name).flatMap { $0.split { separators.contains($0) }.map(String.init) }
+        if case .array? = self[name] { return strings(name).filter { !$0.isEmpty } }
+        return strings(name).flatMap { $0.split(atAnyOf: separators) }
     }
 
-    /// Returns the characters that conventionally separate the elements of a claim. Only `scope` has any (RFC 8693
-    /// section 4.2); Microsoft Entra ID calls that claim `scp`.
-    package static func defaultSeparators(of name: String) -> String { name == "scope" || name == "scp" ? " ," : "" }
+    /// Returns a claim as the value of a header: scalars are joined by commas, and anything with an object is JSON.
+    package func headerValue(_ name: String) -> String {
+        switch self[name] {
+        case .object(let members)?: StrictJSON.object(members).text
+        case .array(let elements)? where elements.contains(where: \.isObject): StrictJSON.array(elements).text
+        case _: strings(name).joined(separator: ",")
+        }
+    }
+
+    /// Whether the claim lists OAuth scopes (RFC 8693 section 4.2). Microsoft Entra ID calls that claim `scp`.
+    package static func isScope(_ name: String) -> Bool { name == "scope" || name == "scp" }
+
+    /// Returns the characters that conventionally separate the elements of a claim.
+    package static func defaultSeparators(of name: String) -> String { isScope(name) ? " ," : "" }
 }
 
-extension JSON5Value {
-    /// The value as strings, for comparing and forwarding claims: one for a scalar, one for each scalar in an array,
-    /// and none for an object or null.
-    package var claimStrings: [String] {
-        switch content {
-        case .string(let text): [text]
-        case .number(let number): [number.integer.map { String($0) } ?? number.literal]
-        case .boolean(let value): [value ? "true" : "false"]
-        case .array(let elements):
-            elements.flatMap { element in
-                if case .array = element.content { return [String]() }
-                return element.claimStrings
-            }
-        case .null, .object: []
+extension StrictJSON {
+    fileprivate var isObject: Bool {
+        if case .object = self { true } else { false }
+    }
+
+    fileprivate var scalarText: String? {
+        switch self {
+        case .string(let text): return text
+        case .boolean: return text
+        case .number(let literal):
+            // `1.0` and `1e3` are integers too, as far as a `Double` is exact.
+            let integer = Int(literal) ?? Double(literal).flatMap { abs($0) <= 0x1p53 ? Int(exactly: $0) : nil }
+            return integer.map { String($0) } ?? literal
+        case .null, .array, .object: return nil
         }
+    }
+}
+
+extension String {
+    /// Splits at code points, because a combining mark after a separator would hide it from a split by characters.
+    package func split(atAnyOf separators: String) -> [String] {
+        unicodeScalars.split { separators.unicodeScalars.contains($0) }.map { String($0) }
     }
 }

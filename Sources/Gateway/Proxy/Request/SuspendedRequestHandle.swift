@@ -31,7 +31,11 @@ package enum ForwardAuthVerdict: Sendable {
     /// The forward-auth server has not rejected the request: it has not been queried yet, or it has identified the
     /// client.
     case unknown
-    case unauthenticated, forbidden, unverifiable
+    /// The server wants credentials, and has not said how to get them.
+    case unauthenticated
+    /// The client gets this response, with the header lines that the server sent for it.
+    case decided(LocalResponse)
+    case unverifiable
 }
 
 /// The result of verifying a credential that a request presents.

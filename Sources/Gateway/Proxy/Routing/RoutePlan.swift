@@ -35,10 +35,13 @@ struct RoutePlan {
         static let bufferedRequests = Features(rawValue: 1 << 18)
         static let bufferedResponses = Features(rawValue: 1 << 19)
 
+        /// An auth server may set cookies in the client's response.
+        static let forwardAuth = Features(rawValue: 1 << 24)
+
         /// The route features that affect the request that is sent to the backend.
         static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache, .compression]
         static let affectingResponses: Features = [
-            .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache, .splitCookie,
+            .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache, .splitCookie, .forwardAuth,
         ]
         /// The route features that process the body of the backend's response.
         static let affectingBodies: Features = [.compression, .cache]
@@ -160,6 +163,7 @@ struct RoutePlan {
         access = compile(.access, if: !behavior.auth.isEmpty, needsVariables: { $0.forwardAuth != nil }) {
             RouteAuthRules(behavior, providers, issuers, forwardTarget: targets.forwardAuth, in: arena)
         }
+        if access?.pointee.forwardAuth != nil { features.insert(.forwardAuth) }
         compression = behavior.compression.flatMap { compression in
             compile(.compression, if: true) {
                 CompiledCompressionPolicy(compression, after: responseEditsPolicy, in: arena)

@@ -169,6 +169,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             let request = requests[RequestSlot(index)]
             request.pointee.replayBuffer.base?.deallocate()
             request.pointee.steps.variablesBuffer.base?.deallocate()
+            request.pointee.steps.authentication.responseLines.base?.deallocate()
             request.pointee.steps.authentication.token?.release()
             request.pointee.logEntry?.deallocate()
             if request.pointee.steps.hasFileContext { files.releaseContext(of: request) }

@@ -56,6 +56,7 @@ final class DataPlaneController {
     private var certificates: CertificateMonitor
     private var buffering: BufferingMonitor
     private let fileRoots: FileRootMonitor
+    private var authProviders: AuthProviderMonitor
     private let encryption: EncryptionKeyController
     private let secrets: SecretController
     private var managed: ACMECertificateStore
@@ -96,6 +97,7 @@ final class DataPlaneController {
         certificates = CertificateMonitor(node, dataPlane)
         buffering = BufferingMonitor(workers.bufferStorage, dataPlane.reportExtension)
         fileRoots = FileRootMonitor(workers, dataPlane.reportExtension)
+        authProviders = AuthProviderMonitor(workers, dataPlane.reportExtension)
         lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
     }
 
@@ -156,6 +158,7 @@ final class DataPlaneController {
         purge(view.state.cachePurges)
         refreshCertificates()
         fileRoots.update()
+        authProviders.update()
         retryListeners()
         buffering.update()
         let cachePeersChanged = adopt(cachePeers.nodes(in: view))

@@ -47,6 +47,16 @@ package struct JWTSettings: Equatable, Sendable {
     /// The characters that separate groups when the groups claim is a single string. If nil, only scope claims are
     /// split.
     package var groupSeparators: String?
+    /// The accepted values of the `typ` header parameter. An empty list accepts any, and none.
+    package var types: [String] = []
+    /// The PEM file with the CA certificates that verify the issuer, or nil for the system's.
+    package var authority: String?
+    /// The cookie that may carry the token, besides `Authorization`.
+    package var tokenCookie: String?
+    /// The query parameter that may carry the token, besides `Authorization`.
+    package var tokenQuery: String?
+    /// Whether backends receive the verified token.
+    package var forwardsToken = false
 
     package init(
         issuer: String? = nil, audiences: [String] = [], keys: KeySource, algorithms: [JWTAlgorithm] = .asymmetric,

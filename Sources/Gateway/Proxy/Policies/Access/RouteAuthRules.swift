@@ -1,7 +1,6 @@
 import HTTP
 import Model
 import Posix
-import Synchronization
 
 /// The authentication and authorization rules of a route: which credentials it accepts and which consumers may use it.
 struct RouteAuthRules {
@@ -19,13 +18,16 @@ struct RouteAuthRules {
     /// The names of additional header fields that carry API keys, as configured by the route's auth providers.
     private let customKeyFields: UnsafeBufferPointer<UnsafeRawBufferPointer>
     let acceptsPasswords: Bool
-    /// The route's JWT issuers. The references are unretained because the routing table keeps the issuers alive.
-    let issuers: UnsafeBufferPointer<Unmanaged<JWTIssuer>>
-    private let epochs: UnsafeBufferPointer<UnsafeMutablePointer<Atomic<UInt64>>>
+    let tokens: RouteTokenRules
+    let embeddedCredentials: EmbeddedCredentials
+    /// Whether the route accepts a credential in a header field, so that a request may carry a second one.
+    private let acceptsHeaderCredentials: Bool
     /// The external authentication server that decides if no other credential identifies the client.
     let forwardAuth: UnsafePointer<CompiledForwardAuth>?
     /// The complete `WWW-Authenticate` field lines for a 401 response.
     let challenge: UnsafeRawBufferPointer
+    /// The lines of `challenge` that remain if the forward-auth server sends its own.
+    let additionalChallenge: UnsafeRawBufferPointer
     /// The `WWW-Authenticate` field lines for a client that presented an invalid bearer token (RFC 6750 section 3).
     let invalidTokenChallenge: UnsafeRawBufferPointer
 
@@ -43,6 +45,9 @@ struct RouteAuthRules {
         acceptsAPIKeys = behavior.auth.contains(.key)
         acceptsPasswords = behavior.auth.contains(.basic)
         let routeProviders = providers.filter { behavior.auth.contains(.provider($0.name)) }
+        let identityHeaders =
+            AuthMethod.consumerHeaders + routeProviders.flatMap(\.identityHeaders)
+            + behavior.foreignIdentityHeaders(of: providers)
         var headers: [String] = []
         var forwardAuth: UnsafePointer<CompiledForwardAuth>?
         for provider in routeProviders {
@@ -51,49 +56,75 @@ struct RouteAuthRules {
             case .jwt: break
             case .forward(let settings):
                 forwardAuth = arena.copy(
-                    CompiledForwardAuth(settings, name: provider.name, target: forwardTarget, in: arena))
+                    CompiledForwardAuth(
+                        settings, name: provider.name, target: forwardTarget, identityHeaders: identityHeaders,
+                        in: arena))
             }
         }
         self.forwardAuth = forwardAuth
-        identityFields = FieldNameSet(
-            AuthMethod.consumerHeaders + routeProviders.flatMap(\.identityHeaders)
-                + behavior.foreignIdentityHeaders(of: providers),
-            in: arena)
+        identityFields = FieldNameSet(identityHeaders, in: arena)
         customKeyFields = arena.copy(headers.map { arena.copy($0) })
-        let routeIssuers = routeProviders.compactMap { issuers[$0.name] }
-        self.issuers = arena.copy(routeIssuers.map { Unmanaged.passUnretained($0) })
-        epochs = arena.copy(routeIssuers.map(\.epoch))
+        tokens = RouteTokenRules(routeProviders, issuers, in: arena)
+        embeddedCredentials = EmbeddedCredentials(
+            cookies: routeProviders.flatMap(\.credentialCookies),
+            parameters: routeProviders.flatMap(\.credentialParameters), in: arena)
+        acceptsHeaderCredentials = acceptsAPIKeys || acceptsPasswords || !headers.isEmpty || !tokens.providers.isEmpty
         var challenges = headers.map { "ApiKey realm=\"gwnode\", header=\"\($0)\"" }
         if acceptsPasswords { challenges.insert("Basic realm=\"gwnode\", charset=\"UTF-8\"", at: 0) }
-        let acceptsBearerTokens = acceptsAPIKeys || !routeIssuers.isEmpty || forwardAuth != nil
+        func lines(_ values: [String]) -> UnsafeRawBufferPointer {
+            arena.copy(values.map { "WWW-Authenticate: \($0)\r\n" }.joined())
+        }
         let bearer = "Bearer realm=\"gwnode\""
-        let lines = (acceptsBearerTokens ? [bearer] : []) + challenges
-        challenge = arena.copy(lines.map { "WWW-Authenticate: \($0)\r\n" }.joined())
-        let tokenLines = ["\(bearer), error=\"invalid_token\""] + challenges
-        invalidTokenChallenge = arena.copy(tokenLines.map { "WWW-Authenticate: \($0)\r\n" }.joined())
+        let own = (acceptsAPIKeys || !tokens.providers.isEmpty ? [bearer] : []) + challenges
+        additionalChallenge = lines(own)
+        challenge = lines(own.first != bearer && (forwardAuth != nil || own.isEmpty) ? [bearer] + own : own)
+        invalidTokenChallenge = lines(["\(bearer), error=\"invalid_token\""] + challenges)
     }
 
     /// The lowercase names of the header fields that may carry a credential.
     var credentialHeaders: [[UInt8]] {
-        ["authorization", "apikey", "x-api-key"].map { Array($0.utf8) } + customKeyFields.map { $0.map(\.lowercased) }
+        let names = ["authorization", "apikey", "x-api-key"] + (embeddedCredentials.usesCookies ? ["cookie"] : [])
+        return names.map { Array($0.utf8) } + customKeyFields.map { $0.map(\.lowercased) }
     }
 
-    /// Returns the request's bearer token and the index of the `Authorization` field that carries it.
-    func bearerToken(
-        in head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
-    ) -> (field: Int, text: UnsafeRawBufferPointer)? {
-        for index in 0..<head.fieldCount where source.equalsIgnoringCase(fields[index].name, "authorization") {
-            guard let text = source.credentials(in: fields[index].value, after: "bearer "),
-                1...JWT.maxLength ~= text.count
-            else { continue }
-            return (index, text)
+    /// Drops the header fields with further credentials for this route, after one has identified the consumer. Other
+    /// values of the same fields are forwarded, because they may be meant for the backend.
+    ///
+    /// - Parameters:
+    ///   - kept: The verified token that backends receive, or an empty buffer.
+    ///   - scratch: Memory for decoding a password.
+    func dropUnusedCredentials(
+        of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        among consumers: APIConsumerLookupTables, keeping kept: UnsafeRawBufferPointer,
+        using scratch: UnsafeMutableRawBufferPointer
+    ) {
+        guard acceptsHeaderCredentials else { return }
+        var hasAuthorization = false
+        var isAuthorizationUsed = false
+        for index in 0..<head.fieldCount {
+            let field = fields[index]
+            if source.equalsIgnoringCase(field.name, "authorization") {
+                let token = source.credentials(in: field.value, after: "bearer ")
+                if !kept.isEmpty, token?.equalsExactly(kept) == true { continue }
+                // A backend that receives verified tokens must not receive others.
+                if field.known == .dropped || isAuthorizationUsed || tokens.forwardsAnyToken {
+                    isAuthorizationUsed = true
+                    fields.drop(index)
+                    continue
+                }
+                hasAuthorization = true
+            }
+            guard field.known != .dropped, let key = key(in: field, source), 1...Self.maxKeyLength ~= key.count else {
+                continue
+            }
+            if consumers.consumer(withKey: key) != nil { fields.drop(index) }
         }
-        return nil
+        guard hasAuthorization, acceptsPasswords,
+            let presented = BasicCredentials(in: head, source, fields, decodedInto: scratch),
+            consumers.consumer(named: presented.name)?.pointee.passwordHash.isEmpty == false
+        else { return }
+        fields.drop(presented.fieldIndex)
     }
-
-    /// Whether `epoch` is the current key epoch of one of the route's JWT issuers. An issuer's epoch changes when it
-    /// withdraws a key, so a cached token verification is valid only if this is true.
-    func isCurrentEpoch(_ epoch: UInt64) -> Bool { epochs.contains { $0.pointee.load(ordering: .acquiring) == epoch } }
 
     /// Returns the consumer whose API key the request carries, or nil if there is none. Drops the header field with
     /// that key so that it is not forwarded.
@@ -136,15 +167,19 @@ struct RouteAuthRules {
             entry.equalsExactly(consumer.pointee.name) || consumer.pointee.groups.contains { entry.equalsExactly($0) }
         }
     }
+}
 
-    /// Adds the header fields that tell the backend which consumer has authenticated. Drops any such fields that the
-    /// client sent, in whatever spelling, so that it cannot forge an identity.
-    func addIdentityFields(
-        _ consumer: UnsafePointer<CompiledAPIConsumer>, of head: RequestHead, _ source: UnsafeRawBufferPointer,
-        _ fields: borrowing HeaderFieldTable, to edits: inout RequestHeadEdits
-    ) {
-        identityFields.drop(from: fields, count: head.fieldCount, of: source)
-        edits.lines.add(consumer.pointee.identityLines)
+extension AuthProvider {
+    /// The bytes with which the cookies start that carry this provider's credentials.
+    var credentialCookies: [String] {
+        switch kind {
+        case .key, .forward: []
+        case .jwt(let settings): settings.tokenCookie.map { ["\($0)="] } ?? []
+        }
+    }
+
+    fileprivate var credentialParameters: [String] {
+        if case .jwt(let settings) = kind, let name = settings.tokenQuery { ["\(name)="] } else { [] }
     }
 }
 
@@ -154,6 +189,6 @@ extension UnsafeRawBufferPointer {
     func credentials(in value: HeadByteRange, after scheme: StaticString) -> UnsafeRawBufferPointer? {
         let start = HeadByteRange(offset: value.start, count: Swift.min(Int(value.count), scheme.utf8CodeUnitCount))
         guard equalsIgnoringCase(start, scheme) else { return nil }
-        return UnsafeRawBufferPointer(rebasing: self[start.end..<value.end])
+        return UnsafeRawBufferPointer(rebasing: self[start.end..<value.end].drop { $0 == .space })
     }
 }

@@ -53,7 +53,10 @@ struct CompiledCachePolicy {
         credentialFields = FieldNameSet(credentials, in: arena)
         methodOverrideFields = FieldNameSet(
             ["x-http-method-override", "x-http-method", "x-method-override"], in: arena)
-        keyIncludesConsumer = keyNames.contains(where: credentials.contains)
+        let hasCookieCredential = providers.contains {
+            !$0.credentialCookies.isEmpty && route.behavior.auth.contains(.provider($0.name))
+        }
+        keyIncludesConsumer = keyNames.contains { credentials.contains($0) || hasCookieCredential && $0 == "cookie" }
         let added = route.behavior.requestHeaders.lines
         let clientVariables: [Template.Part] = [.variable(.client), .variable(.consumer), .variable(.requestId)]
         let clientLines = added.filter { $0.value.parts.contains(where: clientVariables.contains) }

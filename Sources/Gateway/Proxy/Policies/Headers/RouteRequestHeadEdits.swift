@@ -7,6 +7,8 @@ struct RouteRequestHeadEdits {
     let consumer: UnsafePointer<CompiledAPIConsumer>?
     /// The buffer into which the rewritten path and the route's header lines are written.
     let linesBuffer: UnsafeMutableRawBufferPointer
+    /// The verified token, if the backend receives it.
+    var forwardedToken = UnsafeRawBufferPointer.empty
 
     /// Applies the route's rewrite, header edits and identity fields to a request.
     ///
@@ -24,12 +26,23 @@ struct RouteRequestHeadEdits {
         }
         plan.pointee.requestHeaders?.pointee.apply(
             to: fields, count: head.fieldCount, of: source, variables, into: &output)
-        guard let count = output.count else { return nil }
-        edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[linesStart..<count]))
-        if let access = plan.pointee.access?.pointee, let consumer {
-            access.addIdentityFields(consumer, of: head, source, fields, to: &edits)
+        guard let access = plan.pointee.access, let consumer else {
+            edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[linesStart..<output.end]))
+            return output.count.map { UnsafeMutableRawBufferPointer(rebasing: linesBuffer[$0...]) }
         }
-        return UnsafeMutableRawBufferPointer(rebasing: linesBuffer[count...])
+        access.pointee.identityFields.drop(from: fields, count: head.fieldCount, of: source)
+        let embedded = access.pointee.embeddedCredentials
+        if embedded.usesCookies {
+            embedded.removeCookies(of: head, source, fields, keeping: forwardedToken, writingTo: &output)
+        }
+        let linesEnd = output.end
+        edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[linesStart..<linesEnd]))
+        edits.lines.add(consumer.pointee.identityLines)
+        if embedded.usesQuery, head.hasQuery {
+            embedded.write(query: source.bytes(in: head.query), keeping: forwardedToken, to: &output)
+            edits.query = UnsafeRawBufferPointer(rebasing: linesBuffer[linesEnd..<output.end])
+        }
+        return output.count.map { UnsafeMutableRawBufferPointer(rebasing: linesBuffer[$0...]) }
     }
 
     /// Whether the route's edits drop the client's header fields of this name. The result is not valid for `Host`.
@@ -43,6 +56,8 @@ struct RouteRequestHeadEdits {
     func mayAdd(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {
         plan.pointee.requestHeaders?.pointee.addedNames.contains(name, of: source) == true
             || isIdentity(name, of: source)
+            || plan.pointee.access?.pointee.embeddedCredentials.usesCookies == true
+                && source.equalsIgnoringCase(name, "cookie")
     }
 
     private func isIdentity(_ name: HeadByteRange, of source: UnsafeRawBufferPointer) -> Bool {

@@ -9,6 +9,7 @@ struct RequestRoutingExplainer {
     private let configuration: GatewayConfiguration
     private let client: IPAddress
     private let consumers: APIConsumerDirectory
+    private var forwardedToken = UnsafeRawBufferPointer.empty
     private let arena = MemoryArena()
 
     /// Prepares to trace how the gateway would handle `request`, for `gwnode explain`.
@@ -104,6 +105,9 @@ struct RequestRoutingExplainer {
             consumer = authenticate(request, access, route)
             guard let consumer else { return }
             variables.consumer = consumer.pointee.name
+            access.dropUnusedCredentials(
+                of: request.head, request.bytes, request.fields, among: consumers.index, keeping: forwardedToken,
+                using: UnsafeMutableRawBufferPointer(rebasing: buffer[Self.bufferSize...]))
         }
         for limit in limits where limit.keySource != .address { record(limit) }
         if let response = plan.responseSource { return record(response.pointee, request, plan, variables) }
@@ -152,16 +156,32 @@ struct RequestRoutingExplainer {
         _ request: SyntheticRequest, _ access: RouteAuthRules, _ route: Route
     ) -> UnsafePointer<CompiledAPIConsumer>? {
         let (head, source) = (request.head, request.bytes)
-        if let presented = access.bearerToken(in: head, source, request.fields), let token = JWT(presented.text) {
-            for provider in configuration.authProviders {
-                guard case .jwt(let settings) = provider.kind, route.behavior.auth.contains(.provider(provider.name))
-                else { continue }
-                do throws(JWTClaimError) {
-                    let identity = try settings.identity(of: token.claims, by: provider.name, at: .now())
-                    request.fields.drop(presented.field)
-                    record("authentication", "the token of \(identity.name), if its signature is valid")
-                    return authorize(arena.copy(CompiledAPIConsumer(identity, in: arena)), access)
-                } catch { record("authentication", "the token is not valid for \(provider.name): \(error)") }
+        let providers = configuration.authProviders.filter { route.behavior.auth.contains(.provider($0.name)) }
+        let issuers = providers.compactMap { if case .jwt(let settings) = $0.kind { ($0.name, settings) } else { nil } }
+        let bearer = RouteTokenRules.bearerToken(in: head, source, request.fields).flatMap {
+            $0.text.contains(.period) ? $0 : nil
+        }
+        var lacksScope = false
+        for ((name, settings), rules) in zip(issuers, access.tokens.providers) {
+            guard let text = bearer?.text ?? rules.embeddedToken(in: head, source, request.fields),
+                let token = JWT(text)
+            else { continue }
+            guard settings.accepts(type: token.type) else {
+                record("authentication", "the token is not valid for \(name): its `typ` is not in tokenTypes")
+                continue
+            }
+            do throws(JWTClaimError) {
+                let identity = try settings.identity(of: token.claims, by: name, at: .now())
+                if settings.forwardsToken {
+                    forwardedToken = text
+                } else if let bearer {
+                    request.fields.drop(bearer.field)
+                }
+                record("authentication", "the token of \(identity.name), if its signature is valid")
+                return authorize(arena.copy(CompiledAPIConsumer(identity, in: arena)), access)
+            } catch {
+                record("authentication", "the token is not valid for \(name): \(error)")
+                lacksScope = lacksScope || error.isAboutScope
             }
         }
         var (consumer, credential) = (
@@ -183,7 +203,7 @@ struct RequestRoutingExplainer {
         }
         guard let consumer else {
             record("authentication", "there are no valid credentials")
-            document.status = 401
+            document.status = lacksScope ? 403 : 401
             return nil
         }
         let name = String(decoding: consumer.pointee.name, as: UTF8.self)
@@ -273,7 +293,8 @@ struct RequestRoutingExplainer {
     ) -> [String]? {
         guard let backend = backend.flatMap({ BackendAddress($0) }) else { return nil }
         let route = RouteRequestHeadEdits(
-            plan: arena.copy(plan), variables: variables, consumer: consumer, linesBuffer: buffer)
+            plan: arena.copy(plan), variables: variables, consumer: consumer, linesBuffer: buffer,
+            forwardedToken: forwardedToken)
         let context = ForwardingContext(
             client: client, scheme: request.isSecure ? .https : .http, backend: backend.socketAddress)
         let result = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)

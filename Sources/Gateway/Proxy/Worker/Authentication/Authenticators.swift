@@ -31,8 +31,10 @@ struct AuthenticationContext {
 enum AuthenticationResult {
     enum Failure {
         case noCredentials, invalidToken
-        /// The forward-auth server denied the request with a 403.
-        case forbidden
+        /// The token of the route's JWT provider with this index lacks a scope.
+        case insufficientScope(provider: UInt8)
+        /// The response is decided, and its header lines are in `AuthenticationState.responseLines`.
+        case decided(LocalResponse)
         /// The credential cannot be checked, because the forward-auth server or the JWT issuer is unreachable, or too
         /// many checks are queued.
         case unverifiable
@@ -66,6 +68,8 @@ struct AuthenticationState {
     var consumer: UnsafePointer<CompiledAPIConsumer>?
     /// The verified token that owns `consumer`, if any. It is retained until the request ends.
     var token: Unmanaged<VerifiedToken>?
+    /// The header lines that authentication adds to the client's response, such as an auth server's `Set-Cookie`.
+    var responseLines = PooledBuffer.none
     /// The result of the password check for which the request was suspended.
     var passwordVerdict = CredentialVerdict.unknown
     var forwardAuthVerdict = ForwardAuthVerdict.unknown
@@ -76,6 +80,17 @@ struct AuthenticationState {
     var pendingIssuer: UInt8?
     /// Whether the keys of one of the route's token issuers could not be fetched.
     var hasIssuerFailed = false
+
+    /// The verified token if backends receive it, or else an empty buffer.
+    var forwardedToken: UnsafeRawBufferPointer {
+        token?._withUnsafeGuaranteedRef { $0.isForwarded ? $0.text : .empty } ?? .empty
+    }
+
+    /// Retains a verified token for the request, and returns its consumer.
+    mutating func accept(_ token: Unmanaged<VerifiedToken>) -> AuthenticationResult {
+        self.token = token.retain()
+        return .consumer(token._withUnsafeGuaranteedRef { $0.consumer })
+    }
 
     /// Records the result of the JWKS fetch or password check for which the request was suspended.
     mutating func record(_ verdict: CredentialVerdict) {

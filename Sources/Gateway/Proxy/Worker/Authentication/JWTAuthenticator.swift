@@ -3,75 +3,85 @@ import Model
 import Posix
 import Synchronization
 
-/// Authenticates requests by a JSON Web Token in `Authorization: Bearer`.
+/// Authenticates requests by a JSON Web Token in `Authorization: Bearer`, a cookie or the query.
 struct JWTAuthenticator: ~Copyable {
-    /// The longest time for which a verified token is trusted without verifying it again, in seconds.
-    private static let maxCacheSeconds = 300.0
 
     private let keys: JWKSFetcher
     private var verified = VerifiedTokenCache()
 
     init(keys: JWKSFetcher) { self.keys = keys }
 
-    /// Authenticates the request by its bearer JWT. An invalid token lets the next authenticator try, because it may be
-    /// meant for another service.
+    /// Authenticates the request by its JWT. An invalid token lets the next authenticator try, because it may be meant
+    /// for another service.
     mutating func authenticate(
         _ context: AuthenticationContext, _ state: inout AuthenticationState, _ fields: borrowing HeaderFieldTable
     ) -> AuthenticationResult {
-        guard !context.access.pointee.issuers.isEmpty,
-            let presented = context.access.pointee.bearerToken(in: context.parsed.head, context.parsed.bytes, fields)
-        else { return .notApplicable }
-        let result: AuthenticationResult
-        if let known = verified.find(presented.text, at: context.now),
-            context.access.pointee.isCurrentEpoch(known.epoch)
-        {
-            result = Self.accept(known.token, &state)
-        } else {
-            // Verify a bearer token only if it contains a period. A JWT always does, and a consumer's API key never
-            // does.
-            result = presented.text.contains(.period) ? verify(presented.text, context, &state) : .notApplicable
+        let providers = context.access.pointee.tokens.providers
+        if providers.isEmpty { return .notApplicable }
+        let (head, bytes) = (context.parsed.head, context.parsed.bytes)
+        // A JWT always contains a period, and a consumer's API key never does.
+        if let bearer = RouteTokenRules.bearerToken(in: head, bytes, fields), bearer.text.contains(.period) {
+            let result = check(bearer.text, with: providers.indices, context, &state)
+            if case .consumer = result, state.forwardedToken.isEmpty { fields.drop(bearer.field) }
+            return result
         }
-        if case .consumer = result { fields.drop(presented.field) }
+        var result = AuthenticationResult.notApplicable
+        for index in providers.indices {
+            guard let text = providers[index].embeddedToken(in: head, bytes, fields), !text.isEmpty else { continue }
+            result = result.or(check(text, with: index..<index + 1, context, &state))
+        }
         return result
     }
 
-    private static func accept(_ token: Unmanaged<VerifiedToken>, _ state: inout AuthenticationState)
-        -> AuthenticationResult
-    {
-        state.token = token.retain()
-        return .consumer(token._withUnsafeGuaranteedRef { $0.consumer })
+    /// - Parameter candidates: The indices of the route's JWT providers that accept a token in this place.
+    @inline(__always)
+    private mutating func check(
+        _ text: UnsafeRawBufferPointer, with candidates: Range<Int>, _ context: AuthenticationContext,
+        _ state: inout AuthenticationState
+    ) -> AuthenticationResult {
+        // An issuer's epoch changes when it withdraws a key, and no two issuers have the same.
+        if let known = verified.find(text, at: context.now),
+            context.access.pointee.tokens.providers[candidates].contains(where: {
+                $0.epoch?.pointee.load(ordering: .acquiring) == known.epoch
+            })
+        {
+            return state.accept(known.token)
+        }
+        return verify(text, with: candidates, context, &state)
     }
 
     /// Verifies a JWT that is not in this worker's token cache. This runs inline, as it costs less than a TLS
     /// handshake. The request is suspended only if an issuer may have new keys, for one issuer at a time.
     @inline(never)
     private mutating func verify(
-        _ text: UnsafeRawBufferPointer, _ context: AuthenticationContext, _ state: inout AuthenticationState
+        _ text: UnsafeRawBufferPointer, with candidates: Range<Int>, _ context: AuthenticationContext,
+        _ state: inout AuthenticationState
     ) -> AuthenticationResult {
         guard let token = JWT(text) else { return .declined(.invalidToken) }
-        let (time, issuers) = (WallTime.now(), context.access.pointee.issuers)
-        var issuerToRefresh: Int?
-        for (index, reference) in issuers.enumerated() {
-            let issuer = reference.takeUnretainedValue()
+        let (time, providers) = (WallTime.now(), context.access.pointee.tokens.providers)
+        var toRefresh: (index: Int, issuer: JWTIssuer)?
+        var failure: AuthenticationResult.Failure = state.hasIssuerFailed ? .unverifiable : .invalidToken
+        for index in candidates {
+            guard let issuer = providers[index].issuer?.takeUnretainedValue() else { continue }
             let epoch = issuer.epoch.pointee.load(ordering: .acquiring)
             switch issuer.verdict(on: token, at: time) {
             case .valid(let identity):
-                let entry = Unmanaged.passRetained(VerifiedToken(text, identity))
+                let entry = Unmanaged.passRetained(
+                    VerifiedToken(text, identity, isForwarded: providers[index].forwardsToken))
                 defer { entry.release() }
                 let secondsLeft =
                     identity.expiresAt + issuer.settings.leeway.seconds - Double(time.millisecondsSince1970) / 1000
-                let lifetime = Nanoseconds.milliseconds(UInt64(max(0, min(secondsLeft, Self.maxCacheSeconds)) * 1000))
-                verified.insert(entry, epoch: epoch, until: context.now + lifetime)
-                return Self.accept(entry, &state)
-            case .unknownKey: if issuerToRefresh == nil, index >= Int(state.issuersChecked) { issuerToRefresh = index }
+                verified.insert(
+                    entry, epoch: epoch, until: VerifiedTokenCache.expiry(in: secondsLeft, from: context.now))
+                return state.accept(entry)
+            case .unknownKey: if toRefresh == nil, index >= Int(state.issuersChecked) { toRefresh = (index, issuer) }
+            case .insufficientScope: failure = .insufficientScope(provider: UInt8(index))
             case .invalid: break
             }
         }
-        guard let issuerToRefresh else { return .declined(state.hasIssuerFailed ? .unverifiable : .invalidToken) }
-        guard keys.requestKeys(issuers[issuerToRefresh].takeUnretainedValue(), for: context.suspension) else {
-            return .declined(.unverifiable)
-        }
-        state.pendingIssuer = UInt8(issuerToRefresh)
+        guard let toRefresh else { return .declined(failure) }
+        guard keys.requestKeys(toRefresh.issuer, for: context.suspension) else { return .declined(.unverifiable) }
+        state.pendingIssuer = UInt8(toRefresh.index)
         return .pending
     }
 }

@@ -19,7 +19,14 @@ extension Worker where E: ~Copyable {
         case .consumer(let consumer):
             request.pointee.steps.authentication.consumer = consumer
             if let entry = request.pointee.logEntry { accessLog.recordConsumer(consumer.pointee.name, in: entry) }
-            return access.pointee.authorizes(consumer) ? .next : .respond(with: .consumerRefused)
+            guard access.pointee.authorizes(consumer) else { return .respond(with: .consumerRefused) }
+            access.pointee.dropUnusedCredentials(
+                of: parsed.head, parsed.bytes, fields, among: context.consumers,
+                keeping: request.pointee.steps.authentication.forwardedToken, using: scratch.lines)
+            // Claims can add more to the backend's head than the buffer has to spare.
+            let addedBytes = consumer.pointee.identityLines.count
+            if addedBytes > 1024 { scratch.growHead(for: parsed.head.byteCount + addedBytes) }
+            return .next
         case .pending: return .suspend(context.suspension)
         case .rejected(let failure), .declined(let failure): return reject(because: failure, context, request)
         }
@@ -46,7 +53,10 @@ extension Worker where E: ~Copyable {
             if let page = signInPage(for: context) { return redirect(to: page, status: 302, request) }
             return sendChallenge(context.access.pointee.challenge, request)
         case .invalidToken: return sendChallenge(context.access.pointee.invalidTokenChallenge, request)
-        case .forbidden: return .respond(with: .consumerRefused)
+        case .insufficientScope(let provider):
+            addResponseLines(context.access.pointee.tokens.providers[Int(provider)].scopeChallenge, to: request)
+            return .respond(with: .consumerRefused)
+        case .decided(let response): return .respond(with: response)
         case .unverifiable: return .respond(with: .authUnavailable)
         }
     }
@@ -59,6 +69,16 @@ extension Worker where E: ~Copyable {
             LocalResponseFormat.negotiate(inHead: context.parsed.bytes) == .html
         else { return nil }
         return page
+    }
+
+    /// Adds header lines to whatever response the client gets.
+    mutating func addResponseLines(_ lines: UnsafeRawBufferPointer, to request: UnsafeMutablePointer<Request>) {
+        if lines.isEmpty { return }
+        if request.pointee.steps.authentication.responseLines.base == nil {
+            request.pointee.steps.authentication.responseLines = buffers.acquire(copying: lines)
+        } else {
+            buffers.append(lines, to: &request.pointee.steps.authentication.responseLines)
+        }
     }
 
     private mutating func sendChallenge(_ challenge: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>)

@@ -15,9 +15,11 @@ extension Worker where E: ~Copyable {
         // The forward-auth server's address is only needed as the Host of the subrequest if the client's request names
         // no host.
         let server = table.pointee.targets[Int(forward.target)].backends.first?.address.socketAddress
+        // The subrequest states the request's target three times.
+        let targetBytes = variables.path.count + variables.query.count
+        if targetBytes > 1024 { scratch.growHead(for: context.parsed.head.byteCount + 2 * targetBytes) }
         let count = forward.writeSubrequest(
-            context.parsed.head, of: context.parsed.bytes, fields, variables, context.access.pointee.identityFields,
-            backend: server, into: scratch.head)
+            context.parsed.head, of: context.parsed.bytes, fields, variables, backend: server, into: scratch.head)
         guard let count,
             startSubrequest(
                 .forwardAuth(context.suspension), UnsafeRawBufferPointer(rebasing: scratch.head[..<count]),
@@ -30,17 +32,21 @@ extension Worker where E: ~Copyable {
     mutating func handleForwardAuthResponse(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for parent: SuspendedRequestHandle
     ) {
-        guard let forward = request(waitingAs: parent)?.pointee.plan?.pointee.access?.pointee.forwardAuth else {
-            return
-        }
-        switch head.traits.status {
-        case 200..<300:
-            let token = forward.pointee.identity(in: head, source, fields).map { VerifiedToken(.empty, $0) }
-            subrequests.schedule(.resume(parent, token == nil ? .unverifiable : .unknown, token))
-        case 300..<400, 401: subrequests.schedule(.resume(parent, .unauthenticated, nil))
-        case 403: subrequests.schedule(.resume(parent, .forbidden, nil))
-        case _: subrequests.schedule(.resume(parent, .unverifiable, nil))
-        }
+        guard let request = request(waitingAs: parent), let access = request.pointee.plan?.pointee.access,
+            let forward = access.pointee.forwardAuth
+        else { return }
+        let method = request.pointee.exchange.request.method
+        let client: CompiledForwardAuth.Client =
+            errorFormat(of: request) != .html ? .program : method == .get || method == .head ? .page : .form
+        var lines = HeadWriter(
+            UnsafeMutableRawBufferPointer(rebasing: scratch.lines[..<CompiledForwardAuth.maxClientBytes]))
+        let verdict = forward.pointee.verdict(of: head, source, fields, for: client, writingClientLinesTo: &lines)
+        if case .decided(.unauthenticated) = verdict { lines.write(access.pointee.additionalChallenge) }
+        guard let count = lines.count else { return subrequests.schedule(.resume(parent, .unverifiable, nil)) }
+        addResponseLines(UnsafeRawBufferPointer(rebasing: scratch.lines[..<count]), to: request)
+        guard case .unknown = verdict else { return subrequests.schedule(.resume(parent, verdict, nil)) }
+        let token = forward.pointee.identity(in: head, source, fields).map { VerifiedToken(.empty, $0) }
+        subrequests.schedule(.resume(parent, token == nil ? .unverifiable : .unknown, token))
     }
 
     /// Resumes a suspended request with the forward-auth server's verdict.
@@ -63,7 +69,7 @@ extension Worker where E: ~Copyable {
         return switch request.pointee.steps.authentication.forwardAuthVerdict {
         case .unknown: .notApplicable
         case .unauthenticated: .rejected(.noCredentials)
-        case .forbidden: .rejected(.forbidden)
+        case .decided(let response): .rejected(.decided(response))
         case .unverifiable: .rejected(.unverifiable)
         }
     }

@@ -95,7 +95,11 @@ extension Worker where E: ~Copyable {
         let rest = UnsafeMutableRawBufferPointer(rebasing: received[head.byteCount...])
         if request.pointee.body.isRead { engine.unread(slot, UnsafeRawBufferPointer(rest)) }
         if accessLog.isEnabled, plan?.pointee.features.contains(.skipsAccessLog) != true {
-            request.pointee.logEntry = accessLog.startEntry(head, of: bytes, fields, trace, now: now)
+            let entry = accessLog.startEntry(head, of: bytes, fields, trace, now: now)
+            request.pointee.logEntry = entry
+            if let embedded = plan?.pointee.access?.pointee.embeddedCredentials, embedded.usesQuery {
+                embedded.redact(requestLine: entry.pointee.text(entry.pointee.requestLine))
+            }
         }
         if let rejection { return respondWithoutBackend(rejection, parsed, request) }
         processRequest(parsed, request, plan, rest: rest)

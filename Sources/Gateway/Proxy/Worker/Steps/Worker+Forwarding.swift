@@ -22,7 +22,7 @@ extension Worker where E: ~Copyable {
     {
         RouteRequestHeadEdits(
             plan: plan, variables: request.pointee.variables, consumer: request.pointee.steps.authentication.consumer,
-            linesBuffer: scratch.lines)
+            linesBuffer: scratch.lines, forwardedToken: request.pointee.steps.authentication.forwardedToken)
     }
 
     /// Returns a view of the request's header fields as the backend will receive them. The view writes to `scratch.head`

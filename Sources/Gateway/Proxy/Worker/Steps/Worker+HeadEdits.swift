@@ -45,6 +45,7 @@ extension Worker where E: ~Copyable {
         }
         if plan.pointee.cache != nil, !replacedFields.contains(.cacheStatus) { writeCacheStatus(request, to: &output) }
         reverseRewrite(head, source, request, plan, into: &output)
+        output.write(request.pointee.steps.authentication.responseLines.bytes)
         if let variables {
             if let cors = plan.pointee.cors {
                 cors.pointee.drop(from: fields, count: count, of: source)
@@ -113,6 +114,7 @@ extension Worker where E: ~Copyable {
             output.write(request.pointee.requestID)
             output.write("\r\n")
         }
+        output.write(request.pointee.steps.authentication.responseLines.bytes)
         let idEnd = edits?.droppedNames.drop(fromLines: 0..<output.end, of: scratch.lines).upperBound ?? output.end
         output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: scratch.lines[idEnd...]))
         let (plan, variables) = (request.pointee.plan, request.pointee.variables)

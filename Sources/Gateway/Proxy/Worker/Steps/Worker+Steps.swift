@@ -78,6 +78,7 @@ extension Worker where E: ~Copyable {
     mutating func releaseStepState(_ request: UnsafeMutablePointer<Request>) {
         buffers.release(&request.pointee.steps.variablesBuffer)
         request.pointee.steps.authentication.token.take()?.release()
+        buffers.release(&request.pointee.steps.authentication.responseLines)
         if request.pointee.cacheStatus != .none { endCacheContext(request) }
         if request.pointee.steps.hasFileContext { files.end(request) }
         let key = request.pointee.steps.rateLimits.concurrencyKey

@@ -1,3 +1,4 @@
+import HTTP
 import Model
 import Posix
 
@@ -8,7 +9,6 @@ package struct AuthenticatedIdentity: Equatable, Sendable {
         /// The maximum number of groups of an authenticated client, which matches the most that Microsoft Entra ID puts
         /// into a JWT.
         package static let groups = 200
-        package static let headerBytes = 1024
     }
 
     /// The client's name, prefixed with the auth provider's name so that it cannot impersonate one of the cluster's own
@@ -27,6 +27,10 @@ package enum JWTClaimError: Error, Equatable, Sendable, CustomStringConvertible 
     case claimMismatch(String)
     case invalidConsumerClaim(String)
 
+    var isAboutScope: Bool {
+        if case .claimMismatch(let name) = self { JWTClaims.isScope(name) } else { false }
+    }
+
     package var description: String {
         switch self {
         case .wrongIssuer: "it is from a different issuer (`iss`)"
@@ -40,49 +44,75 @@ package enum JWTClaimError: Error, Equatable, Sendable, CustomStringConvertible 
     }
 }
 
+extension AuthenticatedIdentity {
+    /// Whether `text` can be forwarded unchanged as a header value. A backend would trim leading or trailing spaces and
+    /// see a different identity.
+    static func isValidHeaderValue(_ text: String, limit: Int = .max) -> Bool {
+        1...limit ~= text.utf8.count && text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7f }
+            && text.utf8.first != 0x20 && text.utf8.last != 0x20
+    }
+
+    static func usableGroups(among groups: [String]) -> [String] {
+        Array(groups.filter { isValidHeaderValue($0, limit: Limit.textBytes) }.prefix(Limit.groups))
+    }
+}
+
 extension JWTSettings {
+    /// Whether a token's `typ` is accepted. It is a media type, whose `application/` is optional (RFC 7515 section
+    /// 4.1.9).
+    package func accepts(type: String?) -> Bool {
+        func mediaType(_ text: String) -> [UInt8] {
+            (text.utf8.contains(.slash) ? text : "application/" + text).utf8.map(\.lowercased)
+        }
+        return types.isEmpty || type.map { types.map(mediaType).contains(mediaType($0)) } == true
+    }
+
     /// Validates a JWT's claims and returns the identity that they describe. The signature is not checked here.
     ///
     /// - Parameter provider: The name of the auth provider.
     package func identity(
         of claims: JWTClaims, by provider: String, at time: WallTime
     ) throws(JWTClaimError) -> AuthenticatedIdentity {
+        let expiresAt = try checkValidity(of: claims, at: time)
+        guard let consumer = claims.strings(consumerClaim).first,
+            AuthenticatedIdentity.isValidHeaderValue(consumer, limit: AuthenticatedIdentity.Limit.textBytes)
+        else { throw .invalidConsumerClaim(consumerClaim) }
+        // Scopes come last, because an error about them says that the token is otherwise valid.
+        let unmet = conditions.filter { !$0.isMet(by: claims) }.map(\.claim)
+        if let claim = unmet.first(where: { !JWTClaims.isScope($0) }) ?? unmet.first { throw .claimMismatch(claim) }
+        let groups =
+            groupsClaim.map { claims.list($0, separatedBy: groupSeparators ?? JWTClaims.defaultSeparators(of: $0)) }
+            ?? []
+        let lines = headers.map { header in
+            let value = claims.headerValue(header.claim)
+            return AuthenticatedIdentity.isValidHeaderValue(value) ? "\(header.name): \(value)\r\n" : ""
+        }
+        return AuthenticatedIdentity(
+            name: "\(provider)/\(consumer)", groups: AuthenticatedIdentity.usableGroups(among: groups),
+            headerLines: lines.joined(), expiresAt: expiresAt)
+    }
+
+    /// Checks the issuer, the audience and the times, and returns the time at which the token expires.
+    func checkValidity(of claims: JWTClaims, at time: WallTime) throws(JWTClaimError) -> Double {
         let now = Double(time.millisecondsSince1970) / 1000
-        if let issuer, claims.strings("iss") != [issuer] { throw .wrongIssuer }
+        if let issuer, !claims.strings("iss").elementsEqual([issuer], by: { $0.equalsExactly($1) }) {
+            throw .wrongIssuer
+        }
         guard let expiresAt = claims.numericDate("exp") else { throw .missingExpiration }
         if now >= expiresAt + leeway.seconds { throw .expired }
         if claims["nbf"] != nil, claims.numericDate("nbf").map({ now < $0 - leeway.seconds }) ?? true {
             throw .notYetValid
         }
-        if !audiences.isEmpty, Set(audiences).isDisjoint(with: claims.strings("aud")) { throw .wrongAudience }
-        for condition in conditions {
-            let separators = JWTClaims.defaultSeparators(of: condition.claim)
-            let values = claims.strings(condition.claim) + claims.list(condition.claim, separatedBy: separators)
-            if Set(condition.values).isDisjoint(with: values) { throw .claimMismatch(condition.claim) }
+        if !audiences.isEmpty, !claims.strings("aud").contains(where: audiences.containsExactly) {
+            throw .wrongAudience
         }
-        guard let consumer = claims.strings(consumerClaim).first,
-            Self.isValidHeaderValue(consumer, AuthenticatedIdentity.Limit.textBytes)
-        else { throw .invalidConsumerClaim(consumerClaim) }
-        let groups =
-            groupsClaim.map { claims.list($0, separatedBy: groupSeparators ?? JWTClaims.defaultSeparators(of: $0)) }
-            ?? []
-        let lines = headers.map { header in
-            let value = claims.strings(header.claim).joined(separator: ",")
-            return Self.isValidHeaderValue(value, AuthenticatedIdentity.Limit.headerBytes)
-                ? "\(header.name): \(value)\r\n" : ""
-        }
-        return AuthenticatedIdentity(
-            name: "\(provider)/\(consumer)",
-            groups: Array(
-                groups.filter { Self.isValidHeaderValue($0, AuthenticatedIdentity.Limit.textBytes) }.prefix(
-                    AuthenticatedIdentity.Limit.groups)),
-            headerLines: lines.joined(), expiresAt: expiresAt)
+        return expiresAt
     }
+}
 
-    /// Whether `text` can be forwarded unchanged as a header value. A backend would trim leading or trailing spaces and
-    /// see a different identity.
-    private static func isValidHeaderValue(_ text: String, _ limit: Int) -> Bool {
-        1...limit ~= text.utf8.count && text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7f }
-            && text.utf8.first != 0x20 && text.utf8.last != 0x20
+extension JWTSettings.ClaimCondition {
+    fileprivate func isMet(by claims: JWTClaims) -> Bool {
+        let elements = claims.list(claim, separatedBy: JWTClaims.defaultSeparators(of: claim))
+        return (claims.strings(claim) + elements).contains(where: values.containsExactly)
     }
 }

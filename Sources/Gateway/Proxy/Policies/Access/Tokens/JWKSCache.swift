@@ -1,6 +1,14 @@
 import Model
 import Posix
 
+/// A reason why the keys of an auth provider cannot be read or used.
+package struct JWKSFailure: Equatable, Sendable {
+    package var provider: String
+    package var reason: String
+    /// Whether there are still keys with which tokens are verified.
+    package var hasKeys: Bool
+}
+
 /// Holds the JWT verification keys that this node knows, by source, and passes updates to the issuers that use them.
 struct JWKSCache {
     private struct CachedKeys {
@@ -12,8 +20,8 @@ struct JWKSCache {
 
     private var issuers: [JWKSCoordinator.Source: [JWTIssuer]] = [:]
     private var cached: [JWKSCoordinator.Source: CachedKeys] = [:]
-    /// The JWKS files and URLs whose failure has been logged, so that each outage is logged only once.
-    private var failingSources: Set<JWKSCoordinator.Source> = []
+    /// What is wrong with each file or URL whose last read failed or had a defect.
+    private var failureReasons: [JWKSCoordinator.Source: String] = [:]
 
     /// The files and URLs from which JWT issuers get their keys. Keys that are inline in the gateway's configuration
     /// have no entry.
@@ -22,7 +30,7 @@ struct JWKSCache {
     mutating func setIssuers(_ current: [JWTIssuer]) {
         issuers = [:]
         for issuer in current { add(issuer) }
-        failingSources.formIntersection(sources)
+        failureReasons = failureReasons.filter { issuers[$0.key] != nil }
         // JWT keys that the cluster replicates can arrive before their issuer is configured on this node, so evict
         // unused key sets only when there are many.
         if cached.count > 2 * ReplicatedJWTIssuerKeys.Limit.issuers {
@@ -41,25 +49,48 @@ struct JWKSCache {
     }
 
     /// Parses and caches the JWT verification keys that were fetched from `source`, and passes them to the issuers that
-    /// use them.
+    /// use them. A well-formed document replaces the previous keys even if it has none, because they were withdrawn.
     ///
-    /// - Returns: False if the fetch failed or yielded no usable key. The previous keys then stay in use.
-    mutating func store(_ result: Result<[UInt8], JWTVerificationKeyError>, from source: JWKSCoordinator.Source) -> Bool
-    {
-        do throws(JWTVerificationKeyError) {
-            let keys = try JWTVerificationKeySet(reading: try result.get())
-            install(CachedKeys(keys: keys, shareable: JWKS(keys), fetchedAt: .now()), source)
-            if failingSources.remove(source) != nil {
-                Log.info("authentication: the keys of \(issuerName(source)) can be read again")
-            }
+    /// - Returns: False if the fetch failed or the document is malformed. The previous keys then stay in use.
+    mutating func store(_ result: Result<[UInt8], IssuerError>, from source: JWKSCoordinator.Source) -> Bool {
+        do {
+            let document = try JWTKeyDocument(try result.get())
+            install(CachedKeys(keys: document.keys, shareable: JWKS(document.keys), fetchedAt: .now()), source)
+            record(document.defect?.description, of: source)
             return true
         } catch {
-            if failingSources.insert(source).inserted {
-                Log.warning("authentication: the keys of \(issuerName(source)) cannot be read: \(error)")
-            }
+            record("\(error)", of: source)
             return false
         }
     }
+
+    /// Records what is wrong with a source, or nil if nothing is. Each outage is logged only once.
+    private mutating func record(_ reason: String?, of source: JWKSCoordinator.Source) {
+        if let reason, failureReasons[source] == nil {
+            Log.warning(
+                "authentication: the keys of \(issuerName(source)) cannot be read: \(reason)",
+                [.event("issuer-keys-failed"), .reason(reason)])
+        } else if reason == nil, failureReasons[source] != nil {
+            Log.info(
+                "authentication: the keys of \(issuerName(source)) can be read again", [.event("issuer-keys-recovered")]
+            )
+        }
+        failureReasons[source] = reason
+    }
+
+    mutating func forgetFailuresOfURLs() {
+        failureReasons = failureReasons.filter { if case .url = $0.key { false } else { true } }
+    }
+
+    func failures(at time: WallTime) -> [JWKSFailure] {
+        failureReasons.flatMap { source, reason in
+            (issuers[source] ?? []).map {
+                JWKSFailure(provider: $0.name, reason: reason, hasKeys: $0.keys(at: time)?.all.isEmpty == false)
+            }
+        }
+    }
+
+    func authority(of source: JWKSCoordinator.Source) -> String? { issuers[source]?.first?.settings.authority }
 
     /// Caches JWT verification keys that another node has fetched, and passes them to the issuers that use them.
     ///

@@ -1,4 +1,3 @@
-import HTTP
 import Model
 import Posix
 import Raft
@@ -9,7 +8,7 @@ package final class JWKSFetcher: Sendable {
     private enum Event: Sendable {
         case setIssuers([JWTIssuer])
         case requestKeys(JWTIssuer, SuspendedRequestHandle?)
-        case fetched(JWKSCoordinator.Source, Result<[UInt8], JWTVerificationKeyError>)
+        case fetched(JWKSCoordinator.Source, Result<[UInt8], IssuerError>)
         case setRole(JWKSCoordinator.Role)
         case message([UInt8], NodeID)
         case replicatedKeys(ReplicatedJWTIssuerKeys)
@@ -17,14 +16,13 @@ package final class JWKSFetcher: Sendable {
     }
 
     private static let mailboxCapacity = 8192
-    private static let maxJWKSBytes = 1 << 20
-    private static let client = HTTPClient(limits: HTTPClient.Limits(timeout: .seconds(10), maxBodyBytes: maxJWKSBytes))
 
     private let events: Mailbox<Event>
     private let thread = Lock<Posix.Thread?>(nil)
     /// Sends an encoded `JWKSMessage` to another node. It is nil until this node joins a cluster.
     private let sender = Lock<(@Sendable (_ message: [UInt8], _ node: NodeID) -> Void)?>(nil)
     private let shareableKeys = Lock<[String: ReplicatedJWTIssuerKeys.Entry]>([:])
+    private let currentFailures = Lock<[JWKSFailure]>([])
 
     init() throws(SystemError) { events = try Mailbox(capacity: Self.mailboxCapacity) }
 
@@ -70,6 +68,9 @@ package final class JWKSFetcher: Sendable {
     /// The key sets that this node has fetched and may share with other nodes, by JWKS URL.
     package var lastFetched: [String: ReplicatedJWTIssuerKeys.Entry] { shareableKeys.withLock { $0 } }
 
+    /// The issuers whose keys this node cannot read or use.
+    package var failures: [JWKSFailure] { currentFailures.withLock { $0 } }
+
     private func run(_ resume: (SuspendedRequestHandle, CredentialVerdict) -> Void) {
         var coordinator = JWKSCoordinator()
         var cache = JWKSCache()
@@ -92,7 +93,10 @@ package final class JWKSFetcher: Sendable {
                         shareableKeys.withLock { $0[url] = cache.shareable(source) }
                     }
                     coordinator.handleFetchResult(source, succeeded: succeeded, cache.shareable(source), at: now)
-                case .setRole(let role): coordinator.setRole(role)
+                case .setRole(let role):
+                    coordinator.setRole(role)
+                    // The leader fetches and reports from now on, so nothing here would end these failures.
+                    if case .follower = role { cache.forgetFailuresOfURLs() }
                 case .message(let bytes, let node):
                     do throws(BinaryDecodingError) {
                         coordinator.handle(try JWKSMessage(decoding: bytes), from: node, at: now)
@@ -108,12 +112,13 @@ package final class JWKSFetcher: Sendable {
             }
             for output in coordinator.advance(at: now) {
                 switch output {
-                case .fetch(let source): fetch(source)
+                case .fetch(let source): fetch(source, authority: cache.authority(of: source))
                 case .store(let source, let entry): _ = cache.store(entry, from: source)
                 case .send(let message, let node): sender.withLock { $0 }?(message.encoded(), node)
                 case .resume(let request, let verdict): resume(request, verdict)
                 }
             }
+            currentFailures.withLock { [failures = cache.failures(at: .now())] in $0 = failures }
         }
     }
 
@@ -125,29 +130,19 @@ package final class JWKSFetcher: Sendable {
         coordinator.recordReplicatedKeys(source, fetchedAt: .now() - age)
     }
 
-    private func fetch(_ source: JWKSCoordinator.Source) {
-        switch source {
-        case .inline: break
-        case .file(let path):
-            do throws(SystemError) {
-                events.post(.fetched(source, .success(try readFile(path, limit: Self.maxJWKSBytes))))
-            } catch { events.post(.fetched(source, .failure(JWTVerificationKeyError("\(error)")))) }
-        case .url(let text):
-            guard let address = HTTPURL(text) else {
-                events.post(.fetched(source, .failure(JWTVerificationKeyError("\(text) is not a URL"))))
-                return
+    private func fetch(_ source: JWKSCoordinator.Source, authority: String?) {
+        do throws(SystemError) {
+            switch source {
+            case .inline: break
+            case .file(let path):
+                events.post(.fetched(source, .success(try readFile(path, limit: IssuerClient.maxBodyBytes))))
+            case .url(let url):
+                let thread = try Posix.Thread(name: "issuer", stackBytes: 512 << 10) { [events] in
+                    let client = IssuerClient(authority: authority)
+                    events.post(.fetched(source, Result { () throws(IssuerError) in try client.keys(at: url) }))
+                }
+                thread.detach()
             }
-            Self.client.sendAsync(HTTPClientRequest(.get, address, fields: [("Accept", "application/json")])) {
-                [events] response in
-                let result: Result<[UInt8], JWTVerificationKeyError> =
-                    switch response {
-                    case .success(let response) where response.status == 200: .success(response.body)
-                    case .success(let response):
-                        .failure(JWTVerificationKeyError("\(text) returned \(response.status)"))
-                    case .failure(let failure): .failure(JWTVerificationKeyError("\(text): \(failure)"))
-                    }
-                events.post(.fetched(source, result))
-            }
-        }
+        } catch { events.post(.fetched(source, .failure(IssuerError("\(error)")))) }
     }
 }

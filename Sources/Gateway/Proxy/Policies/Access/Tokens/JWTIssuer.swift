@@ -7,6 +7,8 @@ package final class JWTIssuer: @unchecked Sendable {
     package enum Verdict: Sendable {
         case valid(AuthenticatedIdentity)
         case invalid
+        /// The token is valid but for its scope.
+        case insufficientScope
         /// No known key verifies the token, but the issuer may have published new keys since the last fetch.
         case unknownKey
     }
@@ -29,8 +31,8 @@ package final class JWTIssuer: @unchecked Sendable {
         self.settings = settings
         epoch = .allocate(capacity: 1)
         epoch.initialize(to: Atomic(.random(in: 1 ... .max)))
-        if case .inline(let text) = settings.keys, let keys = try? JWTVerificationKeySet(reading: Array(text.utf8)) {
-            setKeys(keys, fetchedAt: .now())
+        if case .inline(let text) = settings.keys, let document = try? JWTKeyDocument(Array(text.utf8)) {
+            setKeys(document.keys, fetchedAt: .now())
         }
     }
 
@@ -50,19 +52,24 @@ package final class JWTIssuer: @unchecked Sendable {
 
     /// Returns the JWT issuer's current verification keys, or nil if there are none or those fetched from a URL have
     /// expired.
-    private func keys(at time: WallTime) -> JWTVerificationKeySet? {
+    func keys(at time: WallTime) -> JWTVerificationKeySet? {
         let state = state.withLock { $0 }
         guard case .url = settings.keys else { return state.keys }
         return time < state.fetchedAt + ReplicatedJWTIssuerKeys.lifetime ? state.keys : nil
     }
 
     package func verdict(on token: JWT, at time: WallTime) -> Verdict {
-        guard settings.algorithms.contains(token.algorithm),
-            let identity = try? settings.identity(of: token.claims, by: name, at: time)
-        else { return .invalid }
+        guard settings.algorithms.contains(token.algorithm), settings.accepts(type: token.type) else { return .invalid }
+        let verdictIfSigned: Verdict
+        do throws(JWTClaimError) {
+            verdictIfSigned = .valid(try settings.identity(of: token.claims, by: name, at: time))
+        } catch {
+            guard error.isAboutScope else { return .invalid }
+            verdictIfSigned = .insufficientScope
+        }
         guard let keys = keys(at: time) else { return .unknownKey }
         if keys.verify(token.signature, of: token.signingInput, by: token.algorithm, keyID: token.keyID) {
-            return .valid(identity)
+            return verdictIfSigned
         }
         if case .inline = settings.keys { return .invalid }
         return token.keyID.map { keys.hasKey(named: $0) } == true ? .invalid : .unknownKey

@@ -6,8 +6,11 @@ final class VerifiedToken {
     private let arena = MemoryArena(blockSize: 512)
     let text: UnsafeRawBufferPointer
     let consumer: UnsafePointer<CompiledAPIConsumer>
+    /// Whether backends receive the token.
+    let isForwarded: Bool
 
-    init(_ text: UnsafeRawBufferPointer, _ identity: AuthenticatedIdentity) {
+    init(_ text: UnsafeRawBufferPointer, _ identity: AuthenticatedIdentity, isForwarded: Bool = false) {
+        self.isForwarded = isForwarded
         self.text = UnsafeRawBufferPointer(arena.copy(Array(text)))
         consumer = arena.copy(CompiledAPIConsumer(identity, in: arena))
     }
@@ -29,6 +32,8 @@ struct VerifiedTokenCache: ~Copyable {
         var token: Unmanaged<VerifiedToken>?
     }
 
+    /// The longest time for which a token is trusted without verifying it again, in seconds.
+    private static let maxSeconds = 300.0
     private static let capacity = 4096
     /// The associativity of the cache: the number of entries in which a given token can be stored.
     private static let ways = 4
@@ -45,6 +50,11 @@ struct VerifiedTokenCache: ~Copyable {
     deinit {
         for entry in entries { entry.token?.release() }
         entries.deallocate()
+    }
+
+    /// Returns the time until which a token may be cached that is valid for `seconds` more.
+    static func expiry(in seconds: Double, from now: Instant) -> Instant {
+        now + .milliseconds(UInt64(max(0, min(seconds, maxSeconds)) * 1000))
     }
 
     @inline(__always)
@@ -79,6 +89,8 @@ struct VerifiedTokenCache: ~Copyable {
         for index in first..<first + Self.ways where entries[index].expiresAt < entries[oldest].expiresAt {
             oldest = index
         }
+        // An entry for the same token from an earlier epoch would hide the new one.
+        for index in first..<first + Self.ways where entries[index].hash == hash { oldest = index }
         evict(oldest)
         entries[oldest] = Entry(hash: hash, epoch: epoch, expiresAt: expiresAt, token: token.retain())
         bytes += text.count

@@ -1,0 +1,171 @@
+import COpenSSL
+import HTTP
+
+/// The keys that an issuer publishes or an operator provides: a JWK Set (RFC 7517 section 5), a single JWK, public keys
+/// or certificates in PEM, or an object that maps key IDs to certificates, as Google has.
+///
+/// A certificate only supplies its key. Trust comes from where the document was read.
+package struct JWTKeyDocument: Sendable {
+    /// Whether a key is in a form that nodes below feature level 3 skip.
+    package private(set) var needsThirdLevel = false
+    /// Whether a key was skipped because of its `key_ops`, which nodes below feature level 3 ignore.
+    package private(set) var hasKeyForOtherOperations = false
+    private var usable: [JWTVerificationKey] = []
+    private var firstError: JWTVerificationKeyError?
+    private var hasTooManyKeys = false
+
+    package var keys: JWTVerificationKeySet { JWTVerificationKeySet(usable) }
+
+    /// The reason why a well-formed document cannot verify all of its issuer's tokens.
+    package var defect: JWTVerificationKeyError? {
+        if usable.isEmpty { return firstError ?? JWTVerificationKeyError("there is no key that can verify signatures") }
+        let limit = JWTVerificationKeySet.maxKeys
+        return hasTooManyKeys ? JWTVerificationKeyError("only the first \(limit) keys are used") : nil
+    }
+
+    /// Skips invalid keys and those of other types or uses, so the result may have no key at all.
+    package init(_ text: [UInt8]) throws(JWTVerificationKeyError) {
+        if text.first(where: { $0 > 0x20 }) == UInt8(ascii: "-") {
+            addKeys(inPEM: text, id: nil)
+            // PEM has no empty form, so this is rather a file that is being written.
+            if usable.isEmpty, let defect { throw defect }
+            return
+        }
+        let value: JSON5Value
+        do throws(JSON5SyntaxError) { value = try JSON5Parser.parse(text) } catch {
+            // The parser's message quotes the input, which may contain a secret key.
+            throw JWTVerificationKeyError("not a JWK set: invalid JSON at byte \(error.offset)")
+        }
+        if case .array(let elements)? = value.member("keys")?.value.content {
+            for element in elements { add { document throws(JWTVerificationKeyError) in try document.jwk(element) } }
+        } else if value.member("kty") != nil {
+            add { document throws(JWTVerificationKeyError) in try document.jwk(value) }
+        } else if case .object(let members) = value.content, !members.isEmpty,
+            members.allSatisfy({ $0.value.text?.hasPrefix("-----BEGIN ") == true })
+        {
+            needsThirdLevel = true
+            for member in members { addKeys(inPEM: Array((member.value.text ?? "").utf8), id: member.key) }
+        } else {
+            throw JWTVerificationKeyError("not a JWK set: it has no `keys` array")
+        }
+    }
+
+    private mutating func add(_ make: (inout Self) throws(JWTVerificationKeyError) -> JWTVerificationKey?) {
+        if hasTooManyKeys { return }
+        do throws(JWTVerificationKeyError) {
+            guard let key = try make(&self) else { return }
+            if usable.count == JWTVerificationKeySet.maxKeys { hasTooManyKeys = true } else { usable.append(key) }
+        } catch { firstError = firstError ?? error }
+    }
+
+    private mutating func addKeys(inPEM text: [UInt8], id: String?) {
+        let plain = Self.publicKeys(inPEM: text) { PEM_read_bio_PUBKEY($0, nil, nil, nil) }
+        let certified = Self.publicKeys(inPEM: text) { Self.takeKey(of: PEM_read_bio_X509($0, nil, nil, nil)) }
+        if !certified.isEmpty { needsThirdLevel = true }
+        for key in plain + certified {
+            add { _ throws(JWTVerificationKeyError) in try JWTVerificationKey(publicKey: key, id: id, algorithm: nil) }
+        }
+    }
+
+    /// Returns the DER encoding of each key that `readNext` finds, and of one beyond the limit to show that it was hit.
+    private static func publicKeys(inPEM text: [UInt8], _ readNext: (OpaquePointer) -> OpaquePointer?) -> [[UInt8]] {
+        text.withUnsafeBytes { text in
+            guard let source = BIO_new_mem_buf(text.baseAddress, Int32(text.count)) else { return [] }
+            defer {
+                BIO_free(source)
+                ERR_clear_error()
+            }
+            var keys: [[UInt8]] = []
+            while keys.count <= JWTVerificationKeySet.maxKeys, let key = readNext(source) {
+                defer { EVP_PKEY_free(key) }
+                keys.append(JWTVerificationKey.derEncoding(of: key))
+            }
+            return keys
+        }
+    }
+
+    /// Frees the certificate, and returns its public key, which the caller must free.
+    private static func takeKey(of certificate: OpaquePointer?) -> OpaquePointer? {
+        guard let certificate else { return nil }
+        defer { X509_free(certificate) }
+        return X509_get_pubkey(certificate)
+    }
+
+    /// Parses a JWK (RFC 7517 section 4). Returns nil if the key is not for signatures or has an unsupported type or
+    /// algorithm.
+    private mutating func jwk(_ key: JSON5Value) throws(JWTVerificationKeyError) -> JWTVerificationKey? {
+        if let use = key.text("use"), use != "sig" { return nil }
+        if case .array(let operations)? = key.member("key_ops")?.value.content,
+            !operations.contains(where: { $0.text == "verify" })
+        {
+            hasKeyForOtherOperations = true
+            return nil
+        }
+        let (id, algorithm) = (key.text("kid"), key.text("alg").flatMap { JWTAlgorithm(rawValue: $0) })
+        if algorithm == nil, key.text("alg") != nil { return nil }
+        if key.text("kty") == "oct" {
+            return try JWTVerificationKey(secret: try bytes("k", of: key), id: id, algorithm: algorithm)
+        }
+        let publicKey: [UInt8]?
+        if key.member("n") == nil, key.member("x") == nil, case .array(let chain)? = key.member("x5c")?.value.content {
+            needsThirdLevel = true
+            publicKey = chain.first?.text.flatMap(Self.decode).flatMap(Self.publicKey(ofCertificate:))
+        } else {
+            guard let parameters = try parameters(of: key) else { return nil }
+            // Go through DER, so that a JWK gets the same checks as a key from PEM or from another node.
+            publicKey = parameters.derEncoding()
+        }
+        guard let publicKey else { throw JWTVerificationKeyError("a public key is malformed") }
+        return try JWTVerificationKey(publicKey: publicKey, id: id, algorithm: algorithm)
+    }
+
+    private static func publicKey(ofCertificate der: [UInt8]) -> [UInt8]? {
+        defer { ERR_clear_error() }
+        let certificate = der.withUnsafeBufferPointer { bytes in
+            var start = bytes.baseAddress
+            return d2i_X509(nil, &start, bytes.count)
+        }
+        guard let key = takeKey(of: certificate) else { return nil }
+        defer { EVP_PKEY_free(key) }
+        return JWTVerificationKey.derEncoding(of: key)
+    }
+
+    private mutating func parameters(of key: JSON5Value) throws(JWTVerificationKeyError) -> PublicKeyParameters? {
+        switch key.text("kty") {
+        case "RSA": return .rsa(modulus: try bytes("n", of: key), exponent: try bytes("e", of: key))
+        case "EC":
+            let coordinateBytes = ["P-256": 32, "P-384": 48, "P-521": 66]
+            guard let curve = key.text("crv"), let length = coordinateBytes[curve] else { return nil }
+            let (x, y) = (try bytes("x", of: key), try bytes("y", of: key))
+            guard x.count == length, y.count == length else {
+                throw JWTVerificationKeyError("`x` or `y` of an EC key has the wrong length")
+            }
+            return .ellipticCurve(curve, x: x, y: y)
+        case "OKP":
+            guard let curve = key.text("crv"), curve == "Ed25519" || curve == "Ed448" else { return nil }
+            return .edwards(curve, key: try bytes("x", of: key))
+        case _: return nil
+        }
+    }
+
+    private mutating func bytes(_ name: String, of key: JSON5Value) throws(JWTVerificationKeyError) -> [UInt8] {
+        guard let text = key.text(name), let bytes = Self.decode(text), !bytes.isEmpty else {
+            throw JWTVerificationKeyError("a key has no valid `\(name)`")
+        }
+        if Base64.url.decode(text.utf8) == nil { needsThirdLevel = true }
+        return bytes
+    }
+
+    /// Decodes Base64 in either alphabet, with or without padding, because issuers do not all follow RFC 7518.
+    private static func decode(_ text: String) -> [UInt8]? {
+        Base64.standard.decode(text.utf8) ?? Base64.url.decode(text.utf8.prefix { $0 != UInt8(ascii: "=") })
+    }
+}
+
+extension JSON5Value {
+    fileprivate var text: String? {
+        if case .string(let text) = content { text } else { nil }
+    }
+
+    fileprivate func text(_ name: String) -> String? { member(name)?.value.text }
+}

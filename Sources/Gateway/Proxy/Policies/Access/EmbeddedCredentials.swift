@@ -1,0 +1,122 @@
+import Glibc
+import HTTP
+
+/// The `name=value` pairs of a `Cookie` field or a query, without surrounding whitespace.
+struct PairList: Sequence, IteratorProtocol {
+    private var rest: UnsafeRawBufferPointer
+    private let separator: UInt8
+
+    init(cookies: UnsafeRawBufferPointer) { (rest, separator) = (cookies, .semicolon) }
+    init(query: UnsafeRawBufferPointer) { (rest, separator) = (query, UInt8(ascii: "&")) }
+
+    mutating func next() -> UnsafeRawBufferPointer? {
+        guard let base = rest.baseAddress, !rest.isEmpty else { return nil }
+        // Tokens and sessions are hundreds of bytes long, which makes a bytewise search show in the cost of a request.
+        let count = memchr(base, Int32(separator), rest.count).map { UnsafeRawPointer($0) - base } ?? rest.count
+        var pair = rest[..<count].drop(while: \.isWhitespace)
+        while pair.last?.isWhitespace == true { pair.removeLast() }
+        rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(count + 1))
+        return UnsafeRawBufferPointer(rebasing: pair)
+    }
+
+    /// Returns the value of the first pair that starts with `prefix`, which is a name and an equals sign.
+    func value(after prefix: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        for pair in self { if let value = pair.removing(prefix: prefix) { return value } }
+        return nil
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Returns the bytes after `prefix`, or nil if the buffer does not start with it.
+    @inline(__always)
+    func removing(prefix: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        guard UnsafeRawBufferPointer(rebasing: self.prefix(prefix.count)).equalsExactly(prefix) else { return nil }
+        return UnsafeRawBufferPointer(rebasing: self[prefix.count...])
+    }
+
+    @inline(__always)
+    func bytes(in range: HeadByteRange) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(rebasing: self[range.range])
+    }
+}
+
+extension RequestHead {
+    /// Returns the value of the first cookie that starts with `prefix`, which is a name and an equals sign.
+    func cookie(
+        after prefix: UnsafeRawBufferPointer, in source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
+    ) -> UnsafeRawBufferPointer? {
+        for index in 0..<fieldCount where source.equalsIgnoringCase(fields[index].name, "cookie") {
+            if let value = PairList(cookies: source.bytes(in: fields[index].value)).value(after: prefix) {
+                return value
+            }
+        }
+        return nil
+    }
+}
+
+/// The cookies and query parameters in which a route accepts credentials, and which its backends do not receive. Each
+/// is given by the bytes with which its pair starts.
+struct EmbeddedCredentials {
+    private typealias Prefixes = UnsafeBufferPointer<UnsafeRawBufferPointer>
+
+    private let cookies: Prefixes
+    private let parameters: Prefixes
+
+    init(cookies: [String], parameters: [String], in arena: MemoryArena) {
+        self.cookies = arena.copy(cookies.map { arena.copy($0) })
+        self.parameters = arena.copy(parameters.map { arena.copy($0) })
+    }
+
+    var usesCookies: Bool { !cookies.isEmpty }
+    var usesQuery: Bool { !parameters.isEmpty }
+
+    /// Replaces each `Cookie` field by one without credentials.
+    ///
+    /// - Parameter kept: A verified token that backends receive, or an empty buffer.
+    func removeCookies(
+        of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        keeping kept: UnsafeRawBufferPointer, writingTo output: inout HeadWriter
+    ) {
+        for index in 0..<head.fieldCount
+        where fields[index].known != .dropped && source.equalsIgnoringCase(fields[index].name, "cookie") {
+            fields.drop(index)
+            var isFirst = true
+            for pair in PairList(cookies: source.bytes(in: fields[index].value))
+            where !pair.isEmpty && !Self.removes(pair, cookies, kept) {
+                if isFirst { output.write("Cookie: ") } else { output.write("; ") }
+                output.write(pair)
+                isFirst = false
+            }
+            if !isFirst { output.write("\r\n") }
+        }
+    }
+
+    /// Writes a query without its credentials.
+    func write(query: UnsafeRawBufferPointer, keeping kept: UnsafeRawBufferPointer, to output: inout HeadWriter) {
+        var isFirst = true
+        for pair in PairList(query: query) where !Self.removes(pair, parameters, kept) {
+            if !isFirst { output.write(UInt8(ascii: "&")) }
+            output.write(pair)
+            isFirst = false
+        }
+    }
+
+    /// Overwrites the credentials in the request line of an access log entry.
+    func redact(requestLine: UnsafeRawBufferPointer) {
+        guard let mark = requestLine.firstIndex(of: .questionMark) else { return }
+        let query = UnsafeRawBufferPointer(rebasing: requestLine[(mark + 1)...].prefix { $0 != .space })
+        for pair in PairList(query: query) {
+            for prefix in parameters {
+                guard let value = pair.removing(prefix: prefix) else { continue }
+                UnsafeMutableRawBufferPointer(mutating: value).initializeMemory(as: UInt8.self, repeating: 0x2a)
+            }
+        }
+    }
+
+    @inline(__always)
+    private static func removes(_ pair: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ kept: UnsafeRawBufferPointer)
+        -> Bool
+    {
+        prefixes.contains { pair.removing(prefix: $0).map { kept.isEmpty || !$0.equalsExactly(kept) } ?? false }
+    }
+}

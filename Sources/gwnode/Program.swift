@@ -156,6 +156,8 @@ package enum Program {
                 return try ConsumerCommands.revokeKey(client(access), name, key)
             case .setConsumerPassword(let access, let name):
                 return try ConsumerCommands.setPassword(client(access), name)
+            case .signOut(let access, let name, let isWholeProvider):
+                return try ConsumerCommands.signOut(client(access), name, isWholeProvider: isWholeProvider)
             case .removeConsumerPassword(let access, let name):
                 return try ConsumerCommands.removePassword(client(access), name)
             case .purgeCache(let access, let document):

@@ -96,16 +96,20 @@ extension GatewayConfiguration {
         message: "a route has several rate limits that set concurrent",
         hint: "keep only one of them"
     ).rule(
-        at: "routes", \.hasAtMostOneForwardProviderPerRoute,
-        message: "a route has several auth providers of the type \"forward\"",
+        at: "routes", \.hasAtMostOneSignInProviderPerRoute,
+        message: "a route has several auth providers of the type \"forward\" or \"oidc\"",
         hint: "keep only one of them"
+    ).rule(
+        at: "routes", \.restrictsSignInRoutes,
+        message: "a route with an \"oidc\" provider would admit everybody who has an account with the issuer",
+        hint: "set consumers on the route, or claims or allowAnyUser: true on the provider"
     ).rule(
         at: "upstreams", \.neverCombinesHedgingWithSticky,
         message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them"
     ).warning(
-        unless: \.hasGroupsForForwardAuthRoutes,
-        message: "a route lists a group in consumers, but its forward auth provider yields no groups",
-        hint: "set groupsHeader of the provider"
+        unless: \.hasGroupsForItsRoutes,
+        message: "a route lists a group in consumers, but its auth providers yield no groups",
+        hint: "set groupsClaim or groupsHeader of the provider"
     ).warning(
         unless: \.hasDistinctStickyCookies,
         message: "several sticky upstreams have the same cookie, so a browser that uses two of them loses its backends",

@@ -13,6 +13,7 @@ struct WorkerLauncher: Sendable {
     let accessLog: AccessLogQueue?
     let passwords: PasswordChecker
     let tokenKeys: JWKSFetcher
+    let signIn: SignInService
 
     func run<E: Engine & ~Copyable>(_ engine: E.Type, _ result: WorkerStartupResult) {
         // Block SIGPIPE. Unlike send(2), splice(2) has no flag that suppresses it for a closed socket.
@@ -25,7 +26,7 @@ struct WorkerLauncher: Sendable {
             let seed = UInt64.random(in: 0 ... .max)
             var worker = try Worker<E>(
                 handle: handle, allWorkers: allWorkers, options: options, table: table, admission: admission,
-                accessLog: accessLog, passwords: passwords, tokenKeys: tokenKeys, seed: seed)
+                accessLog: accessLog, passwords: passwords, tokenKeys: tokenKeys, signIn: signIn, seed: seed)
             result.complete(nil)
             worker.run()
             handle.hasExited.store(true, ordering: .releasing)

@@ -40,6 +40,7 @@ package final class WorkerPool: Sendable {
     private let connectionPublisher: ConnectionRebuildPublisher?
     private let passwords: PasswordChecker
     package let tokenKeys: JWKSFetcher
+    package let signIn: SignInService
     let state = Lock(State())
 
     /// Starts the worker threads, and returns once all of them have initialized.
@@ -55,6 +56,7 @@ package final class WorkerPool: Sendable {
         limiter = options.limiter
         passwords = try PasswordChecker()
         tokenKeys = try JWKSFetcher()
+        signIn = SignInService { [handles] in handles[$0.worker].post(.resume($0, .signIn($1))) }
         cache = options.cache
         bufferStorage = options.bufferStorage
         files = options.files
@@ -73,6 +75,7 @@ package final class WorkerPool: Sendable {
         try passwords.start(resumeWithVerdict)
         try tokenKeys.start(resumeWithVerdict)
         tokenKeys.setIssuers(table.issuers.values)
+        signIn.setProviders(table.authProviders)
         for (index, handle) in allWorkers.enumerated() {
             handle.oldestGeneration.store(table.generation, ordering: .relaxed)
             let processor = options.pinsWorkers ? Int32(index % processors) : nil
@@ -82,7 +85,8 @@ package final class WorkerPool: Sendable {
                 options: servesPeers ? options.forPeerCacheWorker : options.forClientWorker, table: table,
                 admission: servesPeers
                     ? ClientConnectionLimiter(limit: ConnectionLimits.peerCacheWorker.clients, seed: 0) : admission,
-                accessLog: servesPeers ? nil : accessLog?.queues[index], passwords: passwords, tokenKeys: tokenKeys)
+                accessLog: servesPeers ? nil : accessLog?.queues[index], passwords: passwords, tokenKeys: tokenKeys,
+                signIn: signIn)
             let startupResult = try WorkerStartupResult()
             let engine = servesPeers ? .epoll : engine
             let thread = try Thread(name: servesPeers ? "cache" : "\(options.threadName)-\(index)") {
@@ -107,6 +111,7 @@ package final class WorkerPool: Sendable {
     package func publish(_ table: RoutingTable) {
         precondition(table.workers >= workers.count, "the routing table needs counters for every worker")
         tokenKeys.setIssuers(table.issuers.values)
+        signIn.setProviders(table.authProviders)
         post(.publish(table))
         peerCacheWorker?.post(.publish(table))
     }

@@ -26,6 +26,7 @@ extension ClusterState {
         case .changeLoan(let change): apply(change)
         case .changeResolvedBackends(let change): apply(change)
         case .changeConsumer(let change): apply(change)
+        case .signOut(let change): apply(change)
         case .purgeCache(let change): apply(change)
         case .changeCertificates(let change): apply(change)
         case .changeSecrets(let change): apply(change)

@@ -33,6 +33,7 @@ package enum ClusterStateCommand: Equatable, Sendable {
     case changeLoan(VirtualIPLoanChange)
     case changeResolvedBackends(ResolvedBackendsChange)
     case changeConsumer(APIConsumerChange)
+    case signOut(SignOutChange)
     case purgeCache(CachePurgeChange)
     case changeCertificates(ACMEStateChange)
     case changeSecrets(SecretChange)

@@ -70,6 +70,7 @@ extension ClusterStateCommand {
     fileprivate var isDurableChange: Bool {
         switch self {
         case .changeSecrets: true
+        case .signOut: true
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,
             .rotateTicketKeys, .setStickySecret, .register, .deregister:
             true

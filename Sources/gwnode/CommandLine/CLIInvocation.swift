@@ -67,6 +67,7 @@ package enum CLIInvocation: Equatable, Sendable {
     case revokeConsumerKey(AdminClientOptions, String, key: String)
     case setConsumerPassword(AdminClientOptions, String)
     case removeConsumerPassword(AdminClientOptions, String)
+    case signOut(AdminClientOptions, String, isWholeProvider: Bool)
     case purgeCache(AdminClientOptions, CachePurgeDocument)
     case secrets(SecretInvocation)
     case saveSnapshot(AdminClientOptions, file: String, AdminServices.Consistency, passphraseFile: String? = nil)
@@ -135,6 +136,7 @@ package enum CLIInvocation: Equatable, Sendable {
         case .consumersAdd: .putConsumer(try access(parsed), parsed.operands[0], groups: parsed.list("--group"))
         case .consumersRemove: .removeConsumer(try access(parsed), parsed.operands[0])
         case .consumersKey: try consumerKey(parsed)
+        case .consumersSignOut: .signOut(try access(parsed), parsed.operands[0], isWholeProvider: parsed.has("--all"))
         case .consumersPassword:
             parsed.has("--remove")
                 ? .removeConsumerPassword(try access(parsed), parsed.operands[0])

@@ -32,7 +32,8 @@ extension CommandName {
             .encryptionKeyShow, .encryptionKeyRotate, .encryptionKeyImport:
             .secure
         case .certificatesInit, .certificatesIssue: .secure
-        case .consumersList, .consumersAdd, .consumersKey, .consumersPassword, .consumersRemove: .consumers
+        case .consumersList, .consumersAdd, .consumersKey, .consumersPassword, .consumersRemove, .consumersSignOut:
+            .consumers
         case .keysList, .keysGet, .keysPut, .keysDelete: .keys
         case .reference, .completions, .manual, .version, .help: .other
         }

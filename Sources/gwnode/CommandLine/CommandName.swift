@@ -42,6 +42,7 @@ package enum CommandName: String, CaseIterable, Sendable {
     case consumersAdd = "consumers add"
     case consumersKey = "consumers key"
     case consumersPassword = "consumers password"
+    case consumersSignOut = "consumers sign-out"
     case consumersRemove = "consumers remove"
     case cachePurge = "cache purge"
     case snapshotSave = "snapshot save"

@@ -32,6 +32,19 @@ extension CommandName {
             ("gwnode consumers key mobile --revoke gw_a1B2c3", "Revoke a key"),
         ])
 
+    static let consumersSignOutSyntax = CommandSyntax(
+        operands: "NAME", operandCount: 1...1,
+        options: accessOptions + [.flag("--all", "NAME is an auth provider: end all of its sessions.")],
+        summary: "Ends a person's OpenID Connect sessions.",
+        details: """
+            NAME is the consumer as the access log shows it: the auth provider, a slash and the value of its \
+            `consumerClaim`. To keep the person from signing in again, first disable their account at the issuer.
+            """,
+        examples: [
+            ("gwnode consumers sign-out staff/anna", "End the sessions of anna"),
+            ("gwnode consumers sign-out staff --all", "Make everybody sign in again"),
+        ])
+
     static let consumersPasswordSyntax = CommandSyntax(
         operands: "NAME", operandCount: 1...1,
         options: accessOptions + [.flag("--remove", "Remove the password.")],

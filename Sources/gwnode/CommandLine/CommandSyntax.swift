@@ -82,6 +82,7 @@ extension CommandName {
         case .consumersAdd: Self.consumersAddSyntax
         case .consumersKey: Self.consumersKeySyntax
         case .consumersPassword: Self.consumersPasswordSyntax
+        case .consumersSignOut: Self.consumersSignOutSyntax
         case .consumersRemove: Self.consumersRemoveSyntax
         case .cachePurge: Self.cachePurgeSyntax
         case .snapshotSave: Self.snapshotSaveSyntax

@@ -68,5 +68,17 @@ enum ConsumerCommands {
         return .success
     }
 
+    static func signOut(
+        _ client: ClusterAdminClient, _ name: String, isWholeProvider: Bool
+    ) throws(CommandError) -> ExitCode {
+        guard isWholeProvider || name.contains("/") else {
+            throw CommandError(.usage, printable("\(name) is not PROVIDER/NAME; to sign everybody out, add --all"))
+        }
+        let document = isWholeProvider ? SignOutDocument(provider: name) : SignOutDocument(consumer: name)
+        _ = try client.send(.post("/v1/sign-outs", MemberCommands.encoded(document)))
+        Terminal.write(printable("all sessions of \(name) have ended") + "\n")
+        return .success
+    }
+
     private static func path(of name: String) -> String { "/v1/consumers/\(PercentEncoding.encode(name))" }
 }

@@ -108,6 +108,7 @@ struct RequestGenerator {
         case .putKey: return [path + " <text:red>"]
         case .putConsumer: return [path + #" {"groups": ["<text:staff>"]}"#]
         case .removeConsumer: return [path.replacing("anna", with: "ben")]
+        case .signOut: return [path + #" {"consumer": "<text:staff>/<text:anna>"}"#]
         case .putConsumerPassword: return [path + #" {"password": "<text:short>"}"#]
         case .purgeCache:
             return [path + #" {"path": "http://<text:host>/<text:path>"}"#, path + #" {"tag": "<text:news>"}"#]

@@ -121,6 +121,10 @@ final class FakeNode: Sendable {
                 case .unchanged, .applied, .configured, .keyChanged: completion(.success(()))
                 }
             },
+            signOut: { change, completion in
+                _ = self.storage.withLock { $0.state.apply(.signOut(change)) }
+                completion(.success(()))
+            },
             purgeCache: { change, completion in
                 _ = self.storage.withLock { $0.state.apply(.purgeCache(change)) }
                 completion(.success(()))

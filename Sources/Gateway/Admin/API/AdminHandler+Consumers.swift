@@ -20,6 +20,12 @@ extension AdminHandler {
         }
     }
 
+    func signOut(_ subject: String, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void) {
+        services.signOut(SignOutChange(subject: subject, author: author, at: .now())) { result in
+            respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
+        }
+    }
+
     /// Hashes and stores a consumer's password. Hashing blocks the admin thread for about 25 ms, which is an acceptable
     /// delay for other API requests.
     func setPassword(

@@ -32,6 +32,7 @@ package struct AdminServices: Sendable {
     package var secrets: SecretServices
     package var registrations: RegistrationServices
     package var changeConsumer: @Sendable (APIConsumerChange, @escaping Completion<Void>) -> Void
+    package var signOut: @Sendable (SignOutChange, @escaping Completion<Void>) -> Void
     package var purgeCache: @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void
     /// Takes a backup of the complete replicated state.
     package var snapshot: @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void
@@ -101,6 +102,7 @@ package struct AdminServices: Sendable {
         upgrade: @escaping @Sendable (@escaping Completion<UpgradeDocument>) -> Void,
         keys: KeyValueServices, registrations: RegistrationServices,
         changeConsumer: @escaping @Sendable (APIConsumerChange, @escaping Completion<Void>) -> Void,
+        signOut: @escaping @Sendable (SignOutChange, @escaping Completion<Void>) -> Void,
         purgeCache: @escaping @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void,
         snapshot: @escaping @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void,
         secrets: SecretServices,
@@ -123,6 +125,7 @@ package struct AdminServices: Sendable {
         self.secrets = secrets
         self.registrations = registrations
         self.changeConsumer = changeConsumer
+        self.signOut = signOut
         self.purgeCache = purgeCache
         self.snapshot = snapshot
         self.flush = flush

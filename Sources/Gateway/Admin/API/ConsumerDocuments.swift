@@ -68,3 +68,19 @@ package struct NewKeyDocument: Codable, Sendable {
     /// The complete API key, which is revealed only in this response.
     package var key: String
 }
+
+/// The body of `POST /v1/sign-outs`, which has exactly one of its keys.
+package struct SignOutDocument: Codable, Equatable, Sendable, JSONSchemaAnnotated {
+    package var consumer: String?
+    package var provider: String?
+
+    package init(consumer: String) { self.consumer = consumer }
+    package init(provider: String) { self.provider = provider }
+
+    static var properties: [String: [String: JSONValue]] {
+        [
+            "consumer": ["description": "The person whose sessions end, as PROVIDER/NAME."],
+            "provider": ["description": "The auth provider all of whose sessions end, in place of consumer."],
+        ]
+    }
+}

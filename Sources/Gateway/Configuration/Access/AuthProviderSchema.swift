@@ -7,6 +7,7 @@ private enum AuthProviderType: String, CaseIterable {
     case key
     case jwt
     case forward
+    case oidc
 }
 
 extension SchemaField where Value == [AuthProvider] {
@@ -53,6 +54,12 @@ extension Schema where Value == AuthProvider {
             ).warning(
                 unless: \.restrictsDiscoveredTokens, message: "accepts the issuer's tokens for any other service too",
                 hint: "set audiences")
+        case .oidc:
+            object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .oidc) { name, settings in
+                AuthProvider(name: name, .oidc(settings))
+            }.rule(
+                at: "groupSeparators", \.hasGroupsForItsSeparators, message: "has no effect without groupsClaim",
+                hint: "set groupsClaim, or remove it")
         case .forward:
             object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .forward) { name, settings in
                 AuthProvider(name: name, .forward(settings))
@@ -75,7 +82,8 @@ extension Schema where Value == AuthProvider {
         .required(
             "type", .choice,
             "\"key\": consumer API keys in a custom header. \"jwt\": JSON Web Tokens, such as those of an OpenID "
-                + "Connect provider. \"forward\": ask an external auth server such as oauth2-proxy.")
+                + "Connect provider. \"forward\": ask an external auth server such as oauth2-proxy. "
+                + "\"oidc\": sign people in by OpenID Connect.")
     }
 }
 
@@ -83,6 +91,7 @@ extension AuthProvider {
     fileprivate var hasGroupsForItsSeparators: Bool {
         switch kind {
         case .key: true
+        case .oidc(let settings): settings.idToken.groupSeparators == nil || settings.idToken.groupsClaim != nil
         case .jwt(let settings): settings.groupSeparators == nil || settings.groupsClaim != nil
         case .forward(let settings): settings.groupSeparators == nil || settings.groupsHeader != nil
         }

@@ -77,10 +77,16 @@ extension HeaderEdits {
 }
 
 extension GatewayConfiguration {
-    /// Whether no route has more than one forward-auth provider. A request can wait for only one auth subrequest at a
-    /// time.
-    var hasAtMostOneForwardProviderPerRoute: Bool {
-        let names = Set(authProviders.compactMap { if case .forward = $0.kind { $0.name } else { nil } })
+    /// Whether no route has more than one provider of the type `forward` or `oidc`. A request can wait for only one
+    /// auth subrequest at a time, and a browser can be sent to only one sign-in page.
+    var hasAtMostOneSignInProviderPerRoute: Bool {
+        let names = Set(
+            authProviders.compactMap { provider -> String? in
+                switch provider.kind {
+                case .forward, .oidc: provider.name
+                case .key, .jwt: nil
+                }
+            })
         return routes.allSatisfy { route in
             route.behavior.auth.count { if case .provider(let name) = $0 { names.contains(name) } else { false } } <= 1
         }
@@ -88,12 +94,16 @@ extension GatewayConfiguration {
 }
 
 extension GatewayConfiguration {
-    /// False if a route admits a group, although its only way to authenticate is a server that reports no groups.
-    var hasGroupsForForwardAuthRoutes: Bool {
-        let groupless = authProviders.compactMap { provider -> AuthMethod? in
-            guard case .forward(let settings) = provider.kind, settings.groupsHeader == nil else { return nil }
-            return .provider(provider.name)
-        }
+    /// False if a route admits a group, although none of its ways to authenticate yields groups.
+    var hasGroupsForItsRoutes: Bool {
+        let groupless = authProviders.filter { provider in
+            switch provider.kind {
+            case .key: false
+            case .jwt(let settings): settings.groupsClaim == nil
+            case .oidc(let settings): settings.idToken.groupsClaim == nil
+            case .forward(let settings): settings.groupsHeader == nil
+            }
+        }.map { AuthMethod.provider($0.name) }
         return !routes.contains { route in
             route.behavior.consumers.contains { $0.hasPrefix("group:") }
                 && route.behavior.auth.allSatisfy(groupless.contains)

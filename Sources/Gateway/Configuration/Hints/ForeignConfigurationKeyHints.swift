@@ -56,7 +56,7 @@ enum ForeignConfigurationKeyHints {
         Entry(
             "forwardauth authrequest extauth extauthz authurl oauth oauth2 oidc openidconnect sso saml ldap "
                 + "ldapauth",
-            hint: "define authProviders with type \"forward\", and name the provider in the route's auth"),
+            hint: "define authProviders with type \"oidc\" or \"forward\", and name the provider in the route's auth"),
         Entry(
             "acl acls rbac roles groups users require satisfy",
             hint: "restrict a route with auth and consumers, or by address with allow and deny"),

@@ -24,6 +24,7 @@ public enum LocalResponse: Equatable, Sendable {
     case authUnavailable
     /// The consumer is authenticated but not allowed to use the route.
     case consumerRefused
+    case signIn(SignInResult)
     case rateLimited
     /// A CORS preflight came from an origin that the route does not allow.
     case originRefused
@@ -65,6 +66,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .httpsRedirect: 308
         case .redirected(let status), .directResponse(let status), .errorPage(let status): status
         case .file(let refusal): refusal.status
+        case .signIn(let result): result.status
         case .preflight: 204
         case .unauthenticated: 401
         case .addressRefused, .originRefused, .consumerRefused: 403
@@ -82,6 +84,7 @@ public enum LocalResponse: Equatable, Sendable {
     public var retryAfterSeconds: Int? {
         switch self {
         case .file(let refusal): refusal == .unavailable ? 1 : nil
+        case .signIn: nil
         case .queueFull, .queueTimeout, .authUnavailable, .bufferUnavailable: 1
         case .malformedRequest, .incompleteRequest, .requestTimeout, .noRoute, .maxForwardsReached, .tooManyConnections,
             .noBackend,
@@ -109,6 +112,7 @@ public enum LocalResponse: Equatable, Sendable {
         case .redirected: "this is at another address"
         case .directResponse: "the gateway answers this itself"
         case .file(let refusal): refusal.reason
+        case .signIn(let result): result.reason
         case .preflight: "pages of this origin may ask"
         case .errorPage: "the backend failed"
         case .addressRefused: "this client address may not ask for this"

@@ -71,6 +71,7 @@ extension LocalResponse {
         case .rateLimited: .rateLimited
         case .file(let refusal): refusal == .unavailable ? .fileUnavailable : nil
         case .unauthenticated: .unauthenticated
+        case .signIn(let result): result.failureReason
         case .consumerRefused: .consumerRefused
         case .authUnavailable: .unverifiable
         case .ambiguousRequest: .ambiguousRequest
@@ -95,7 +96,7 @@ extension LocalResponse {
 
     public var httpError: HTTPError? {
         switch self {
-        case .file: nil
+        case .file, .signIn: nil
         case .malformedRequest(let httpError), .malformedResponse(let httpError): httpError
         case .incompleteRequest, .requestTimeout, .noRoute, .tooManyConnections, .maxForwardsReached, .httpsRedirect,
             .redirected,

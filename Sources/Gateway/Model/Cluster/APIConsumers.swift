@@ -90,12 +90,14 @@ package enum APIConsumerChangeRefusal: Equatable, Sendable, CustomStringConverti
     case unknown(String)
     case unknownKey(String, id: String)
     case noPassword(String)
+    case unknownSignInProvider(String)
 
     package var description: String {
         switch self {
         case .unknown(let name): "there is no consumer \(name)"
         case .unknownKey(let name, let id): "\(name) has no key \(id)"
         case .noPassword(let name): "\(name) has no password"
+        case .unknownSignInProvider(let name): "there is no auth provider \(name) of the type \"oidc\""
         }
     }
 }

@@ -4,6 +4,9 @@ extension GatewayConfiguration {
         for index in routes.indices where routes[index].behavior.requestHeaders.refersToSecrets {
             routes[index].resolveSecrets(with: &resolver)
         }
+        for index in authProviders.indices where authProviders[index].oidc != nil {
+            authProviders[index].resolveSecrets(with: &resolver)
+        }
         for index in upstreams.indices {
             guard var text = upstreams[index].sticky?.secretReference else { continue }
             resolver.resolve(&text)

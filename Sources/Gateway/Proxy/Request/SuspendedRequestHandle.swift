@@ -20,6 +20,7 @@ package enum RequestResumeValue: Sendable {
     case rateLimit(RateLimitDecision)
     case credential(CredentialVerdict)
     case forwardAuth(ForwardAuthVerdict)
+    case signIn(SignInResponse)
     /// Another request's cache fill has ended, or the wait for it has timed out.
     case cacheFill
     /// The request's `FileContext` has the result of a lookup.

@@ -37,6 +37,7 @@ package final class RoutingTable: @unchecked Sendable {
     private let routeRuntimes: [RouteCountersOwner]
     private let limits: [String: RateLimitWithStats]
     let issuers: [String: JWTIssuer]
+    let authProviders: [AuthProvider]
     private let arena = MemoryArena()
     /// The number of workers for which counters are allocated.
     let workers: Int
@@ -109,6 +110,7 @@ package final class RoutingTable: @unchecked Sendable {
         registry.sweep(oldestAdopted: oldestAdopted)
         self.generation = generation
         self.consumers = consumers
+        authProviders = configuration.authProviders
         self.runtimes = runtimes
         self.upstreamRuntimes = upstreamRuntimes
         self.tlsClients = tlsClients

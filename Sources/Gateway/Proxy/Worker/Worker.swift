@@ -98,7 +98,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     init(
         handle: WorkerHandle, allWorkers: [WorkerHandle], options: DataPlaneOptions, table: RoutingTable,
         admission: ClientConnectionLimiter, accessLog: AccessLogQueue?, passwords: PasswordChecker,
-        tokenKeys: JWKSFetcher, seed: UInt64
+        tokenKeys: JWKSFetcher, signIn: SignInService, seed: UInt64
     ) throws(SystemError) {
         let limits = options.limits
         let clientSlots = limits.clients + limits.streams
@@ -133,7 +133,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
 
         requests = Slab(firstIndex: 0, capacity: requestSlots)
         subrequests = WorkerSubrequests(capacity: subrequestSlots)
-        authenticators = Authenticators(passwords: passwords, tokenKeys: tokenKeys)
+        authenticators = Authenticators(passwords: passwords, tokenKeys: tokenKeys, signIn: signIn)
         rateLimitStore = options.limiter.store
         cacheContexts = CacheContexts(capacity: requestSlots)
         files = WorkerFiles(options, capacity: requestSlots)

@@ -18,6 +18,7 @@ extension ClusterStateCommand {
     package var requiredLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
+        case .signOut: .third
         case .changeSecrets: .third
         case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeCertificates, .changeIssuerKeys:
             .second
@@ -74,6 +75,7 @@ extension ClusterStateCommand {
         case .changeLoan(let change): writer.write(Kind.changeLoan, change)
         case .changeResolvedBackends(let change): writer.write(Kind.changeResolvedBackends, change)
         case .changeConsumer(let change): writer.write(Kind.changeConsumer, change)
+        case .signOut(let change): writer.write(Kind.signOut, change)
         case .purgeCache(let change): writer.write(Kind.purgeCache, change)
         case .changeSecrets(let change): writer.write(Kind.changeSecrets, change)
         case .changeCertificates(let change): writer.write(Kind.changeCertificates, change)
@@ -123,6 +125,7 @@ extension ClusterStateCommand {
         case .changeLoan: self = .changeLoan(try reader.read())
         case .changeResolvedBackends: self = .changeResolvedBackends(try reader.read())
         case .changeConsumer: self = .changeConsumer(try reader.read())
+        case .signOut: self = .signOut(try reader.read())
         case .purgeCache: self = .purgeCache(try reader.read())
         case .changeSecrets: self = .changeSecrets(try reader.read())
         case .changeCertificates: self = .changeCertificates(try reader.read())
@@ -159,6 +162,7 @@ extension ClusterStateCommand {
         case setStickySecret = 19
         case changeResolvedBackends = 20
         case changeConsumer = 21
+        case signOut = 51
         case purgeCache = 40
         case changeCertificates = 30
         case changeSecrets = 90

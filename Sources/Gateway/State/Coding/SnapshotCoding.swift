@@ -18,6 +18,7 @@ extension FeatureLevel {
 private enum SnapshotSectionTag: UInt8 {
     case passwords = 1
     case cachePurges = 2
+    case signOuts = 51
     case certificates = 3
     case secrets = 90
     case issuerKeys = 4
@@ -55,7 +56,9 @@ extension ClusterState {
         let hasCertificates = certificates != ReplicatedACMEState()
         let hasSecrets = secrets != ReplicatedSecrets()
         let hasIssuerKeys = !issuerKeys.entries.isEmpty
-        let hasConsumers = hasPurges || hasCertificates || hasSecrets || hasIssuerKeys || !consumers.entries.isEmpty
+        let hasConsumers =
+            !signOuts.serials.isEmpty || hasPurges || hasCertificates || hasSecrets || hasIssuerKeys
+            || !consumers.entries.isEmpty
         let hasNames = hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(resolvedBackends) }
@@ -67,6 +70,10 @@ extension ClusterState {
         if hasPurges {
             writer.write(SnapshotSectionTag.cachePurges.rawValue)
             writer.write(cachePurges)
+        }
+        if !signOuts.serials.isEmpty {
+            writer.write(SnapshotSectionTag.signOuts.rawValue)
+            writer.write(signOuts)
         }
         if hasCertificates {
             writer.write(SnapshotSectionTag.certificates.rawValue)
@@ -137,6 +144,7 @@ extension ClusterState {
                 consumers.entries[entry.name]?.password = entry.password
             }
         case .cachePurges: cachePurges = try reader.read()
+        case .signOuts: signOuts = try reader.read()
         case .certificates: certificates = try reader.read()
         case .secrets: secrets = try reader.read()
         case .issuerKeys: issuerKeys = try reader.read()

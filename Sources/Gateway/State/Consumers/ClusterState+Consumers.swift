@@ -45,6 +45,7 @@ package enum ConsumerChangeKind: UInt8, Hashable, Sendable {
     case keyRemoved = 4
     case passwordSet = 5
     case passwordRemoved = 6
+    case signedOut = 7
 
     var text: String {
         switch self {
@@ -54,6 +55,7 @@ package enum ConsumerChangeKind: UInt8, Hashable, Sendable {
         case .keyRemoved: "had a key revoked"
         case .passwordSet: "had its password set"
         case .passwordRemoved: "had its password removed"
+        case .signedOut: "was signed out"
         }
     }
 }

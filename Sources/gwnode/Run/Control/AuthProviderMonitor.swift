@@ -18,12 +18,21 @@ struct AuthProviderMonitor {
 
     /// Call periodically.
     mutating func update() {
-        let problems = workers.tokenKeys.failures.map(Self.problem)
+        let problems =
+            workers.tokenKeys.failures.map(Self.problem) + workers.signIn.update(at: .now()).map(Self.problem)
         guard !problems.elementsEqual(reported, by: { $0.summary == $1.summary && $0.severity == $1.severity }) else {
             return
         }
         reported = problems
         report.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+    }
+
+    private static func problem(_ failure: (provider: String, reason: String)) -> ClusterProblem {
+        ClusterProblem(
+            subjectPrefix + failure.provider, .degraded,
+            summary: "sign-in with the auth provider \(failure.provider) fails: \(failure.reason)",
+            effect: "people who are signed in stay so, but others cannot sign in",
+            command: "journalctl -u gwnode -g sign-in", since: .now())
     }
 
     private static func problem(_ failure: JWKSFailure) -> ClusterProblem {

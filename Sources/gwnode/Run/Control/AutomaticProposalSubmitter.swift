@@ -62,7 +62,7 @@ extension ClusterStateCommand {
         case .decideScaling, .acknowledgeScaling: "a scaling decision"
         case .setBackendMode, .leaderElected, .virtualAddressesMoved, .describeMember, .changeMember, .cleanUpMembers,
             .transferLeadership, .register, .deregister, .expireRegistrations, .rotateTicketKeys, .setStickySecret,
-            .changeLoan, .changeConsumer, .purgeCache, .raiseLevel:
+            .changeLoan, .changeConsumer, .signOut, .purgeCache, .raiseLevel:
             "a change"
         }
     }

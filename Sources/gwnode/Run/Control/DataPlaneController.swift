@@ -138,6 +138,8 @@ final class DataPlaneController {
     func update() {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
+        workers.signIn.adopt(served.signOuts)
+        authProviders.update()
         encryption.update(view, derivesKeys: secrets.derivesKeys)
         if view.raft.hasQuorum { quorumDeadline = .zero }
         if Instant.now() < quorumDeadline { return }
@@ -158,7 +160,6 @@ final class DataPlaneController {
         purge(view.state.cachePurges)
         refreshCertificates()
         fileRoots.update()
-        authProviders.update()
         retryListeners()
         buffering.update()
         let cachePeersChanged = adopt(cachePeers.nodes(in: view))
@@ -286,7 +287,7 @@ final class DataPlaneController {
         let directory = consumers == servedConsumers ? nil : APIConsumerDirectory(consumers)
         servedConsumers = consumers
         let configuration = secrets.resolved(base).merged(with: servedSources).applying(stickySecret: servedSecret)
-            .withChallengeRoute(servedChallenge)
+            .withSignInRoutes.withChallengeRoute(servedChallenge)
         let tlsContexts = upstreamTLS.tlsContexts
         let targets = configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
         let checked = Set(targets.map(\.backend))

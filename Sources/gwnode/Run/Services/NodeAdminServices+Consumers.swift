@@ -7,7 +7,23 @@ import State
 extension NodeAdminServices {
     func changeConsumer(_ change: APIConsumerChange, _ completion: @escaping AdminServices.Completion<Void>) {
         let requiredLevel = FeatureLevelRequirement(level: .second, feature: "a consumer")
-        propose(.changeConsumer(change), needing: [requiredLevel], by: change.author) { result in
+        proposeConsumerCommand(.changeConsumer(change), needing: requiredLevel, by: change.author, completion)
+    }
+
+    func signOut(_ change: SignOutChange, _ completion: @escaping AdminServices.Completion<Void>) {
+        let providers = dataPlane.configuration?.authProviders ?? []
+        guard providers.contains(where: { $0.name == change.provider && $0.oidc != nil }) else {
+            return completion(.failure(.refused(.consumer(.unknownSignInProvider(change.provider)))))
+        }
+        let requiredLevel = FeatureLevelRequirement(level: .third, feature: "a sign-out")
+        proposeConsumerCommand(.signOut(change), needing: requiredLevel, by: change.author, completion)
+    }
+
+    private func proposeConsumerCommand(
+        _ command: ClusterStateCommand, needing level: FeatureLevelRequirement, by author: String,
+        _ completion: @escaping AdminServices.Completion<Void>
+    ) {
+        propose(command, needing: [level], by: author) { result in
             completion(
                 result.flatMap { outcome in
                     switch outcome {

@@ -68,7 +68,8 @@ struct NodeAdminServices: Sendable {
             apply: apply, setMode: setMode,
             changeMember: changeMember, transferLeadership: moveLeadership, upgrade: upgrades.requestUpgrade,
             keys: keyServices,
-            registrations: registrationServices, changeConsumer: changeConsumer, purgeCache: purgeCache,
+            registrations: registrationServices, changeConsumer: changeConsumer, signOut: signOut,
+            purgeCache: purgeCache,
             snapshot: snapshot, secrets: secretServices, flush: raft.flushProposals)
     }
 

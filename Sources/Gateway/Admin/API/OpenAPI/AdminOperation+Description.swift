@@ -87,6 +87,10 @@ extension AdminOperation {
             .consumerChange(
                 "Sets the password. Only its yescrypt hash is stored.", [.consumer],
                 body: .document(PasswordDocument.self))
+        case .signOut:
+            .consumerChange(
+                "Ends the OpenID Connect sessions of one person, or all sessions of a provider.", [],
+                body: .document(SignOutDocument.self))
         case .removeConsumerPassword: .consumerChange("Revokes the password immediately.", [.consumer])
         case .purgeCache:
             .init(

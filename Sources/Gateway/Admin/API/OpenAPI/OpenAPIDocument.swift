@@ -99,7 +99,7 @@ extension JSONSchemaDeriver {
         .init("Backends", BackendsDocument.self), .init("BackendMode", BackendModeDocument.self),
         .init("BackendWeight", BackendWeightDocument.self), .init("Consumer", ConsumerDocument.self),
         .init("NewKey", NewKeyDocument.self), .init("Password", PasswordDocument.self),
-        .init("Consumers", ConsumersDocument.self),
+        .init("Consumers", ConsumersDocument.self), .init("SignOut", SignOutDocument.self),
         .init("CachePurge", CachePurgeDocument.self), .init("Events", EventsDocument.self),
         .init("Explanation", ExplanationDocument.self), .init("Health", HealthDocument.self),
         .init("History", HistoryDocument.self), .init("KeyRevision", KeyRevisionDocument.self),

@@ -16,6 +16,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     case listKeys, getKey, putKey, deleteKey
     case listConsumers, putConsumer, removeConsumer, makeConsumerKey, removeConsumerKey, putConsumerPassword,
         removeConsumerPassword
+    case signOut
     case purgeCache
 
     package var endpoint: AdminRouteTemplate {
@@ -73,6 +74,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .makeConsumerKey: .init(.post, "/v1/consumers/{consumer}/keys")
         case .removeConsumerKey: .init(.delete, "/v1/consumers/{consumer}/keys/{id}")
         case .putConsumerPassword: .init(.put, "/v1/consumers/{consumer}/password")
+        case .signOut: .init(.post, "/v1/sign-outs")
         case .removeConsumerPassword: .init(.delete, "/v1/consumers/{consumer}/password")
         case .purgeCache: .init(.post, "/v1/cache/purge")
         case .listKeys: .init(.get, "/v1/keys")

@@ -17,6 +17,20 @@ extension ParsedAdminOperation {
         return .changeConsumer(try path.consumer(), .put(groups: groups))
     }
 
+    static func signOut(_ request: AdminRequest) throws(Rejection) -> ParsedAdminOperation {
+        let document = try decodeBody(SignOutDocument.self, in: request, example: "{\"consumer\": \"staff/anna\"}")
+        if let provider = document.provider, document.consumer == nil, Schema<String>.isName(provider) {
+            return .signOut(subject: provider)
+        }
+        let parts = document.consumer?.utf8.split(separator: UInt8(ascii: "/"), maxSplits: 1) ?? []
+        guard let consumer = document.consumer, document.provider == nil, parts.count == 2,
+            consumer.utf8.count <= SignOuts.Limit.subjectBytes, consumer.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f })
+        else {
+            throw rejection(400, "invalid sign-out", "name either a consumer, as PROVIDER/NAME, or a provider")
+        }
+        return .signOut(subject: consumer)
+    }
+
     static func password(_ request: AdminRequest) throws(Rejection) -> String {
         let password = try decodeBody(PasswordDocument.self, in: request, example: "{\"password\": \"…\"}").password
         let length = PasswordHash.Limit.password

@@ -54,6 +54,7 @@ package enum ParsedAdminOperation: Sendable {
     case consumers(AdminServices.Consistency)
     case changeConsumer(String, APIConsumerChange.Change)
     case createConsumerKey(of: String)
+    case signOut(subject: String)
     case setConsumerPassword(of: String, to: String)
     case purgeCache(CachePurgeSelector)
 
@@ -153,6 +154,7 @@ package enum ParsedAdminOperation: Sendable {
         case .removeConsumer: .changeConsumer(try path.consumer(), .remove)
         case .makeConsumerKey: .createConsumerKey(of: try path.consumer())
         case .removeConsumerKey: .changeConsumer(try path.consumer(), .removeKey(id: path["id"]))
+        case .signOut: try signOut(request)
         case .putConsumerPassword: .setConsumerPassword(of: try path.consumer(), to: try password(request))
         case .removeConsumerPassword: .changeConsumer(try path.consumer(), .removePassword)
         case .listKeys: .listKeys(prefix: try prefix(request), try consistency(request))

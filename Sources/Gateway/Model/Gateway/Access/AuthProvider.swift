@@ -35,6 +35,7 @@ package struct AuthProvider: Equatable, Sendable {
         /// Accepts JSON Web Tokens as bearer tokens.
         case jwt(JWTSettings)
         case forward(ForwardAuthSettings)
+        case oidc(OIDCSettings)
     }
 
     package var name: String

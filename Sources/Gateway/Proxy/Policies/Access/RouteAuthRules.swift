@@ -24,6 +24,7 @@ struct RouteAuthRules {
     private let acceptsHeaderCredentials: Bool
     /// The external authentication server that decides if no other credential identifies the client.
     let forwardAuth: UnsafePointer<CompiledForwardAuth>?
+    let signIn: UnsafePointer<CompiledSignIn>?
     /// The complete `WWW-Authenticate` field lines for a 401 response.
     let challenge: UnsafeRawBufferPointer
     /// The lines of `challenge` that remain if the forward-auth server sends its own.
@@ -53,7 +54,7 @@ struct RouteAuthRules {
         for provider in routeProviders {
             switch provider.kind {
             case .key(let header): headers.append(header)
-            case .jwt: break
+            case .jwt, .oidc: break
             case .forward(let settings):
                 forwardAuth = arena.copy(
                     CompiledForwardAuth(
@@ -62,6 +63,9 @@ struct RouteAuthRules {
             }
         }
         self.forwardAuth = forwardAuth
+        signIn = routeProviders.first { $0.oidc != nil }.map { provider in
+            arena.shared(for: provider.name) { CompiledSignIn(provider: provider.name, in: arena) }
+        }
         identityFields = FieldNameSet(identityHeaders, in: arena)
         customKeyFields = arena.copy(headers.map { arena.copy($0) })
         tokens = RouteTokenRules(routeProviders, issuers, in: arena)
@@ -174,6 +178,7 @@ extension AuthProvider {
     var credentialCookies: [String] {
         switch kind {
         case .key, .forward: []
+        case .oidc: SignInCookies.prefixes
         case .jwt(let settings): settings.tokenCookie.map { ["\($0)="] } ?? []
         }
     }

@@ -25,6 +25,11 @@ struct RequestRoutingExplainer {
         self.client = client
         self.consumers = consumers
         guard let listener = listener(for: request) else { return }
+        if let endpoint = configuration.signInEndpoint(of: request) {
+            record("authentication", "\(endpoint), to which the gateway responds itself")
+            document.status = 302
+            return
+        }
         let finder = StandaloneRouteMatcher(configuration.routes, rateLimits: configuration.rateLimits)
         guard let match = finder.find(request, listener: listener.name, client: client) else {
             record("route", "no route matches the request")
@@ -201,6 +206,22 @@ struct RequestRoutingExplainer {
             record("authentication", "the forward-auth server decides; assuming that it allows the request")
             return arena.copy(CompiledAPIConsumer(forward.pointee.placeholderIdentity, in: arena))
         }
+        if consumer == nil, let signIn = access.signIn?.pointee {
+            let name = String(decoding: signIn.name, as: UTF8.self)
+            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
+            defer { buffer.deallocate() }
+            if signIn.sealedSession(in: head, source, request.fields, isSecure: request.isSecure, using: buffer) != nil
+            {
+                record("authentication", "a session of \(name); assuming that it is valid and may use this route")
+                let identity = AuthenticatedIdentity(name: name, groups: [], headerLines: "", expiresAt: 0)
+                return arena.copy(CompiledAPIConsumer(identity, in: arena))
+            }
+            if CompiledSignIn.isNavigation(head, source, request.fields) {
+                record("authentication", "there is no session, so the browser is sent to the issuer of \(name)")
+                document.status = 302
+                return nil
+            }
+        }
         guard let consumer else {
             record("authentication", "there are no valid credentials")
             document.status = lacksScope ? 403 : 401
@@ -331,5 +352,16 @@ extension ExplanationDocument {
             try ExplanationDocument(
                 of: request, in: configuration, consumers: consumers, usableBackends: usableBackends)
         }
+    }
+}
+
+extension GatewayConfiguration {
+    fileprivate func signInEndpoint(of request: SyntheticRequest) -> String? {
+        let path = String(decoding: request.head.normalizedPath(of: request.bytes, request.fields), as: UTF8.self)
+        for provider in authProviders where provider.oidc != nil {
+            if path == OIDCSettings.callbackPath(of: provider.name) { return "the callback of \(provider.name)" }
+            if path == OIDCSettings.signOutPath(of: provider.name) { return "the sign-out of \(provider.name)" }
+        }
+        return nil
     }
 }

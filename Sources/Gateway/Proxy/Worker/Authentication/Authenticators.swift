@@ -2,13 +2,14 @@ import HTTP
 import Model
 import Posix
 
-/// The JWT and password authenticators of one worker, which are the ones that have state. `Worker.identifyConsumer`
-/// lists all authenticators in order.
+/// The authenticators of one worker that have state. `Worker.identifyConsumer` lists all authenticators in order.
 struct Authenticators: ~Copyable {
     var jwt: JWTAuthenticator
     let password: PasswordAuthenticator
+    var session: SessionAuthenticator
 
-    init(passwords: PasswordChecker, tokenKeys: JWKSFetcher) {
+    init(passwords: PasswordChecker, tokenKeys: JWKSFetcher, signIn: SignInService) {
+        session = SessionAuthenticator(signIn)
         jwt = JWTAuthenticator(keys: tokenKeys)
         password = PasswordAuthenticator(passwords)
     }
@@ -20,6 +21,8 @@ struct AuthenticationContext {
     let access: UnsafePointer<RouteAuthRules>
     let consumers: APIConsumerLookupTables
     let clientAddress: IPAddress
+    /// Whether the route has an OpenID Connect provider and the client uses HTTPS.
+    let usesSecureCookies: Bool
     let now: Instant
     /// The handle with which the request must be resumed if the authenticator returns `pending`.
     let suspension: SuspendedRequestHandle
@@ -73,6 +76,8 @@ struct AuthenticationState {
     /// The result of the password check for which the request was suspended.
     var passwordVerdict = CredentialVerdict.unknown
     var forwardAuthVerdict = ForwardAuthVerdict.unknown
+    /// The response to a step of a sign-in or sign-out, once it is known.
+    var signInResponse: LocalResponse?
     /// The number of the route's JWT issuers whose keys have already been refreshed for this request, or need no
     /// refresh.
     var issuersChecked: UInt8 = 0

@@ -13,8 +13,16 @@ extension Worker where E: ~Copyable {
         if request.pointee.steps.authentication.consumer != nil { return .next }
         let context = AuthenticationContext(
             parsed: parsed, access: access, consumers: (request.pointee.table ?? tables.current).pointee.consumers,
-            clientAddress: request.pointee.clientAddress, now: now, suspension: makeSuspension(of: request),
+            clientAddress: request.pointee.clientAddress,
+            usesSecureCookies: access.pointee.signIn != nil && isHTTPS(parsed, request), now: now,
+            suspension: makeSuspension(of: request),
             scratch: scratch.lines)
+        if let signIn = access.pointee.signIn {
+            let endpoint = signIn.pointee.endpoint(at: parsed.head.normalizedPath(of: parsed.bytes, fields))
+            if endpoint != nil || request.pointee.steps.authentication.signInResponse != nil {
+                return runSignIn(signIn, at: endpoint, context, request)
+            }
+        }
         switch identifyConsumer(context, request) {
         case .consumer(let consumer):
             request.pointee.steps.authentication.consumer = consumer
@@ -41,6 +49,7 @@ extension Worker where E: ~Copyable {
             .or(authenticators.jwt.authenticate(context, &request.pointee.steps.authentication, fields))
             .or(APIKeyAuthenticator.authenticate(context, fields))
             .or(authenticators.password.authenticate(context, &request.pointee.steps.authentication, fields))
+            .or(authenticators.session.authenticate(context, &request.pointee.steps.authentication, fields))
             .or(startForwardAuth(context, request))
     }
 
@@ -49,10 +58,17 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>
     ) -> StepResult {
         switch failure {
-        case .noCredentials:
+        case .noCredentials, .invalidToken:
+            if let signIn = context.access.pointee.signIn,
+                CompiledSignIn.isNavigation(context.parsed.head, context.parsed.bytes, fields)
+            {
+                return runSignIn(signIn, at: nil, context, request)
+            }
+            if case .invalidToken = failure {
+                return sendChallenge(context.access.pointee.invalidTokenChallenge, request)
+            }
             if let page = signInPage(for: context) { return redirect(to: page, status: 302, request) }
             return sendChallenge(context.access.pointee.challenge, request)
-        case .invalidToken: return sendChallenge(context.access.pointee.invalidTokenChallenge, request)
         case .insufficientScope(let provider):
             addResponseLines(context.access.pointee.tokens.providers[Int(provider)].scopeChallenge, to: request)
             return .respond(with: .consumerRefused)

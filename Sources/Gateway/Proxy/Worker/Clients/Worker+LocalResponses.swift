@@ -156,7 +156,7 @@ extension Worker where E: ~Copyable {
         let name = request.pointee.attempts.upstreamName
         if name.utf8.contains(.colon) { return "" }
         switch localResponse {
-        case .file, .addressMoved: return ""
+        case .file, .addressMoved, .signIn: return ""
         case .noBackend:
             let total = upstream.pointee.backends.count
             return "upstream \(name): \(total - upstream.pointee.usableCount) of \(total) backends down or disabled"

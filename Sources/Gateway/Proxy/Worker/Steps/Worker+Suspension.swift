@@ -60,6 +60,7 @@ extension Worker where E: ~Copyable {
         case .rateLimit(let decision): request.pointee.steps.rateLimits.decision = decision
         case .credential(let verdict): request.pointee.steps.authentication.record(verdict)
         case .forwardAuth(let verdict): request.pointee.steps.authentication.forwardAuthVerdict = verdict
+        case .signIn(let response): record(response, for: request)
         case .cacheFill, .fileLookup: break
         }
         var buffer = request.pointee.replayBuffer

@@ -1,0 +1,71 @@
+import Posix
+
+/// The settings of an auth provider that signs people in by OpenID Connect and then keeps their sessions in a cookie.
+package struct OIDCSettings: Equatable, Sendable {
+    package static let standardScopes = ["openid", "profile", "email"]
+    package static let standardSessionLifetime = Nanoseconds.seconds(8 * 3600)
+    package static let maxSessionLifetime = Nanoseconds.seconds(30 * 86_400)
+
+    package let issuer: String
+    package let clientID: String
+    /// The client's secret, or nil for a public client.
+    package var clientSecret: SecretText?
+    /// The rules for ID tokens and for the claims that become the session's identity.
+    package var idToken: JWTSettings
+    package var scopes = standardScopes
+    package var sessionLifetime = standardSessionLifetime
+    /// Whether the operator has confirmed that routes may admit everybody who has an account with the issuer.
+    package var allowsAnyUser = false
+    /// The URL or path to which browsers go after they have signed out.
+    package var afterSignOut: String?
+    package var signsOutAtIssuer = true
+    package var sessionKey = DerivedKey(purpose: "oidc session")
+
+    package init(issuer: String, clientID: String, clientSecret: SecretText? = nil) {
+        self.issuer = issuer
+        self.clientID = clientID
+        self.clientSecret = clientSecret
+        idToken = JWTSettings(
+            issuer: issuer, audiences: [clientID], keys: .url(OIDCProviderMetadata.location(of: issuer)))
+    }
+
+    package static func callbackPath(of provider: String) -> String { "/.gwnode/\(provider)/callback" }
+    package static func signOutPath(of provider: String) -> String { "/.gwnode/\(provider)/sign-out" }
+}
+
+extension AuthProvider {
+    package var oidc: OIDCSettings? {
+        if case .oidc(let settings) = kind { settings } else { nil }
+    }
+
+    mutating func resolveSecrets(with resolver: inout SecretResolver) {
+        guard var settings = oidc else { return }
+        resolver.resolve(&settings.sessionKey)
+        if var secret = settings.clientSecret {
+            resolver.resolve(&secret)
+            settings.clientSecret = secret
+        }
+        kind = .oidc(settings)
+    }
+}
+
+extension GatewayConfiguration {
+    /// The configuration with a route for the callback and the sign-out of each OpenID Connect provider, so that these
+    /// work whichever paths the provider protects. The authentication step responds to them.
+    package var withSignInRoutes: GatewayConfiguration {
+        let names = authProviders.filter { $0.oidc != nil }.map(\.name)
+        if names.isEmpty { return self }
+        let priority = routes.reduce(0) { max($0, $1.priority) }
+        var configuration = self
+        configuration.routes += names.map { name in
+            var route = Route(
+                name: "\(name) sign-in",
+                paths: [OIDCSettings.callbackPath(of: name), OIDCSettings.signOutPath(of: name)],
+                pathType: .exact, everyHost: true, action: .respond(FixedRouteResponse(status: 204)),
+                behavior: RouteBehavior(auth: [.provider(name)]))
+            route.priority = priority
+            return route
+        }
+        return configuration
+    }
+}

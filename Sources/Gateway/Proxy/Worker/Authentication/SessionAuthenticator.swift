@@ -1,0 +1,48 @@
+import HTTP
+import Model
+import Posix
+import Synchronization
+
+/// Authenticates requests by the session cookie of an OpenID Connect provider. A session is decrypted once, and then
+/// found in this worker's cache.
+struct SessionAuthenticator: ~Copyable {
+    let service: SignInService
+    private var opened = VerifiedTokenCache()
+
+    init(_ service: SignInService) { self.service = service }
+
+    mutating func authenticate(
+        _ context: AuthenticationContext, _ state: inout AuthenticationState, _ fields: borrowing HeaderFieldTable
+    ) -> AuthenticationResult {
+        let (head, bytes, isSecure) = (context.parsed.head, context.parsed.bytes, context.usesSecureCookies)
+        guard let signIn = context.access.pointee.signIn,
+            let text = signIn.pointee.sealedSession(in: head, bytes, fields, isSecure: isSecure, using: context.scratch)
+        else { return .notApplicable }
+        let epoch = signIn.pointee.cacheEpoch(
+            host: bytes.bytes(in: head.host), isSecure: isSecure, serviceEpoch: service.epoch.load(ordering: .acquiring)
+        )
+        if let known = opened.find(text, at: context.now), known.epoch == epoch { return state.accept(known.token) }
+        return open(text, of: signIn, epoch: epoch, context, &state)
+    }
+
+    @inline(never)
+    private mutating func open(
+        _ text: UnsafeRawBufferPointer, of signIn: UnsafePointer<CompiledSignIn>, epoch: UInt64,
+        _ context: AuthenticationContext, _ state: inout AuthenticationState
+    ) -> AuthenticationResult {
+        guard let provider = service.provider(named: signIn.pointee.name), let sealer = provider.sealer else {
+            return .declined(.unverifiable)
+        }
+        let scope = SignInSealer.Scope.session(
+            host: SignInRequest.host(of: context.parsed), isSecure: context.usesSecureCookies)
+        guard let session = sealer.open(SignInSession.self, text, for: scope), !service.hasEnded(session, of: provider)
+        else { return .notApplicable }
+        let end = session.startedAt + provider.settings.sessionLifetime
+        let secondsLeft = Double(end.millisecondsSince1970 - WallTime.now().millisecondsSince1970) / 1000
+        guard secondsLeft > 0 else { return .notApplicable }
+        let entry = Unmanaged.passRetained(VerifiedToken(text, session.identity))
+        defer { entry.release() }
+        opened.insert(entry, epoch: epoch, until: VerifiedTokenCache.expiry(in: secondsLeft, from: context.now))
+        return state.accept(entry)
+    }
+}

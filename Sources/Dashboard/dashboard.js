@@ -69,7 +69,8 @@
 
   async function request(path, options = {}) {
     const response = await fetch(path, { ...options, headers: headers(options.headers ?? {}), cache: "no-store" });
-    if (response.status === 401) askForToken();
+    const mayNotWatch = response.status === 403 && token && path.startsWith("/v1/stream");
+    if (response.status === 401 || mayNotWatch) askForToken(mayNotWatch ? "This token may not see the dashboard." : "This admin API needs a token.");
     if (!response.ok) {
       const problem = await response.json().catch(() => ({}));
       throw new Error(problem.detail ?? "the node responded with status " + response.status);
@@ -77,7 +78,19 @@
     return response;
   }
 
-  function askForToken() {
+  /** Hides what the client's role may not use. */
+  async function loadRole() {
+    const role = await request("/v1/access").then(response => response.json()).then(access => access.role, () => null);
+    if (!role) return;
+    document.body.dataset.role = role;
+    state.consumersSequence = state.revision = null;
+    render();
+  }
+
+  const hasRole = (...roles) => roles.includes(document.body.dataset.role);
+
+  function askForToken(reason) {
+    setText(byId("token").firstElementChild, reason);
     if (byId("token").hidden) {
       byId("token").hidden = false;
       byId("token-value").focus();
@@ -133,6 +146,7 @@
         state.connected = true;
         state.disconnectedAt = 0;
         byId("token").hidden = true;
+        loadRole();
         // The footer links cannot work with a token, because browsers do not send it when following a link.
         byId("links").hidden = token !== null;
         break;
@@ -678,6 +692,7 @@
     state.selected = revision;
     renderRevisions();
     const block = byId("diff"), older = state.revisions.map(r => r.revision).filter(r => r < revision);
+    if (!hasRole("configure", "admin")) return block.replaceChildren(make("p", "", "The text needs the role configure."));
     try {
       const path = older.length
         ? "/v1/config/diff?stale&from=" + Math.max(...older) + "&to=" + revision : "/v1/config?stale&revision=" + revision;
@@ -711,11 +726,11 @@
     syncChildren(byId("routes"), state.live?.routes ?? [], r => r.name, createRoute, updateRoute);
     renderEvents();
     const changes = state.events.filter(e => e.kind === "consumer-changed").map(e => e.sequence);
-    if (state.connected && state.consumersSequence !== Math.max(0, ...changes)) {
+    if (state.connected && hasRole("admin") && state.consumersSequence !== Math.max(0, ...changes)) {
       state.consumersSequence = Math.max(0, ...changes);
       loadConsumers();
     }
-    if (state.connected && state.revision !== state.status.revision) {
+    if (state.connected && document.body.dataset.role && state.revision !== state.status.revision) {
       state.revision = state.status.revision;
       loadRevisions();
     }

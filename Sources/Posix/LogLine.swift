@@ -110,8 +110,9 @@ public enum LogLine {
     }
 
     private static let subsystems: Set<String> = [
-        "access-log", "admin", "config", "guard", "health", "listener", "log", "members", "proxy", "raft", "scaling",
-        "state", "tls", "vip",
+        "access-log", "acme", "admin", "authentication", "buffering", "change", "config", "files", "guard", "health",
+        "limits", "listener", "log", "members", "names", "proxy", "raft", "scaling", "secrets", "state", "tls",
+        "upgrade", "vip",
     ]
 
     /// Splits the `subsystem: ` prefix off a message. Messages without a known prefix belong to the subsystem "gwnode".

@@ -18,6 +18,15 @@ public final class ClusterTLSContext: @unchecked Sendable {
         }
     }
 
+    /// Creates a context for a server that does not ask its clients for a certificate.
+    init(serving credentials: CertifiedKey) throws(TLSError) {
+        guard let raw = SSL_CTX_new(TLS_server_method()) else { throw .fromErrorQueue("cannot set up TLS") }
+        self.raw = raw
+        gw_disable_resumption(raw)
+        guard gw_set_minimum_version(raw, TLS1_3_VERSION) == 1 else { throw .fromErrorQueue("cannot use TLS 1.3") }
+        try credentials.install(in: raw)
+    }
+
     public convenience init(_ files: NodeCertificateFiles, allowsPipes: Bool = false) throws(TLSError) {
         let authorities = try PEMFile.certificates(files.authority, allowsPipes: allowsPipes)
         let chain = try PEMFile.certificates(files.certificate, allowsPipes: allowsPipes)

@@ -124,7 +124,9 @@ package enum Program {
             case .undrainNode(let access, let node):
                 return try NodeDrainCommands.undrain(client(access), node)
             case .upgrade(let access):
-                return try UpgradeCommand.run(singleNodeClient(access))
+                let usesNodeFile = access.tokenPath == nil && environment.tokenPath == nil && access.certificate == nil
+                return try UpgradeCommand.run(
+                    singleNodeClient(access), nodeFile: usesNodeFile ? access.configPath : nil)
             case .drill(let access, let kind, let count, let isConfirmed, let format):
                 return try FailoverDrillCommand.run(
                     client(access), kind, count: count, isConfirmed: isConfirmed, format)
@@ -160,6 +162,12 @@ package enum Program {
                 return try ConsumerCommands.signOut(client(access), name, isWholeProvider: isWholeProvider)
             case .removeConsumerPassword(let access, let name):
                 return try ConsumerCommands.removePassword(client(access), name)
+            case .createToken(let access, let name, let request, let format, let directory):
+                return try TokenCommands.create(client(access), name, request, format, directory: directory)
+            case .listTokens(let access, let format, let consistency):
+                return try TokenCommands.list(client(access), format, consistency)
+            case .revokeToken(let access, let name):
+                return try TokenCommands.revoke(client(access), name)
             case .purgeCache(let access, let document):
                 return try CacheCommands.purge(client(access), document)
             case .secrets(let command):
@@ -190,6 +198,7 @@ package enum Program {
 
     private static var environment: AdminClientOptions.Environment {
         AdminClientOptions.Environment(
-            addresses: environmentVariable("GWNODE_ADMIN"), tokenPath: environmentVariable("GWNODE_TOKEN_FILE"))
+            addresses: environmentVariable("GWNODE_ADMIN"), tokenPath: environmentVariable("GWNODE_TOKEN_FILE"),
+            authority: environmentVariable("GWNODE_CA_FILE"))
     }
 }

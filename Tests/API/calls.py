@@ -83,6 +83,7 @@ CALLS = [
     ("addMember", "/v1/members/4", NEW_MEMBER, {}, 202),
     ("addMember", "/v1/members/4", NEW_MEMBER, {}, 409),
     ("addMember", "/v1/members/5", {}, {}, 400),
+    ("addMember", "/v1/members/5", NEW_MEMBER | {"raft": "any text"}, {}, 400),
     ("promoteMember", "/v1/members/9/vote", b"", {}, 409),
     ("promoteMember", "/v1/members/4/vote", b"", {}, 202),
     ("drainMember", "/v1/members/4/drain", b"", {}, 202),
@@ -93,6 +94,7 @@ CALLS = [
     ("removeMember", "/v1/members/9", None, {}, 409),
     ("putConsumer", "/v1/consumers/mobile", {"groups": ["partners"]}, {}, 200),
     ("putConsumer", "/v1/consumers/mobile", {"groups": ["a b"]}, {}, 400),
+    ("putConsumer", "/v1/consumers/mobile", {"groups": [""]}, {}, 400),
     ("makeConsumerKey", "/v1/consumers/mobile/keys", b"", {}, 200),
     ("makeConsumerKey", "/v1/consumers/nobody/keys", b"", {}, 404),
     ("putConsumerPassword", "/v1/consumers/mobile/password", {"password": "correct horse"}, {}, 200),
@@ -105,8 +107,16 @@ CALLS = [
     ("removeConsumerKey", "/v1/consumers/mobile/keys/THE_KEY", None, {}, 404),
     ("removeConsumer", "/v1/consumers/mobile", None, {}, 200),
     ("removeConsumer", "/v1/consumers/mobile", None, {}, 404),
+    ("getAccess", "/v1/access", None, {}, 200),
+    ("createToken", "/v1/tokens/ci", {"role": "configure", "parts": ["shop"], "ttlSeconds": 60}, {}, 200),
+    ("createToken", "/v1/tokens/ci", {"role": "read"}, {}, 409),
+    ("createToken", "/v1/tokens/ci", {"role": "read", "parts": ["shop"]}, {}, 400),
+    ("listTokens", "/v1/tokens", None, {}, 200),
+    ("revokeToken", "/v1/tokens/ci", None, {}, 200),
+    ("revokeToken", "/v1/tokens/ci", None, {}, 404),
     ("purgeCache", "/v1/cache/purge", {"path": "/images"}, {}, 200),
     ("purgeCache", "/v1/cache/purge", {"path": "images"}, {}, 400),
+    ("purgeCache", "/v1/cache/purge", {}, {}, 400),
     ("purgeCache", "/v1/cache/purge", {"all": True, "tag": "a"}, {}, 400),
     ("listKeys", "/v1/keys?prefix=deploy/", None, {}, 200),
     ("putKey", "/v1/keys/deploy/lock", b"alice", {"If-None-Match": "*"}, 200),
@@ -116,6 +126,7 @@ CALLS = [
     ("deleteKey", "/v1/keys/deploy/lock", None, {}, 200),
     ("deleteKey", "/v1/keys/deploy/lock", None, {}, 404),
     ("upgradeNode", "/v1/node/upgrade", b"", {}, 200),
+    ("transferLeadership", "/v1/leader/transfer", {"to": 0}, {}, 400),
     ("transferLeadership", "/v1/leader/transfer", {"to": 9}, {}, 409),
     ("transferLeadership", "/v1/leader/transfer", b"", {}, 202),
 ]
@@ -159,6 +170,7 @@ class Caller:
         url = self.admins[self.count % len(self.admins)] + path.replace("THE_KEY", self.key)
         self.count += 1
         method, operation = self.operations[name]
+        is_json = isinstance(body, dict) and "application/json" in operation["requestBody"]["content"]
         if isinstance(body, dict):
             body = json.dumps(body).encode()
         elif body == "THE CONFIGURATION":
@@ -169,6 +181,8 @@ class Caller:
         assert status == expected, f"{method} {path}: {status} instead of {expected}: {answer.decode()}"
         if name == "makeConsumerKey" and status == 200:
             self.key = json.loads(answer)["id"]
+        if is_json and status in (200, 202, 400):
+            self.check_request_schema(operation, json.loads(body), status, f"{method} {path}")
         described = operation["responses"][str(status)]
         kind = headers["Content-Type"]
         assert kind in described["content"], f"{method} {path}: {kind} is not described"
@@ -176,6 +190,12 @@ class Caller:
         if kind.endswith("json"):
             schema = strict(described["content"][kind]["schema"] | {"components": self.document["components"]})
             jsonschema.Draft202012Validator(schema).validate(json.loads(answer))
+
+    def check_request_schema(self, operation, body, status, call):
+        """The document allows a body exactly if the API does not call it invalid."""
+        schema = operation["requestBody"]["content"]["application/json"]["schema"]
+        validator = jsonschema.Draft202012Validator(schema | {"components": self.document["components"]})
+        assert validator.is_valid(body) == (status != 400), f"{call}: the schema disagrees with {status} for {body}"
 
 
 def check(nodes):

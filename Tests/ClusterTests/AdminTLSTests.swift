@@ -80,9 +80,9 @@ extension ClusterTests {
             try cluster.writeNodeFile(1, peers: [1], extraSettings: "adminTls: true,")
             let (status, output) = try cluster.run(["validate", node])
             #expect(status == 1 && output.contains("adminTls: needs a certificate"), "\(output)")
-            let (usageStatus, usageOutput) = try cluster.run(["status", "--ca", "ca.crt"])
+            let (usageStatus, usageOutput) = try cluster.run(["status", "--certificate", "anna.crt"])
             #expect(
-                usageStatus != 0 && usageOutput.contains("--ca, --certificate and --key must be used together"),
+                usageStatus != 0 && usageOutput.contains("--certificate and --key must be used together"),
                 "\(usageOutput)")
         }
     }

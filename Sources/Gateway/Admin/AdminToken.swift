@@ -41,19 +41,23 @@ package struct AdminToken: Equatable, Sendable {
         return status.st_mode & (isSharedByRoot ? 0o037 : 0o077) == 0
     }
 
-    /// Returns whether an `Authorization` value carries this token (RFC 6750, section 2.1). The comparison takes
-    /// constant time, so that the token cannot be guessed byte by byte.
+    /// Returns whether an `Authorization` value carries this token. The comparison takes constant time, so that the
+    /// token cannot be guessed byte by byte.
     package func isPresented(by authorization: String?) -> Bool {
-        guard let authorization, authorization.utf8.count > Self.scheme.utf8.count,
-            authorization.prefix(Self.scheme.count).lowercased() == Self.scheme
-        else { return false }
-        let presented = Array(authorization.utf8.dropFirst(Self.scheme.utf8.count))
+        guard let credentials = Self.credentials(in: authorization) else { return false }
+        let presented = Array(credentials.utf8)
         let expected = Array(text.utf8)
         var difference = UInt8(presented.count == expected.count ? 0 : 1)
         for index in expected.indices {
             difference |= expected[index] ^ (index < presented.count ? presented[index] : 0)
         }
         return difference == 0
+    }
+
+    /// Returns the bearer token in an `Authorization` value (RFC 6750, section 2.1), or nil if there is none.
+    static func credentials(in authorization: String?) -> String? {
+        guard let authorization, authorization.prefix(scheme.count).lowercased() == scheme else { return nil }
+        return String(authorization.dropFirst(scheme.count))
     }
 
     private static let scheme = "bearer "

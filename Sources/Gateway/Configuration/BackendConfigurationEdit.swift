@@ -14,6 +14,8 @@ package enum BackendConfigurationEdit: Sendable {
         /// The upstream is an address, which only a route can use in place of a name.
         case unnamedUpstream(String)
         case unknownBackend(BackendKey, known: [String])
+        /// The upstream's algorithm requires a weight for each backend.
+        case missingWeight(upstream: String)
         /// The text cannot be parsed as a gateway file with backend lists.
         case unreadable
     }
@@ -32,6 +34,9 @@ package enum BackendConfigurationEdit: Sendable {
         switch self {
         case .put(let backend, let weight):
             guard let existing = list.elements.first(where: { $0.address == backend.address }) else {
+                if weight == nil, list.upstream["algorithm"]?.string == BalancingAlgorithm.weighted.rawValue {
+                    throw .missingWeight(upstream: backend.upstream)
+                }
                 let address = "\"\(list.impliesTLS ? "https://" : "")\(backend.address)\""
                 return text.bytes.replacing(text.addition(Self.text(of: address, weight), to: list))
             }

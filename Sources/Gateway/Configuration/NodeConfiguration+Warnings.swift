@@ -74,6 +74,7 @@ extension NodeConfiguration {
         }
         if listen[listener.name] == nil { others = [] }
         if let address = admin.numericAddress { others.append(("admin address", address)) }
+        if let address = remoteAdmin?.address { others.append(("remoteAdmin address", address)) }
         if let raft = localPeer?.raft.numericAddress { others.append(("raft address", raft)) }
         return others.filter { listenAddress.overlaps($0.1) }.map { owner, _ in
             "listen.\(listener.name): \(listenAddress) is already used by the \(owner); use another address or port"

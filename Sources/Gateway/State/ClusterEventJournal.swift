@@ -67,6 +67,8 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     case scalingHookEnded(String, number: UInt64, ScalingHookResult)
     case levelRaised(FeatureLevel, author: String)
     case consumerChanged(String, ConsumerChangeKind, author: String)
+    case adminTokenCreated(String, AdminGrant, author: String)
+    case adminTokenRevoked(String, author: String)
     case cachePurged(String, author: String)
     case secretChanged(SecretEventKind, String, author: String)
     case certificateIssued(String)
@@ -92,6 +94,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
             .backends
         case .secretChanged: .configuration
         case .scalingDecided, .scalingHookEnded: .scaling
+        case .adminTokenCreated, .adminTokenRevoked: .configuration
         }
     }
 
@@ -120,6 +123,8 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .scalingDecided: "scaling-decided"
         case .levelRaised: "feature-level-raised"
         case .consumerChanged: "consumer-changed"
+        case .adminTokenCreated: "token-created"
+        case .adminTokenRevoked: "token-revoked"
         case .cachePurged: "cache-purged"
         case .secretChanged(let kind, _, _): kind.rawValue
         case .certificateIssued: "certificate-issued"
@@ -156,6 +161,8 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .scalingHookEnded(let upstream, let number, let result):
             "scaling hook of upstream \(upstream), decision \(number): \(result.text)"
         case .consumerChanged(let name, let event, let author): "consumer \(name) \(event.text) by \(author)"
+        case .adminTokenCreated(let name, let grant, let author): "token \(name) (\(grant)) created by \(author)"
+        case .adminTokenRevoked(let name, let author): "token \(name) revoked by \(author)"
         case .cachePurged(let target, let author): "\(target) purged from the caches by \(author)"
         case .secretChanged(let kind, let name, let author): kind.text(name, author: author)
         case .certificateIssued(let name): "new certificate for \(name)"

@@ -18,6 +18,7 @@ package struct ClusterState: Equatable, Sendable {
     package internal(set) var resolvedBackends = ResolvedBackends()
     package internal(set) var consumers = APIConsumers()
     package internal(set) var signOuts = SignOuts()
+    package internal(set) var adminTokens = NamedAdminTokens()
     package internal(set) var cachePurges = CachePurgeHistory()
     package internal(set) var issuerKeys = ReplicatedJWTIssuerKeys()
     package internal(set) var certificates = ReplicatedACMEState()

@@ -34,6 +34,7 @@ package enum ClusterStateCommand: Equatable, Sendable {
     case changeResolvedBackends(ResolvedBackendsChange)
     case changeConsumer(APIConsumerChange)
     case signOut(SignOutChange)
+    case changeAdminToken(AdminTokenChange)
     case purgeCache(CachePurgeChange)
     case changeCertificates(ACMEStateChange)
     case changeSecrets(SecretChange)

@@ -71,6 +71,7 @@ extension ClusterStateCommand {
         switch self {
         case .changeSecrets: true
         case .signOut: true
+        case .changeAdminToken: true
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,
             .rotateTicketKeys, .setStickySecret, .register, .deregister:
             true

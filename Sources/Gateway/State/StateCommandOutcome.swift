@@ -26,6 +26,7 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
     case member(MemberChangeRefusal)
     case secret(SecretChangeRefusal)
     case registration(BackendRegistrationRefusal)
+    case adminToken(AdminTokenChangeRefusal)
     case consumer(APIConsumerChangeRefusal)
     case tooMany(what: String, limit: Int)
     /// The change contains a value that exceeds the limits of the log format.
@@ -38,6 +39,7 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
         switch self {
         case .member(let refusal): refusal.isRetryable
         case .secret: false
+        case .adminToken: false
         case .revisionConflict, .keyConflict, .unknownBackend, .unknownUpstream, .staleTerm, .registration, .tooMany,
             .consumer, .beyondLimit, .unsupportedByMembers:
             false
@@ -59,6 +61,8 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
         case .member(let refusal):
             refusal.description
         case .secret(let refusal):
+            refusal.description
+        case .adminToken(let refusal):
             refusal.description
         case .registration(let refusal):
             refusal.description

@@ -4,7 +4,7 @@ import Posix
 
 /// An exclusive lock on a data directory. The kernel releases it when the process exits for any reason.
 package struct DirectoryLock: ~Copyable, Sendable {
-    static let fileName = "lock"
+    package static let fileName = "lock"
     private static let exitTimeout = Nanoseconds.seconds(10)
 
     private let descriptor: FileDescriptor
@@ -21,6 +21,14 @@ package struct DirectoryLock: ~Copyable, Sendable {
     }
 
     package var raw: Int32 { descriptor.raw }
+
+    /// Returns the process that last acquired the lock file at `path`. It may have ended since.
+    package static func recordedPID(at path: String) -> Int32? {
+        let raw = open(path, O_RDONLY | O_CLOEXEC)
+        guard raw >= 0 else { return nil }
+        defer { close(raw) }
+        return holderPID(raw)
+    }
 
     private static func lock(_ path: String, of directory: String) throws(StorageError) -> FileDescriptor {
         let raw = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)

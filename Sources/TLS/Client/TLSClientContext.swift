@@ -34,6 +34,20 @@ public final class TLSClientContext: @unchecked Sendable {
         expiries = []
     }
 
+    /// Creates a client context that trusts only `authorities`.
+    public init(trusting authorities: [Certificate]) throws(TLSError) {
+        guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .fromErrorQueue("cannot set up TLS") }
+        self.raw = raw
+        name = nil
+        expiries = []
+        secret = nil
+        gw_prepare_client(raw)
+        SSL_CTX_set_verify(raw, SSL_VERIFY_PEER, nil)
+        for authority in authorities where gw_add_trust_anchor(raw, authority.raw) != 1 {
+            throw .fromErrorQueue("cannot use the CA certificate")
+        }
+    }
+
     /// Shares the OpenSSL context of `client`, but uses `name` for SNI and host name verification.
     public init(_ client: TLSClientContext, serverName name: String) {
         SSL_CTX_up_ref(client.raw)

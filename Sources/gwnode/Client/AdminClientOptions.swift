@@ -17,20 +17,27 @@ package struct AdminClientOptions: Equatable, Sendable {
     package var tokenPath: String?
     /// The TLS client files given with `--ca`, `--certificate` and `--key`.
     package var certificate: NodeCertificateFiles?
+    /// The path given with `--ca` if there is no client certificate.
+    package var authority: String?
 
     package init(
         addresses: [AdminAddress]?, configPath: String?, tokenPath: String? = nil,
-        certificate: NodeCertificateFiles? = nil
+        certificate: NodeCertificateFiles? = nil, authority: String? = nil
     ) {
         self.addresses = addresses
         self.configPath = configPath
         self.tokenPath = tokenPath
         self.certificate = certificate
+        self.authority = authority
     }
 
-    /// The admin API endpoints of the demo and of the shipped three-node configuration.
-    package static let defaultAddresses = (UInt16(8091)...8093).map {
-        AdminAddress.tcp(HostPort(host: "127.0.0.1", port: $0))
+    /// The admin socket of a node that `gwnode init` or `gwnode join` has set up.
+    package static let serviceSocket = "/run/gwnode/admin.sock"
+
+    /// The socket of this machine's node if it exists, then the endpoints of the demo.
+    private static var defaultAddresses: [AdminAddress] {
+        let demo = (UInt16(8091)...8093).map { AdminAddress.tcp(HostPort(host: "127.0.0.1", port: $0)) }
+        return access(serviceSocket, F_OK) == 0 ? [.unix(path: serviceSocket)] + demo : demo
     }
 
     /// Parses a comma-separated list of `HOST:PORT` or `unix:PATH` endpoints. `source` names the option or environment
@@ -48,21 +55,24 @@ package struct AdminClientOptions: Equatable, Sendable {
         return addresses
     }
 
-    /// Returns the admin API endpoints in a node file. The local Unix socket comes first, because the peers' sockets
-    /// are on other machines.
+    /// Returns the admin API endpoints in a node file, the node's own first. With `remoteAdmin`, the peers' addresses
+    /// need a named token, which the file does not have.
     private static func addresses(of node: NodeConfiguration) -> [AdminAddress] {
-        var addresses: [AdminAddress] = []
-        if case .unix = node.admin { addresses.append(node.admin) }
+        var addresses = [node.admin]
+        guard node.remoteAdmin == nil else { return addresses }
         for peer in node.peers where !addresses.contains(peer.admin) { addresses.append(peer.admin) }
         return addresses
     }
 
-    /// The values of the environment variables GWNODE_ADMIN and GWNODE_TOKEN_FILE. An empty value counts as unset.
+    /// The values of the environment variables GWNODE_ADMIN, GWNODE_TOKEN_FILE and GWNODE_CA_FILE. An empty value counts as
+    /// unset.
     package struct Environment: Sendable {
         var addresses: String?
         var tokenPath: String?
+        var authority: String?
 
-        package init(addresses: String? = nil, tokenPath: String? = nil) {
+        package init(addresses: String? = nil, tokenPath: String? = nil, authority: String? = nil) {
+            self.authority = authority?.isEmpty == true ? nil : authority
             self.addresses = addresses?.isEmpty == true ? nil : addresses
             self.tokenPath = tokenPath?.isEmpty == true ? nil : tokenPath
         }
@@ -78,6 +88,7 @@ package struct AdminClientOptions: Equatable, Sendable {
         var tokenPath = tokenPath ?? environment.tokenPath
         var certificate = certificate
         let isTokenFromUser = tokenPath != nil
+        let authority = authority ?? (configPath == nil ? environment.authority : nil)
         if let configPath {
             let bytes = try CommandLineFileIO.readConfiguration(configPath, as: .node)
             do throws(ConfigurationProblems) {
@@ -98,7 +109,7 @@ package struct AdminClientOptions: Equatable, Sendable {
         }
         return ClusterAdminClient(
             addresses: addresses, token: try Self.token(tokenPath, allowsPipes: isTokenFromUser),
-            identity: try Self.identity(certificate, allowsPipes: self.certificate != nil))
+            identity: try Self.tls(certificate, authority: authority, allowsPipes: self.certificate != nil))
     }
 
     private static func token(_ path: String?, allowsPipes: Bool) throws(CommandError) -> AdminToken? {
@@ -108,11 +119,14 @@ package struct AdminClientOptions: Equatable, Sendable {
         }
     }
 
-    private static func identity(_ files: NodeCertificateFiles?, allowsPipes: Bool) throws(CommandError)
-        -> AdminClientIdentity?
-    {
-        guard let files else { return nil }
-        do throws(TLSError) { return try AdminClientIdentity(files, allowsPipes: allowsPipes) } catch {
+    private static func tls(
+        _ files: NodeCertificateFiles?, authority: String?, allowsPipes: Bool
+    ) throws(CommandError) -> AdminClientTLS? {
+        do throws(TLSError) {
+            if let files { return try AdminClientTLS(files, allowsPipes: allowsPipes) }
+            guard let authority else { return nil }
+            return try AdminClientTLS(authority: authority)
+        } catch {
             throw CommandError(.failure, error.description)
         }
     }

@@ -37,7 +37,7 @@ package enum AdminExchange {
     private static let maxResponseBytes = SnapshotArchive.maxFileBytes
 
     package static func run(
-        _ request: AdminClientRequest, at endpoint: AdminAddress, as identity: AdminClientIdentity? = nil
+        _ request: AdminClientRequest, at endpoint: AdminAddress, as identity: AdminClientTLS? = nil
     ) throws(AdminExchangeError) -> AdminClientResponse {
         let resolved = try ResolvedEndpoint(endpoint)
         let connection: HTTPClientConnection
@@ -59,13 +59,13 @@ package enum AdminExchange {
     }
 
     private enum ResolvedEndpoint {
-        case tcp(SocketAddress)
+        case tcp(SocketAddress, HostPort)
         case unix(String)
 
         init(_ endpoint: AdminAddress) throws(AdminExchangeError) {
             switch endpoint {
             case .tcp(let address):
-                do throws(HostResolutionError) { self = .tcp(try address.resolved()[0]) } catch {
+                do throws(HostResolutionError) { self = .tcp(try address.resolved()[0], address) } catch {
                     throw .notSent("\(error)")
                 }
             case .unix(let path): self = .unix(path)
@@ -75,23 +75,23 @@ package enum AdminExchange {
         /// The value for the Host header. It is the numeric address, which a node always accepts as its own.
         var host: String {
             switch self {
-            case .tcp(let address): "\(address)"
+            case .tcp(let address, _): "\(address)"
             case .unix: "localhost"
             }
         }
     }
 
     private static func connect(
-        to resolved: ResolvedEndpoint, for request: AdminClientRequest, as identity: AdminClientIdentity?
+        to resolved: ResolvedEndpoint, for request: AdminClientRequest, as identity: AdminClientTLS?
     ) throws(HTTPClientError) -> HTTPClientConnection {
         let now = Instant.now()
         let deadline = now + request.timeout
         switch resolved {
-        case .tcp(let address):
+        case .tcp(let address, let endpoint):
             let connection = try HTTPClientConnection(
                 HTTPClientSocket(to: address), until: min(deadline, now + connectTimeout), deadline: deadline,
                 timeout: request.timeout)
-            if let identity { try startTLS(connection, identity) }
+            try identity?.start(on: connection, to: endpoint, at: address)
             return connection
         case .unix(let path):
             return try HTTPClientConnection(
@@ -99,24 +99,11 @@ package enum AdminExchange {
         }
     }
 
-    /// Performs the TLS handshake and verifies that the server's certificate belongs to a node of the same cluster.
-    private static func startTLS(
-        _ connection: HTTPClientConnection, _ identity: AdminClientIdentity
-    ) throws(HTTPClientError) {
-        let session: InMemoryTLSConnection
-        do throws(TLSError) { session = try InMemoryTLSConnection(identity.context, .client) } catch {
-            throw .tlsSetupFailed(error)
-        }
-        try connection.startTLS(session)
-        guard case .node = session.peer(in: identity.cluster) else {
-            throw .tlsFailed(.certificate("it does not belong to a node of cluster '\(identity.cluster)'"))
-        }
-    }
-
     /// Describes the error without the node's address, which the caller adds to the message.
     private static func reason(_ failure: HTTPClientError) -> String {
         switch failure {
         case .unknownHost(_, let reason): reason
+        case .unreachable(_, EACCES): "permission denied (try sudo)"
         case .unreachable(_, let code), .connectionLost(let code): SystemError.message(for: code)
         case .timedOut: "response timed out"
         case .invalidResponse(let parseError): "not a gwnode admin API: \(parseError.reason)"

@@ -60,6 +60,17 @@ extension ClusterAdminClient {
             + "moveTimeout in the node file of \(printable(node.name))\n"
     }
 
+    /// Waits until the node is no member any more. Returns false on timeout.
+    func waitForRemoval(of id: UInt64, _ timeout: Nanoseconds) throws(CommandError) -> Bool {
+        do { return try wait(timeout) { status in !status.nodes.contains { $0.id == id } } } catch {
+            // A node that removes itself learns of its success when its certificate is refused.
+            guard error.lines.contains(where: { $0.contains(AdminAccessControl.refusal(ofRemovedNode: id)) }) else {
+                throw error
+            }
+            return true
+        }
+    }
+
     /// Polls the cluster status until there is a quorum and `condition` holds. Returns false on timeout.
     func wait(
         _ timeout: Nanoseconds, until condition: (StatusDocument) -> Bool

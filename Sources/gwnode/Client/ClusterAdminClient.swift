@@ -10,7 +10,7 @@ package struct ClusterAdminClient: Sendable {
     private let exchange: @Sendable (AdminClientRequest, AdminAddress) throws(AdminExchangeError) -> AdminClientResponse
 
     /// Creates a client. If `identity` is set, TCP endpoints are contacted over TLS.
-    package init(addresses: [AdminAddress], token: AdminToken? = nil, identity: AdminClientIdentity? = nil) {
+    package init(addresses: [AdminAddress], token: AdminToken? = nil, identity: AdminClientTLS? = nil) {
         self.init(addresses: addresses, token: token) { request, endpoint throws(AdminExchangeError) in
             try AdminExchange.run(request, at: endpoint, as: identity)
         }
@@ -36,12 +36,18 @@ package struct ClusterAdminClient: Sendable {
         _ consistency: AdminServices.Consistency = .linearizable
     ) throws(CommandError) -> StatusDocument {
         var withoutQuorum: StatusDocument?
+        var refusal: CommandError?
         var failures: [String] = []
         for address in addresses {
             do throws(AdminExchangeError) {
                 let request = AdminClientRequest.get(
                     "/v1/status", [], consistency, timeout: AdminClientRequest.statusTimeout)
-                let document = try decode(StatusDocument.self, send(request, to: address))
+                let response = try send(request, to: address)
+                if Self.problem(in: response) != nil {
+                    refusal = refusal ?? Self.failure(response, from: address)
+                    continue
+                }
+                let document = try decode(StatusDocument.self, response)
                 if document.quorum { return document }
                 withoutQuorum = withoutQuorum ?? document
             } catch {
@@ -49,7 +55,7 @@ package struct ClusterAdminClient: Sendable {
             }
         }
         if let withoutQuorum { return withoutQuorum }
-        throw Self.unreachable(failures)
+        throw refusal ?? Self.unreachable(failures)
     }
 
     /// Returns a copy of this client without the nodes whose version predates feature levels, because those nodes
@@ -133,11 +139,15 @@ package struct ClusterAdminClient: Sendable {
             .unreachable, "no node answered (\(reasons)); is a node running, and is --admin or GWNODE_ADMIN correct?")
     }
 
+    private static func problem(in response: AdminClientResponse) -> ProblemDetails? {
+        response.status < 400 ? nil : try? JSONDecoder().decode(ProblemDetails.self, from: Data(response.body))
+    }
+
     /// Converts an error response into a command error. Validation problems are passed on without a prefix, because
     /// scripts parse them.
     private static func failure(_ response: AdminClientResponse, from address: AdminAddress) -> CommandError {
         let code: ExitCode = response.status == 503 || response.status == 504 ? .noQuorum : .failure
-        guard let problem = try? JSONDecoder().decode(ProblemDetails.self, from: Data(response.body)) else {
+        guard let problem = problem(in: response) else {
             return CommandError(code, "\(address) responded with HTTP status \(response.status) and no reason")
         }
         let retryHint = problem.retryable == true ? " (try again)" : ""

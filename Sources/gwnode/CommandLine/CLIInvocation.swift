@@ -68,6 +68,9 @@ package enum CLIInvocation: Equatable, Sendable {
     case setConsumerPassword(AdminClientOptions, String)
     case removeConsumerPassword(AdminClientOptions, String)
     case signOut(AdminClientOptions, String, isWholeProvider: Bool)
+    case createToken(AdminClientOptions, String, TokenRequestDocument, OutputFormat, directory: String?)
+    case listTokens(AdminClientOptions, OutputFormat, AdminServices.Consistency)
+    case revokeToken(AdminClientOptions, String)
     case purgeCache(AdminClientOptions, CachePurgeDocument)
     case secrets(SecretInvocation)
     case saveSnapshot(AdminClientOptions, file: String, AdminServices.Consistency, passphraseFile: String? = nil)
@@ -141,6 +144,9 @@ package enum CLIInvocation: Equatable, Sendable {
             parsed.has("--remove")
                 ? .removeConsumerPassword(try access(parsed), parsed.operands[0])
                 : .setConsumerPassword(try access(parsed), parsed.operands[0])
+        case .tokensCreate: try tokenCreation(parsed)
+        case .tokensList: .listTokens(try access(parsed), try format(parsed), consistency(parsed))
+        case .tokensRevoke: .revokeToken(try access(parsed), parsed.operands[0])
         case .cachePurge: .purgeCache(try access(parsed), try purge(parsed))
         case .secretsList: .secrets(.listSecrets(try access(parsed), try format(parsed), consistency(parsed)))
         case .secretsSet: .secrets(try secretUpdate(parsed))
@@ -222,22 +228,24 @@ package enum CLIInvocation: Equatable, Sendable {
         let configPath = parsed.value("--config")
         let token = parsed.value("--token-file")
         let certificate = try certificate(parsed)
+        let authority = certificate == nil ? parsed.value("--ca") : nil
         guard let list = parsed.value(option) else {
             return AdminClientOptions(
-                addresses: nil, configPath: configPath, tokenPath: token, certificate: certificate)
+                addresses: nil, configPath: configPath, tokenPath: token, certificate: certificate, authority: authority
+            )
         }
         if configPath != nil { throw UsageError("\(option) and --config cannot be used together") }
         return AdminClientOptions(
             addresses: try AdminClientOptions.addresses(list, source: option), configPath: nil, tokenPath: token,
-            certificate: certificate)
+            certificate: certificate, authority: authority)
     }
 
     private static func certificate(_ parsed: ParsedArguments) throws(UsageError) -> NodeCertificateFiles? {
         switch (parsed.value("--ca"), parsed.value("--certificate"), parsed.value("--key")) {
-        case (nil, nil, nil): return nil
+        case (_, nil, nil): return nil
         case (let authority?, let certificate?, let key?):
             return NodeCertificateFiles(authority: authority, certificate: certificate, key: key)
-        case _: throw UsageError("--ca, --certificate and --key must be used together")
+        case _: throw UsageError("--certificate and --key must be used together, and with --ca")
         }
     }
 

@@ -5,6 +5,7 @@ enum CommandHelpSection: String, CaseIterable {
     case configure = "Change the configuration"
     case backends = "Manage backends"
     case consumers = "Manage consumers"
+    case tokens = "Manage access to the admin API"
     case nodes = "Manage nodes"
     case recover = "Back up and recover"
     case secure = "Secrets and certificates"
@@ -34,6 +35,7 @@ extension CommandName {
         case .certificatesInit, .certificatesIssue: .secure
         case .consumersList, .consumersAdd, .consumersKey, .consumersPassword, .consumersRemove, .consumersSignOut:
             .consumers
+        case .tokensCreate, .tokensList, .tokensRevoke: .tokens
         case .keysList, .keysGet, .keysPut, .keysDelete: .keys
         case .reference, .completions, .manual, .version, .help: .other
         }

@@ -84,6 +84,9 @@ extension CommandName {
         case .consumersPassword: Self.consumersPasswordSyntax
         case .consumersSignOut: Self.consumersSignOutSyntax
         case .consumersRemove: Self.consumersRemoveSyntax
+        case .tokensCreate: Self.tokensCreateSyntax
+        case .tokensList: Self.tokensListSyntax
+        case .tokensRevoke: Self.tokensRevokeSyntax
         case .cachePurge: Self.cachePurgeSyntax
         case .snapshotSave: Self.snapshotSaveSyntax
         case .snapshotShow: Self.snapshotShowSyntax
@@ -119,19 +122,19 @@ extension CommandName {
     static let accessOptions: [OptionSyntax] =
         [
             .value("--admin", "ADDRESS[,...]", endpointsSummary),
-            .value("--config", "FILE", "Contact the peers listed in this node file."),
+            .value("--config", "FILE", "Contact the node of this node file, then its peers."),
             tokenOption,
         ] + certificateOptions
 
     static let endpointsSummary = """
-        Admin APIs to try, in order: HOST:PORT or unix:PATH. Default: GWNODE_ADMIN, or the demo's 127.0.0.1:8091 to \
-        8093.
+        Admin APIs to try, in order: HOST:PORT or unix:PATH. Default: GWNODE_ADMIN, or /run/gwnode/admin.sock and \
+        127.0.0.1:8091 to 8093.
         """
 
     /// The command-line options that name the TLS client files for an admin API that requires TLS. With `--config`, the
     /// node file supplies these files instead.
     static let certificateOptions: [OptionSyntax] = [
-        .value("--ca", "FILE", "Connect with TLS and trust this CA. Needs --certificate and --key."),
+        .value("--ca", "FILE", "Connect with TLS and trust this CA. Default: GWNODE_CA_FILE."),
         .value("--certificate", "FILE", "Client certificate: an operator's or a node's."),
         .value("--key", "FILE", "Private key of the client certificate."),
     ]

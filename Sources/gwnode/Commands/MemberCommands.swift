@@ -48,7 +48,7 @@ enum MemberCommands {
             isConfirmed: isConfirmed)
         let name = "\(printable(member.name)) (\(member.id))"
         _ = try client.send(.delete("/v1/members/\(member.id)"))
-        let isRemoved = try client.wait(removalTimeout) { status in !status.nodes.contains { $0.id == member.id } }
+        let isRemoved = try client.waitForRemoval(of: member.id, removalTimeout)
         guard isRemoved else {
             throw CommandError(
                 .failure, "the removal of \(name) has started but is not finished; see `gwnode members list`")

@@ -25,7 +25,7 @@ final class GatewayNode: Sendable {
     let mover: VirtualIPMover
     let migration: ConnectionMigration?
     let limits: RateLimitController
-    let admin: AdminServer
+    let admin: AdminListeners
     let notices: ReleaseNoticeListener?
     private let loopbackLink: LoopbackPeerLink?
     private let network: NetworkMonitor?
@@ -57,7 +57,7 @@ final class GatewayNode: Sendable {
         let events = try StartupError.wrap { () throws(SystemError) in
             try Mailbox<ControlLoop.Event>(capacity: ControlLoop.mailboxCapacity)
         }
-        let token = try GatewayNode.adminToken(configuration)
+        let adminCredentials = try AdminListeners.Credentials(configuration)
         let renewals = SharedRegistrationRenewals()
         let view = SharedClusterStateView { events.post(.viewChanged) }
         let migrationSetup = try ConnectionMigrationSetup(configuration)
@@ -74,7 +74,7 @@ final class GatewayNode: Sendable {
         let localOffer = UpgradeOffer(
             configuration, workers: workers.count, guardVersion: MessageToVirtualIPGuard.version)
         let inherited = try oldProcess?.takeOver(configuration, localOffer, version: gwnodeVersion)
-        workers.inherit(inherited?.listeners ?? [:])
+        workers.inherit(inherited?.listeners.filter { $0.key != configuration.remoteAdmin?.address } ?? [:])
         let raft = try Self.makeRaft(configuration, inheriting: inherited?.raft)
         workers.tokenKeys.joinCluster { message, node in raft.send(peerMessage: message, to: node) }
         let addressProblems = VirtualIPProblemReporter(node: configuration.node.name, dataPlane.reportExtension)
@@ -122,7 +122,7 @@ final class GatewayNode: Sendable {
             control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
             upgrades: upgrades, limiter: limits.limiter)
         let encryptionKeys = EncryptionKeyInbox()
-        let admin = try Self.makeAdmin(configuration, inheriting: inherited?.admin, services, token)
+        let admin = try AdminListeners(configuration, adminCredentials, inheriting: inherited, services.adminServices)
         self.admin = admin
         control = try StartupError.wrap { () throws(SystemError) in
             try Posix.Thread(name: "control") {
@@ -130,7 +130,7 @@ final class GatewayNode: Sendable {
                     configuration, seed, events, view, dataPlane, workers, prober, names, raft, mover, renewals,
                     services,
                     migrationSetup.descriptorStore, addressProblems, limits, encryptionKeys,
-                    configPath: path, isUpgrade: inherited != nil,
+                    configPath: path, isUpgrade: inherited != nil, adminCertificate: adminCredentials.remoteCertificate,
                     notifyWatchers: { admin.notifySubscribers() }
                 ) { peers in
                     setGuardPeers?(ReleaseNoticeRecipients(node: configuration.node.id, key: noticeKey, peers: peers))
@@ -198,33 +198,6 @@ final class GatewayNode: Sendable {
         }
     }
 
-    private static func makeAdmin(
-        _ configuration: NodeConfiguration, inheriting inherited: Int32?, _ services: NodeAdminServices,
-        _ token: AdminToken?
-    ) throws(StartupError) -> AdminServer {
-        let certificate = try adminCertificate(configuration)
-        let handler = AdminHandler(
-            services: services.adminServices, allowedHosts: adminNames(configuration), token: token)
-        do throws(AdminServerError) {
-            return try AdminServer(
-                configuration.admin, permissions: configuration.adminSocket, inheriting: inherited, handler: handler,
-                certificate: certificate)
-        } catch {
-            throw StartupError("\(error)")
-        }
-    }
-
-    /// Loads this node's TLS certificate for the admin API. Raft loads its own instance, because each is confined to
-    /// one thread.
-    private static func adminCertificate(
-        _ node: NodeConfiguration
-    ) throws(StartupError) -> sending NodeCertificate? {
-        guard node.adminTLS, let files = node.certificate else { return nil }
-        do throws(TLSError) { return try NodeCertificate(files, name: node.certificateName, at: .now()) } catch {
-            throw StartupError("\(error)")
-        }
-    }
-
     /// The reason why the node must stop: Raft has failed, or the node was removed from the cluster. Nil while the node
     /// can run.
     var failureReason: RaftNodeError? {
@@ -254,12 +227,4 @@ final class GatewayNode: Sendable {
     /// Reopens the access log file, for log rotation.
     func reopenLogs() { workers.reopenAccessLog() }
 
-    private static func adminToken(_ configuration: NodeConfiguration) throws(StartupError) -> AdminToken? {
-        guard let path = configuration.adminToken else { return nil }
-        do throws(AdminTokenError) { return try AdminToken(file: path) } catch { throw StartupError("\(error)") }
-    }
-
-    private static func adminNames(_ configuration: NodeConfiguration) -> Set<String> {
-        Set(["localhost", configuration.node.name] + configuration.peers.compactMap(\.admin.host))
-    }
 }

@@ -97,6 +97,9 @@ struct RequestGenerator {
             return [path.replacing("<number:9>", with: "<number:9>0")]
         case .transferLeadership: return [path + #" {"to": <number:9>0}"#]
         case .listEvents: return [path + "?after=<number:0>"]
+        case .getAccess, .listTokens, .revokeToken: return [path]
+        case .createToken:
+            return [path + #" {"role": "configure", "parts": ["<text:shop>"], "ttlSeconds": <number:60>}"#]
         case .listSecrets, .listCertificates, .getEncryptionKey, .rotateEncryptionKey: return [path]
         case .removeSecret: return [path.replacing("{secret}", with: "<text:chat>")]
         case .removeCertificate: return [path.replacing("{certificate}", with: "<text:shop>")]

@@ -4,6 +4,8 @@ import Glibc
 import Posix
 import Testing
 
+@testable import GatewayTestKit
+
 @Suite struct AdminTokenTests {
     private static let text = "0123456789abcdef0123456789ABCDEF"
 
@@ -60,12 +62,15 @@ import Testing
 
     @Test(arguments: AdminOperation.allCases)
     func allButPublicOperationsRequireToken(operation: AdminOperation) throws {
-        func find(_ authorization: String?) throws -> ParsedAdminOperation {
+        func find(_ authorization: String?) throws -> AdminAccessControl.Admission {
             let path = operation.endpoint.template.split(separator: "/").map { $0.hasPrefix("{") ? "1" : String($0) }
             let request = AdminRequest(
                 method: operation.endpoint.method, path: path,
                 fields: .init(host: "127.0.0.1", authorization: authorization), author: "127.0.0.1")
-            return try ParsedAdminOperation.parse(request, allowedHosts: [], token: AdminToken(Self.text))
+            let access = AdminAccessControl(
+                fullAccess: .holders(of: try #require(AdminToken(Self.text))), allowedHosts: [],
+                services: FakeNode().services.access)
+            return try access.admit(request, at: .now())
         }
         for authorization in [nil, "Bearer \(Self.text)x"] {
             do {

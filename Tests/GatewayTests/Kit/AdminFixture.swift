@@ -87,6 +87,7 @@ final class FakeNode: Sendable {
                     id: 1, name: "gw1", cluster: "demo", pid: 4711, version: "0.1.0",
                     startedAt: "2026-11-22T13:07:05.123Z")
             },
+            access: access,
             notReadyReason: { self.notReadyReason.withLock { $0 } },
             metrics: { Sample.metrics() },
             live: { self.view.withLock { $0 } },
@@ -142,6 +143,17 @@ final class FakeNode: Sendable {
                             at: WallTime(millisecondsSince1970: 0))))
             }, secrets: secrets,
             flush: {})
+    }
+
+    private var access: AdminServices.AccessServices {
+        AdminServices.AccessServices(
+            tokens: { self.storage.withLock { $0.state.adminTokens } }, isRemoved: { $0 == NodeID(9) },
+            change: { change, completion in
+                if case .refused(let refusal) = self.storage.withLock({ $0.state.apply(.changeAdminToken(change)) }) {
+                    return completion(.failure(.refused(refusal)))
+                }
+                completion(.success(()))
+            }, remoteAccess: { RemoteAccessDocument(addresses: [], authority: nil) })
     }
 
     private var registrations: AdminServices.RegistrationServices {

@@ -33,7 +33,8 @@ extension AdminHandler {
                 if let refusal = Self.conflictResponse(expected, in: state) { return respond(refusal) }
                 if expected != nil { upload.expectedRevision = state.revision }
                 if let source = state.configuration?.source, source.utf8.elementsEqual(upload.source.utf8) {
-                    return respond(.json(RevisionDocument(revision: state.revision.number, unchanged: true)))
+                    return respond(
+                        .json(RevisionDocument(revision: state.revision.number, unchanged: true)).markedUnchanged())
                 }
             // The cluster state could not be read. Submit the configuration anyway, so that `services.apply` reports
             // what is wrong with its text or with the cluster.

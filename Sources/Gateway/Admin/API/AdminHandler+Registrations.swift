@@ -11,7 +11,10 @@ extension AdminHandler {
                     respond(.unknown(upstream: name, known: (try? status.get())?.upstreams.map(\.name) ?? []))
                 }
             }
-            respond(Self.response(result) { .json(RegisteredDocument(key.id, registration, renewed: $0)) })
+            respond(
+                Self.response(result) {
+                    .json(RegisteredDocument(key.id, registration, renewed: $0)).markedUnchanged($0)
+                })
         }
     }
 

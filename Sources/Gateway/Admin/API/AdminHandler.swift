@@ -5,28 +5,36 @@ import State
 /// Handles admin API requests by calling the node's services.
 package struct AdminHandler: Sendable {
     let services: AdminServices
-    private let allowedHosts: Set<String>
-    private let token: AdminToken?
+    private var access: AdminAccessControl
+    private let log = AdminRequestLog()
     let edits = ConfigurationEditQueue()
 
     /// - Parameters:
     ///   - allowedHosts: The lowercase host names under which clients may reach the API.
-    ///   - token: The token that clients must present, if any.
+    ///   - token: The token that gives all rights. If there is none, clients need no token.
     package init(services: AdminServices, allowedHosts: Set<String>, token: AdminToken? = nil) {
         self.services = services
-        self.allowedHosts = allowedHosts
-        self.token = token
+        access = AdminAccessControl(
+            fullAccess: token.map { .holders(of: $0) } ?? .everyone, allowedHosts: allowedHosts,
+            services: services.access)
     }
 
-    var requiresToken: Bool { token != nil }
+    /// This handler for a listener that admits only named tokens.
+    package var requiringNamedTokens: AdminHandler {
+        var handler = self
+        handler.access.fullAccess = .nobody
+        return handler
+    }
+
+    var requiresToken: Bool { access.requiresToken }
 
     /// Decides from the head alone whether an admin API request is admitted, so that the body of a rejected request
     /// need not be read.
     package func checkAdmission(_ head: AdminRequest) -> AdminRequestReader.Admission {
         do throws(ParsedAdminOperation.Rejection) {
-            let admitted = try ParsedAdminOperation.admit(head, allowedHosts: allowedHosts, token: token)
-            return admitted.operation.isPublic && token != nil ? .publicEndpoint : .authenticated
+            return try access.admit(head, at: .now()).principal == nil ? .publicEndpoint : .authenticated
         } catch {
+            log.recordRefusal(of: head, error.response)
             return .refused(error.response)
         }
     }
@@ -37,9 +45,16 @@ package struct AdminHandler: Sendable {
             respond(response.withInstance(request.path).applyingIfNoneMatch(request))
         }
         do throws(ParsedAdminOperation.Rejection) {
-            serve(
-                try ParsedAdminOperation.parse(request, allowedHosts: allowedHosts, token: token),
-                by: AdminPrincipal(author: request.author, grant: .role(.admin)), respond)
+            let admission = try access.admit(request, at: .now())
+            let principal = admission.principal ?? AdminPrincipal(author: request.author, grant: .upstreams([]))
+            var request = request
+            request.author = principal.author
+            let action = try ParsedAdminOperation.parseArguments(
+                admission.operation, request, .init(values: admission.parameters))
+            serve(action, by: principal) { [log, request] response in
+                log.record(request, admission.operation, by: principal.author, response)
+                respond(principal.grant.upstreams == nil ? response : response.withoutSuggestion)
+            }
         } catch {
             respond(error.response)
         }
@@ -57,6 +72,7 @@ package struct AdminHandler: Sendable {
         switch action {
         case .document: respond(.json(OpenAPIDocument.make(version: services.node().version)))
         case .version: respond(.json(VersionDocument(services.node())))
+        case .access(let operation): serve(access: operation, by: principal, respond)
         case .node: respond(.json(services.node()))
         case .upgrade: services.upgrade { respond(Self.response($0) { .json($0) }) }
         case .status(let consistency): respondWithStatus(consistency, respond) { .json($0) }
@@ -117,7 +133,9 @@ package struct AdminHandler: Sendable {
             }
         case .validate(let upload):
             let problems = services.validate(upload.source, upload.name)
-            respond(problems.isEmpty ? .json(RevisionDocument(revision: nil)) : Self.response(.invalid(problems)))
+            respond(
+                problems.isEmpty
+                    ? .json(RevisionDocument(revision: nil)).markedUnchanged() : Self.response(.invalid(problems)))
         case .apply(let upload, let expected): apply(upload, expected: expected, respond)
         case .setMode(let backend, let mode):
             setMode(backend, mode, author: author, respond)
@@ -212,6 +230,8 @@ package struct AdminHandler: Sendable {
         case .beyondLimit: 400
         case .secret(.unknownSecret), .secret(.unknownCertificate): 404
         case .secret(.inUse), .secret(.unsuitable): 409
+        case .adminToken(.unknown): 404
+        case .adminToken(.exists): 409
         case .revisionConflict, .keyConflict: 412
         case .unknownBackend, .unknownUpstream, .registration(.unknown), .consumer: 404
         case .registration(.alreadyConfigured), .registration(.alreadyRegistered): 409

@@ -1,5 +1,6 @@
 import HTTP
 import Posix
+import TLS
 
 /// An admin API request that has been read completely and is within the size limits.
 package struct AdminRequest: Sendable {
@@ -13,6 +14,8 @@ package struct AdminRequest: Sendable {
     /// Identifies the client, by IP address or local user, as the author of its changes in the configuration history
     /// and the event journal.
     package var author: String
+    /// The identity in the client's certificate, on a listener that requires one.
+    package var certificate: ClusterCertificateSubject?
 
     /// The header fields that the admin API uses.
     package struct Fields: Sendable {

@@ -14,7 +14,9 @@ package struct AdminResponse: Sendable {
     /// The `WWW-Authenticate` value of a 401 response.
     package var challenge: String?
     /// The problem details that `body` encodes if this is an error response.
-    private var problem: ProblemDetails?
+    private(set) var problem: ProblemDetails?
+    /// Whether the request is known to have changed nothing, although it succeeded and its method could have.
+    private(set) var isUnchanged = false
 
     package init(status: UInt16 = 200, contentType: String, body: [UInt8]) {
         self.status = status
@@ -57,6 +59,19 @@ package struct AdminResponse: Sendable {
         self = .json(problem, status: problem.status)
         contentType = "application/problem+json"
         self.problem = problem
+    }
+
+    func markedUnchanged(_ isUnchanged: Bool = true) -> AdminResponse {
+        var response = self
+        response.isUnchanged = isUnchanged
+        return response
+    }
+
+    /// Removes the hint from a 404 response, because it can name things that the client may not see.
+    var withoutSuggestion: AdminResponse {
+        guard status == 404, var problem else { return self }
+        problem.right = nil
+        return AdminResponse(problem: problem)
     }
 
     /// Sets the `instance` member of an error response to the request path. Other responses are returned unchanged.

@@ -9,6 +9,7 @@ import State
 package struct AdminServices: Sendable {
     package var status: @Sendable (Consistency, @escaping Completion<StatusDocument>) -> Void
     package var node: @Sendable () -> NodeDocument
+    package var access: AccessServices
     /// Returns the reason why the node cannot serve clients, or nil if it is ready.
     package var notReadyReason: @Sendable () -> String?
     package var metrics: @Sendable () -> NodeMetrics
@@ -88,7 +89,7 @@ package struct AdminServices: Sendable {
 
     package init(
         status: @escaping @Sendable (Consistency, @escaping Completion<StatusDocument>) -> Void,
-        node: @escaping @Sendable () -> NodeDocument,
+        node: @escaping @Sendable () -> NodeDocument, access: AccessServices,
         notReadyReason: @escaping @Sendable () -> String?,
         metrics: @escaping @Sendable () -> NodeMetrics,
         live: @escaping @Sendable () -> EventStreamClusterSnapshot,
@@ -110,6 +111,7 @@ package struct AdminServices: Sendable {
     ) {
         self.status = status
         self.node = node
+        self.access = access
         self.notReadyReason = notReadyReason
         self.metrics = metrics
         self.live = live

@@ -92,3 +92,29 @@ package struct CachePurgeDocument: Codable, Equatable, Sendable {
         return host.lowercased()
     }
 }
+
+extension CachePurgeDocument: JSONSchemaAnnotated {
+    static var properties: [String: [String: JSONValue]] {
+        [
+            "path": [
+                "pattern": "^(/|[^/]*://.)", "maxLength": .integer(CachePurgeSelector.Limit.pathBytes),
+                "examples": ["/images"],
+            ],
+            "tag": ["pattern": #"^[^,\s]+$"#, "maxLength": .integer(CachePurgeSelector.Limit.tagBytes)],
+        ]
+    }
+
+    static var constraints: [String: JSONValue] {
+        let (absent, text, inexact): (JSONValue, JSONValue, JSONValue) = (
+            ["type": "null"], ["type": "string"], ["enum": [.boolean(false), .null]]
+        )
+        let all: JSONValue = ["const": .boolean(true)]
+        return [
+            "oneOf": [
+                ["required": ["path"], "properties": ["path": text, "tag": absent, "all": absent]],
+                ["required": ["tag"], "properties": ["tag": text, "path": absent, "all": absent, "exact": inexact]],
+                ["required": ["all"], "properties": ["all": all, "path": absent, "tag": absent, "exact": inexact]],
+            ]
+        ]
+    }
+}

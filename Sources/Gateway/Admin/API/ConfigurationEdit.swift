@@ -29,6 +29,10 @@ package enum ConfigurationEdit: Sendable {
                     "add upstreams: [{ name: \"app\", backends: [\"\(address)\"] }] to the gateway file, and use that "
                     + "name in its routes")
         case .unknownBackend(let backend, let known): .unknown(backend, known: known)
+        case .missingWeight(let upstream):
+            .problem(
+                422, "upstream \(upstream) is weighted, so each backend needs a weight",
+                hint: "add --weight N, or send {\"weight\": N}")
         case .unreadable: unreadable
         }
     }

@@ -40,7 +40,7 @@ package struct ConsumerDocument: Codable, Sendable, JSONSchemaAnnotated {
         [
             "groups": [
                 "description": "The groups that the consumer belongs to. Routes can refer to them. Default: none.",
-                "maxItems": .integer(APIConsumers.Limit.groups),
+                "items": OpenAPIOperation.Parameter.name, "maxItems": .integer(APIConsumers.Limit.groups),
             ]
         ]
     }

@@ -54,10 +54,24 @@ package struct AcceptedDocument: Codable, Sendable {
 
 extension NewMemberDocument: JSONSchemaAnnotated {
     static var properties: [String: [String: JSONValue]] {
-        let address: [String: JSONValue] = ["description": "HOST:PORT.", "examples": ["10.0.0.4:8101"]]
-        return [
-            "name": ["pattern": "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"], "raft": address, "admin": address,
+        [
+            "name": ["pattern": "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$", "examples": ["gw4"]],
+            "raft": [
+                "description": "HOST:PORT.", "pattern": .string("^\(AddressPattern.hostAndPort)$"),
+                "examples": ["10.0.0.4:8101"],
+            ],
+            "admin": [
+                "description": "HOST:PORT or unix:PATH. It must differ from raft.",
+                "pattern": .string("^(\(AddressPattern.hostAndPort)|unix:.+)$"), "examples": ["10.0.0.4:8091"],
+            ],
             "votes": ["description": "Whether the node becomes a voter once it has caught up."],
         ]
+    }
+}
+
+extension LeadershipMoveDocument: JSONSchemaAnnotated {
+    static var properties: [String: [String: JSONValue]] {
+        let ids = NodeConfiguration.nodeIDRange
+        return ["to": ["minimum": .integer(ids.lowerBound), "maximum": .integer(ids.upperBound)]]
     }
 }

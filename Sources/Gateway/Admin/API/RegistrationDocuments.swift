@@ -21,7 +21,7 @@ package struct RegistrationDocument: Codable, Sendable, JSONSchemaAnnotated {
         return [
             "address": [
                 "description": "The backend's address, such as 10.0.0.1:8080 or [fd00::1]:8080.",
-                "examples": ["10.0.0.9:8080"],
+                "pattern": .string("^\(AddressPattern.ipAndPort)$"), "examples": ["10.0.0.9:8080"],
             ],
             "ttlSeconds": [
                 "description": "How long the registration lasts unless it is renewed.",

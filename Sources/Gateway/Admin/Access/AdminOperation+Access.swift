@@ -1,25 +1,11 @@
 import Model
 
-/// The rights that an admin API operation needs.
-package enum AdminAccessRequirement: Equatable, Sendable {
-    /// The operation reveals nothing about the cluster, and needs no credential.
-    case none
-    /// Every valid credential suffices.
-    case anyRole
-    /// The client needs the role, without a limit to parts or upstreams.
-    case role(AdminRole)
-    /// Like `role`, but a token for the upstream in the path suffices too.
-    case roleOrUpstream(AdminRole)
-    /// Like `role`, but a token for the part in the query parameter `part` suffices too. The operation must then read
-    /// and change nothing outside that part.
-    case roleOrPart(AdminRole)
-}
-
 extension AdminOperation {
     package var requiredAccess: AdminAccessRequirement {
         switch self {
         case .getDashboard, .getLiveness, .getReadiness: .none
-        case .getDocument, .getVersion: .anyRole
+        case .getDocument, .getVersion, .getAccess: .anyRole
+        case .listTokens, .createToken, .revokeToken: .role(.admin)
         case .getMetrics, .getNode, .getStatus, .getHealth, .getLive, .watch, .listEvents: .role(.read)
         case .listUpstreams, .getUpstream, .listBackends, .listMembers, .getLeader: .role(.read)
         case .getHistory: .role(.read)

@@ -50,6 +50,8 @@ package final class AdminConnection {
     private var closesAfterResponse = false
     private var isHeadRequest = false
     private var peerHasClosed = false
+    /// The latest request without its body, so that the credentials of an event stream can be checked again.
+    private(set) var latestHead: AdminRequest?
     /// The time at which the connection was accepted or finished its last response.
     private var idleSince: Instant
     /// The time at which this connection times out or needs an event stream heartbeat, and `expire` must be called.
@@ -184,6 +186,8 @@ package final class AdminConnection {
             deadline = now + AdminLimits.handlerTimeout
             closesAfterResponse = !isPersistent || peerHasClosed
             isHeadRequest = request.method == .head
+            latestHead = request
+            latestHead?.body = []
             return .request(request)
         case .invalid(let response):
             closesAfterResponse = true
@@ -217,7 +221,10 @@ package final class AdminConnection {
     private func receive() -> Bool {
         let wasAuthenticated = socket.peerIdentity != nil
         let received = socket.receive { reader.append($0) }
-        if !wasAuthenticated, let member = socket.peerIdentity { reader.author = "\(member) at \(address)" }
+        if !wasAuthenticated, let member = socket.peerIdentity {
+            reader.author = "\(member) at \(address)"
+            reader.certificate = member
+        }
         switch received {
         case .bytes: break
         case .wouldBlock: return false

@@ -201,6 +201,10 @@ final class AdminLoop: @unchecked Sendable {
 
     private func publishChanges(at now: Instant) {
         guard streams.startPublishingIfDue(at: now) else { return }
+        for token in streams.subscribers.keys {
+            // A stream ends when its token expires or is revoked.
+            if let head = connections[token]?.latestHead, case .refused = handler.checkAdmission(head) { close(token) }
+        }
         send(streams.feed.takeMessages(on: handler.services.live()), at: now)
     }
 

@@ -1,5 +1,6 @@
 import HTTP
 import Posix
+import TLS
 
 /// Parses the bytes of one admin connection into requests and enforces `AdminLimits`.
 package struct AdminRequestReader {
@@ -34,6 +35,7 @@ package struct AdminRequestReader {
     /// The client identity that subsequent requests on this connection carry, and under which their changes are
     /// recorded.
     var author: String
+    var certificate: ClusterCertificateSubject?
     /// Whether any request on this connection has been authenticated.
     package private(set) var isAuthenticated = false
     private let checkAdmission: AdmissionCheck
@@ -92,8 +94,9 @@ package struct AdminRequestReader {
         guard let path = AdminRequest.segments(text(head.path)), let query = AdminRequest.query(text(head.query)) else {
             return .problem(400, "invalid percent-encoding in the URL", hint: "encode UTF-8 as in %C3%BC")
         }
-        let request = AdminRequest(
+        var request = AdminRequest(
             method: head.traits.method, path: path, query: query, fields: apiFields(head, fields), author: author)
+        request.certificate = certificate
         switch checkAdmission(request) {
         case .authenticated: isAuthenticated = true
         case .publicEndpoint: break

@@ -2,7 +2,6 @@ import HTTP
 import Model
 import Posix
 import Synchronization
-import TLS
 
 /// The HTTP/1.1 server of the admin API, which runs on its own thread.
 package final class AdminServer: Sendable {
@@ -15,15 +14,12 @@ package final class AdminServer: Sendable {
     private let hasReleasedListener = Atomic(false)
 
     /// Starts listening and serving. An address that other machines can reach is refused unless clients must present a
-    /// token or a certificate, because anyone with access can use the whole API.
-    ///
-    /// If `certificate` is given, the server takes ownership of it, and clients must use TLS and present a certificate
-    /// from the same CA.
+    /// token or a certificate. If `tls` is given, the server takes ownership of it.
     package init(
         _ endpoint: AdminAddress, permissions: AdminSocketPermissions = .standard, inheriting inherited: Int32? = nil,
-        handler: AdminHandler, certificate: sending NodeCertificate? = nil
+        handler: AdminHandler, tls: sending AdminServerTLS? = nil
     ) throws(AdminServerError) {
-        guard endpoint.isLocal || handler.requiresToken || certificate != nil else {
+        guard endpoint.isLocal || handler.requiresToken || tls?.requiresClientCertificate == true else {
             throw .reachableFromOutside(endpoint)
         }
         let listener = try AdminListener(endpoint, permissions, inheriting: inherited)
@@ -35,7 +31,7 @@ package final class AdminServer: Sendable {
             let notificationPending = CoalescingFlag()
             self.notificationPending = notificationPending
             let loop = try AdminLoop(
-                listener: listener, mailbox: mailbox, handler: handler, tls: certificate.map(AdminServerTLS.init),
+                listener: listener, mailbox: mailbox, handler: handler, tls: tls,
                 notificationPending: notificationPending)
             thread = try Thread(name: "admin") { loop.run() }
         } catch {

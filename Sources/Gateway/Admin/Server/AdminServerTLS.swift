@@ -1,21 +1,40 @@
 import Posix
 import TLS
 
-/// The mutual TLS state of the admin server: the certificate that it presents and the CA whose clients it accepts.
-/// Confined to the admin thread.
+/// The TLS state of an admin server. Confined to the admin thread.
 package final class AdminServerTLS {
-    private let certificate: NodeCertificate
-    private var logLimiter = LogThrottle()
-
-    package init(_ certificate: NodeCertificate) { self.certificate = certificate }
-
-    func session(at now: Instant) throws(TLSError) -> InMemoryTLSConnection {
-        try InMemoryTLSConnection(certificate.refreshedContext(at: now), .server)
+    package enum Credentials {
+        /// Clients must present a certificate from the CA of this one.
+        case mutual(NodeCertificate)
+        /// Clients are not asked for a certificate.
+        case serverOnly(ReloadableServerCertificate)
     }
 
-    /// Returns the peer's identity after the handshake, or nil if its certificate does not belong to this cluster.
+    private let credentials: Credentials
+    private var logLimiter = LogThrottle()
+
+    package init(_ credentials: Credentials) { self.credentials = credentials }
+
+    var requiresClientCertificate: Bool {
+        switch credentials {
+        case .mutual: true
+        case .serverOnly: false
+        }
+    }
+
+    func session(at now: Instant) throws(TLSError) -> InMemoryTLSConnection {
+        switch credentials {
+        case .mutual(let certificate): try InMemoryTLSConnection(certificate.refreshedContext(at: now), .server)
+        case .serverOnly(let certificate): try InMemoryTLSConnection(certificate.context, .server)
+        }
+    }
+
+    /// Returns the peer's identity after the handshake, or nil if it has no certificate of this cluster.
     func peerIdentity(_ session: InMemoryTLSConnection) -> ClusterCertificateSubject? {
-        session.peer(in: certificate.name.cluster)
+        switch credentials {
+        case .mutual(let certificate): session.peer(in: certificate.name.cluster)
+        case .serverOnly: nil
+        }
     }
 
     /// Logs why a connection was rejected. The log is rate-limited because anyone can trigger a rejection.
@@ -25,10 +44,16 @@ package final class AdminServerTLS {
     }
 
     /// The response to a client that sends plaintext HTTP to the TLS port.
-    static var plaintextErrorResponse: [UInt8] {
-        AdminResponse.problem(
-            400, "this admin API needs TLS and a client certificate of the cluster's CA",
-            hint: "use --config NODEFILE, or --ca, --certificate and --key"
-        ).serialized(isPersistent: false, isForHead: false)
+    var plaintextErrorResponse: [UInt8] {
+        let response: AdminResponse =
+            switch credentials {
+            case .mutual:
+                .problem(
+                    400, "this admin API needs TLS and a client certificate of the cluster's CA",
+                    hint: "use --config NODEFILE, or --ca, --certificate and --key")
+            case .serverOnly:
+                .problem(400, "this admin API needs TLS and a token", hint: "use https://, or --ca and --token-file")
+            }
+        return response.serialized(isPersistent: false, isForHead: false)
     }
 }

@@ -61,13 +61,13 @@ final class AdminSocket {
         do throws(TLSError) { try session.receive(bytes) { plaintext += $0 } } catch {
             bufferCiphertext(session)
             _ = flush()
-            if error == .notTLS, peerIdentity == nil { sendPlaintextError() }
+            if error == .notTLS, session.state == .handshake { sendPlaintextError() }
             tls?.logRejection("\(error)", from: peer)
             return .failed
         }
         bufferCiphertext(session)
         _ = flush()
-        if session.state != .handshake, peerIdentity == nil {
+        if session.state != .handshake, peerIdentity == nil, tls?.requiresClientCertificate == true {
             peerIdentity = tls?.peerIdentity(session)
             guard peerIdentity != nil else {
                 tls?.logRejection("its certificate does not belong to this cluster", from: peer)
@@ -82,7 +82,7 @@ final class AdminSocket {
     }
 
     private func sendPlaintextError() {
-        let response = AdminServerTLS.plaintextErrorResponse
+        guard let response = tls?.plaintextErrorResponse else { return }
         _ = Glibc.send(socket.raw, response, response.count, Int32(MSG_NOSIGNAL))
         shutdown(socket.raw, Int32(SHUT_WR))
     }

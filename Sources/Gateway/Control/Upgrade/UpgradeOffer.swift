@@ -26,9 +26,16 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
             Setting(name: "admin", value: "\(node.admin)"),
             Setting(name: "virtualAddress", value: node.virtualAddress.upgradeOfferText),
         ]
+        if let address = node.remoteAdmin?.address {
+            fixedSettings.append(Setting(name: Self.remoteAdminKey, value: "\(address)"))
+        }
         self.workers = UInt32(workers)
         self.guardVersion = guardVersion
     }
+
+    private static let remoteAdminKey = "remoteAdmin.address"
+
+    package var hasRemoteAdmin: Bool { fixedSettings.contains { $0.name == Self.remoteAdminKey } }
 
     /// Returns the reason why a new process with the settings `newOffer` cannot replace the process with these settings
     /// in an in-place upgrade, or nil if it can.

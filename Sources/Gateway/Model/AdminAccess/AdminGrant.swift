@@ -1,5 +1,5 @@
 /// What a client of the admin API is for. The raw value is the keyword of `gwnode tokens create --role`.
-package enum AdminRole: String, CaseIterable, Sendable {
+package enum AdminRole: String, CaseIterable, Codable, Sendable {
     case read, register, operate, configure, admin
 
     /// Returns whether this role may do everything that `other` may. A registration sends traffic to a new address, so

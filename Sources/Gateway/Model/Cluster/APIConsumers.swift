@@ -48,18 +48,19 @@ package struct StoredAPIKey: Equatable, Sendable {
 /// An API key in plaintext, as a client presents it. It is revealed once and never stored.
 package struct PlaintextAPIKey: Sendable {
     package let text: String
+    /// The first characters, by which users can tell their keys apart.
+    package let id: String
 
     /// Generates a key with 256 random bits.
-    package static func random() -> PlaintextAPIKey {
+    ///
+    /// - Parameter prefix: The prefix by which secret scanners recognize the kind of key.
+    package static func random(prefix: String = "gw_") -> PlaintextAPIKey {
         let alphabet = Array("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz")
-        return PlaintextAPIKey(text: prefix + String((0..<43).map { _ in alphabet.randomElement()! }))
+        let text = prefix + String((0..<43).map { _ in alphabet.randomElement()! })
+        return PlaintextAPIKey(text: text, id: String(text.prefix(prefix.count + idCharacterCount)))
     }
 
-    /// The prefix by which secret scanners recognize a gwnode API key.
-    private static let prefix = "gw_"
     private static let idCharacterCount = 6
-
-    package var id: String { String(text.prefix(Self.prefix.count + Self.idCharacterCount)) }
 }
 
 package struct APIConsumerChange: Equatable, Sendable {

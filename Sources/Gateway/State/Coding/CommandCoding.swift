@@ -20,6 +20,7 @@ extension ClusterStateCommand {
         case .raiseLevel(let level, _, _): level
         case .signOut: .third
         case .changeSecrets: .third
+        case .changeAdminToken: .third
         case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeCertificates, .changeIssuerKeys:
             .second
         case .purgeCache(let change): change.purge.requiredLevel
@@ -76,6 +77,7 @@ extension ClusterStateCommand {
         case .changeResolvedBackends(let change): writer.write(Kind.changeResolvedBackends, change)
         case .changeConsumer(let change): writer.write(Kind.changeConsumer, change)
         case .signOut(let change): writer.write(Kind.signOut, change)
+        case .changeAdminToken(let change): writer.write(Kind.changeAdminToken, change)
         case .purgeCache(let change): writer.write(Kind.purgeCache, change)
         case .changeSecrets(let change): writer.write(Kind.changeSecrets, change)
         case .changeCertificates(let change): writer.write(Kind.changeCertificates, change)
@@ -126,6 +128,7 @@ extension ClusterStateCommand {
         case .changeResolvedBackends: self = .changeResolvedBackends(try reader.read())
         case .changeConsumer: self = .changeConsumer(try reader.read())
         case .signOut: self = .signOut(try reader.read())
+        case .changeAdminToken: self = .changeAdminToken(try reader.read())
         case .purgeCache: self = .purgeCache(try reader.read())
         case .changeSecrets: self = .changeSecrets(try reader.read())
         case .changeCertificates: self = .changeCertificates(try reader.read())
@@ -163,6 +166,7 @@ extension ClusterStateCommand {
         case changeResolvedBackends = 20
         case changeConsumer = 21
         case signOut = 51
+        case changeAdminToken = 60
         case purgeCache = 40
         case changeCertificates = 30
         case changeSecrets = 90

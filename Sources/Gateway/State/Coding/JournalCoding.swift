@@ -72,6 +72,13 @@ extension ClusterEvent: BinaryCodable {
                 throw .invalid(label: "consumer event", offset: start)
             }
             self = .consumerChanged(name, event, author: try reader.readString("author", limit: textLimit))
+        case 60:
+            self = .adminTokenCreated(
+                try reader.readAdminTokenName(), try reader.read(),
+                author: try reader.readString("author", limit: textLimit))
+        case 61:
+            self = .adminTokenRevoked(
+                try reader.readAdminTokenName(), author: try reader.readString("author", limit: textLimit))
         case 40:
             self = .cachePurged(
                 try reader.readString("purge", limit: CachePurgeSelector.Limit.textBytes),
@@ -99,6 +106,15 @@ extension ClusterEvent: BinaryCodable {
             writer.write(UInt8(2))
             writer.write(node)
             writer.write(term)
+        case .adminTokenCreated(let name, let grant, let author):
+            writer.write(UInt8(60))
+            writer.write(name)
+            writer.write(grant)
+            writer.write(author)
+        case .adminTokenRevoked(let name, let author):
+            writer.write(UInt8(61))
+            writer.write(name)
+            writer.write(author)
         case .virtualAddressesReleased(let term):
             writer.write(UInt8(3))
             writer.write(term)

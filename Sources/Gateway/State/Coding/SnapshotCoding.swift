@@ -17,6 +17,7 @@ extension FeatureLevel {
 /// Identifies one of the optional sections at the end of a cluster state snapshot.
 private enum SnapshotSectionTag: UInt8 {
     case passwords = 1
+    case adminTokens = 60
     case cachePurges = 2
     case signOuts = 51
     case certificates = 3
@@ -53,12 +54,13 @@ extension ClusterState {
         // encodes in the older layout.
         let passwords = PasswordSnapshotEntry.all(of: consumers)
         let hasPurges = cachePurges.totalCount > 0
+        let hasAdminTokens = !adminTokens.entries.isEmpty
         let hasCertificates = certificates != ReplicatedACMEState()
         let hasSecrets = secrets != ReplicatedSecrets()
         let hasIssuerKeys = !issuerKeys.entries.isEmpty
         let hasConsumers =
             !signOuts.serials.isEmpty || hasPurges || hasCertificates || hasSecrets || hasIssuerKeys
-            || !consumers.entries.isEmpty
+            || hasAdminTokens || !consumers.entries.isEmpty
         let hasNames = hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(resolvedBackends) }
@@ -66,6 +68,10 @@ extension ClusterState {
         if !passwords.isEmpty {
             writer.write(SnapshotSectionTag.passwords.rawValue)
             writer.write(list: passwords)
+        }
+        if hasAdminTokens {
+            writer.write(SnapshotSectionTag.adminTokens.rawValue)
+            writer.write(adminTokens)
         }
         if hasPurges {
             writer.write(SnapshotSectionTag.cachePurges.rawValue)
@@ -143,6 +149,7 @@ extension ClusterState {
             for entry in try reader.readList(of: PasswordSnapshotEntry.self, "passwords", limit: limit) {
                 consumers.entries[entry.name]?.password = entry.password
             }
+        case .adminTokens: adminTokens = try reader.read()
         case .cachePurges: cachePurges = try reader.read()
         case .signOuts: signOuts = try reader.read()
         case .certificates: certificates = try reader.read()

@@ -54,6 +54,7 @@ extension ClusterStateCommand {
     fileprivate var subject: String {
         switch self {
         case .applyConfiguration: "the gateway file"
+        case .changeAdminToken: "a token"
         case .reportHealth, .removeHealthReports: "the results of health checks"
         case .changeResolvedBackends: "the addresses of DNS names"
         case .changeSecrets: "the sealed values"

@@ -34,7 +34,7 @@ enum ControlLoop {
         _ scaling: ScalingController, _ addresses: VirtualIPMemberConflictFilter, _ fitness: NodeFitnessController,
         _ limits: RateLimitController,
         _ certificates: ACMECertificateController, _ services: NodeAdminServices,
-        notifyWatchers: () -> Void
+        access: AdminAccessController, notifyWatchers: () -> Void
     ) {
         while true {
             let deadline = min(proposals.nextDeadline, dataPlane.nextDeadline, services.liveStats.nextDeadline)
@@ -59,6 +59,7 @@ enum ControlLoop {
             dataPlane.update()
             certificates.update()
             addresses.update()
+            access.update()
             fitness.update()
             if services.updateLive(hasChanges: hasChanges) { hasChanges = true }
             proposals.update()

@@ -19,7 +19,7 @@ extension GatewayNode {
         _ services: NodeAdminServices,
         _ descriptorStore: DescriptorStore?, _ addressProblems: VirtualIPProblemReporter, _ limits: RateLimitController,
         _ encryptionKeys: EncryptionKeyInbox, configPath: String, isUpgrade: Bool,
-        notifyWatchers: () -> Void,
+        adminCertificate: ReloadableServerCertificate?, notifyWatchers: () -> Void,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
         let proposer = AutomaticProposalSubmitter(raft, dataPlane.reportExtension)
@@ -69,6 +69,6 @@ extension GatewayNode {
         if isUpgrade { control.waitForQuorum() }
         ControlLoop.run(
             events, control, proposer, proposals, members, scaling, addresses, fitness, limits, certificates, services,
-            notifyWatchers: notifyWatchers)
+            access: AdminAccessController(services, certificate: adminCertificate), notifyWatchers: notifyWatchers)
     }
 }

@@ -24,6 +24,7 @@ struct NodeAdminServices: Sendable {
     let upgrades: UpgradeTrigger
     let limiter: RateLimiter
     let startedAt = WallTime.now()
+    let pendingTokenChanges = PendingTokenChanges()
     /// The time at which this node first saw each of the current problems.
     let problemStartTimes = ProblemStartTimeTracker()
     private let gatewayFile: UnappliedConfigEditDetector?
@@ -62,7 +63,8 @@ struct NodeAdminServices: Sendable {
 
     var adminServices: AdminServices {
         AdminServices(
-            status: status, node: describe, notReadyReason: notReadyReason, metrics: metrics, live: live,
+            status: status, node: describe, access: accessServices, notReadyReason: notReadyReason, metrics: metrics,
+            live: live,
             readState: readState,
             validate: { source, name in problems(in: source, name: name) }, explain: ExplanationDocument.explain,
             apply: apply, setMode: setMode,

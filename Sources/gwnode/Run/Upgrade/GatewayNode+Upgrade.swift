@@ -152,14 +152,16 @@ extension GatewayNode {
     /// listeners and connections in place. Returns nil if Raft fails to suspend.
     func suspend() -> UpgradeHandoffState? {
         let hadQuorum = view.current?.raft.hasQuorum ?? false
-        let sockets = [raft.descriptors.lock, raft.descriptors.listener, admin.descriptor].map(FileDescriptor.duplicate)
+        let sockets = [raft.descriptors.lock, raft.descriptors.listener, admin.local.descriptor].map(
+            FileDescriptor.duplicate)
         let noticeSocket = notices.map { FileDescriptor.duplicate(of: $0.descriptor) }
-        admin.releaseListener()
+        let remoteAdmin = admin.duplicateRemoteListener()
+        admin.releaseListeners()
         raft.perform { $0.leaveAddressesToNewProcess() }
         limits.stop()
         let (isSuspended, continuation) = raft.suspend()
         guard isSuspended else {
-            for descriptor in sockets { close(descriptor) }
+            for descriptor in sockets + remoteAdmin.values.joined() { close(descriptor) }
             if let noticeSocket { close(noticeSocket) }
             return nil
         }
@@ -168,7 +170,8 @@ extension GatewayNode {
         notices?.stop()
         migration?.stop()
         return UpgradeHandoffState(
-            continuation: continuation, hadQuorum: hadQuorum, listeners: workers.duplicatedListeners, sockets: sockets,
+            continuation: continuation, hadQuorum: hadQuorum,
+            listeners: workers.duplicatedListeners.merging(remoteAdmin, uniquingKeysWith: +), sockets: sockets,
             notices: noticeSocket, guardState: guardState)
     }
 }

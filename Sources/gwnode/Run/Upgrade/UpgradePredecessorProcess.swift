@@ -42,6 +42,7 @@ final class UpgradePredecessorProcess: Sendable {
             throw StartupError("the running node did not start the upgrade protocol")
         }
         if let reason = offer.incompatibility(for: localOffer) ?? preflight.blocker(node) { throw StartupError(reason) }
+        if !offer.hasRemoteAdmin, let reason = node.newRemoteAdminProblem { throw StartupError(reason) }
         send(.prepared(version: version))
         var listeners: [SocketAddress: [Int32]] = [:]
         while true {

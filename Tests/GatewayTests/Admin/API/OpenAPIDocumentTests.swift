@@ -88,7 +88,7 @@ import Testing
 
     @Test func unknownPathErrorPointsToOpenAPIDocument() {
         #expect {
-            try ParsedAdminOperation.parse(Self.request(.get, ["v1", "nothing"]), allowedHosts: [])
+            try AdminOperation.find(Self.request(.get, ["v1", "nothing"]))
         } throws: { error in
             let body = (error as? ParsedAdminOperation.Rejection)?.response.body ?? []
             return String(decoding: body, as: UTF8.self).contains("/v1/openapi.json")

@@ -22,6 +22,19 @@ extension AdminOperation {
                 tag: .node, summary: "This OpenAPI document.",
                 response: .init(schema: ["type": "object", "required": ["openapi", "info", "paths"]]))
         case .getVersion: .init(tag: .node, summary: "The node's version.", response: .document(VersionDocument.self))
+        case .getAccess:
+            .init(tag: .tokens, summary: "The rights of the client.", response: .document(AccessDocument.self))
+        case .listTokens: .readOperation(.tokens, "All named tokens, without their values.", TokensDocument.self)
+        case .createToken:
+            .init(
+                tag: .tokens, summary: "Creates a named token, which is revealed only in this response.",
+                parameters: [.token], body: .document(TokenRequestDocument.self),
+                response: .document(NewTokenDocument.self),
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [409])
+        case .revokeToken:
+            .init(
+                tag: .tokens, summary: "Revokes a named token, and ends its event streams.", parameters: [.token],
+                response: .document(AcceptedDocument.self), errorStatuses: OpenAPIOperation.writeErrorStatuses + [404])
         case .getNode:
             .init(tag: .node, summary: "The identity of the responding node.", response: .document(NodeDocument.self))
         case .upgradeNode:
@@ -237,7 +250,7 @@ extension OpenAPIOperation {
         tag: .routes,
         summary: "Explains which route matches a request and how it is handled. Nothing is sent to a backend.",
         parameters: [
-            .query("url", "The request URL, such as https://example.org/api?x=1.", ["type": "string"]),
+            .url,
             .query("method", "The request method. Default: GET.", ["type": "string"]),
             .query("headers", "The request headers, one per line, such as `X-Beta: 1`.", ["type": "string"]),
             .query("client", "The client's IP address.", ["type": "string"]), .stale,

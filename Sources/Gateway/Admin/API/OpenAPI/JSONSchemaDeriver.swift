@@ -20,7 +20,7 @@ enum JSONSchemaDeriver {
         }
         var schema = recorder.schema
         if let annotatedType = type as? any JSONSchemaAnnotated.Type {
-            schema = schema.annotated(annotatedType.properties)
+            schema = schema.annotated(annotatedType.properties).with(annotatedType.constraints)
         }
         return (schema, sample)
     }
@@ -48,6 +48,12 @@ enum JSONSchemaDeriver {
 protocol JSONSchemaAnnotated {
     /// Extra JSON Schema keywords, keyed by property name.
     static var properties: [String: [String: JSONValue]] { get }
+    /// Extra JSON Schema keywords that concern several properties.
+    static var constraints: [String: JSONValue] { get }
+}
+
+extension JSONSchemaAnnotated {
+    static var constraints: [String: JSONValue] { [:] }
 }
 
 extension JSONValue {

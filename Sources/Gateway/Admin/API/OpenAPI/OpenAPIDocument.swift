@@ -16,7 +16,8 @@ package enum OpenAPIDocument {
                 "description": """
                 Any node accepts requests and forwards changes to the leader. Errors are problem details (RFC \
                 9457). 503 with `retryable` means that nothing was changed, 504 that a change may still apply. \
-                A node with `adminToken` requires the token for all paths except /, /livez and /readyz. \
+                `remoteAdmin`, and `admin` with `adminToken`, require a token for all paths except /, /livez and \
+                /readyz. Each operation names the role that it needs. \
                 Later versions may add properties to any document.
                 """,
                 "license": ["name": "Apache-2.0", "identifier": "Apache-2.0"],
@@ -37,6 +38,7 @@ package enum OpenAPIDocument {
         var members: [String: JSONValue] = [
             "operationId": .string(operation.rawValue), "summary": .string(description.summary),
             "tags": [.string(description.tag.rawValue)], "responses": responses(description),
+            "description": .string("Needs \(operation.requiredAccess)."),
         ]
         if operation.isPublic { members["security"] = [] }
         if !description.parameters.isEmpty {
@@ -53,7 +55,7 @@ package enum OpenAPIDocument {
     private static func describe(_ parameter: OpenAPIOperation.Parameter) -> JSONValue {
         [
             "name": .string(parameter.name), "in": .string(parameter.location.rawValue),
-            "description": .string(parameter.summary), "required": .boolean(parameter.location == .path),
+            "description": .string(parameter.summary), "required": .boolean(parameter.isRequired),
             "schema": parameter.schema,
         ]
     }
@@ -96,6 +98,8 @@ extension JSONSchemaDeriver {
     }
 
     private static let named: [NamedSchema] = [
+        .init("Access", AccessDocument.self), .init("Tokens", TokensDocument.self),
+        .init("TokenRequest", TokenRequestDocument.self), .init("NewToken", NewTokenDocument.self),
         .init("Backends", BackendsDocument.self), .init("BackendMode", BackendModeDocument.self),
         .init("BackendWeight", BackendWeightDocument.self), .init("Consumer", ConsumerDocument.self),
         .init("NewKey", NewKeyDocument.self), .init("Password", PasswordDocument.self),

@@ -5,7 +5,7 @@ import State
 struct OpenAPIOperation {
     /// The section under which the OpenAPI document lists an operation.
     enum Tag: String, CaseIterable {
-        case node, cluster, configuration, routes, upstreams, members, secrets, keys, consumers
+        case node, cluster, configuration, routes, upstreams, members, secrets, keys, consumers, tokens
     }
 
     struct Parameter {
@@ -17,6 +17,7 @@ struct OpenAPIOperation {
         var location: Location
         var summary: String
         var schema: JSONValue
+        var isRequired = false
     }
 
     struct Body {
@@ -49,9 +50,9 @@ struct OpenAPIOperation {
     /// The error status codes that this operation can return in addition to `commonErrorStatuses`.
     var errorStatuses: [UInt16] = []
 
-    /// The error status codes that any request can get: malformed (400), missing token (401), cross-site (403), too
-    /// large (413, 431) or timed out (408, 504).
-    static let commonErrorStatuses: [UInt16] = [400, 401, 403, 408, 413, 431, 504]
+    /// The error status codes that any request can get: malformed (400), missing token (401), cross-site or not
+    /// allowed (403), too large (413, 431), too early after a start (503) or timed out (408, 504).
+    static let commonErrorStatuses: [UInt16] = [400, 401, 403, 408, 413, 431, 503, 504]
     /// A linearizable read fails with 503 if there is no quorum.
     static let readErrorStatuses: [UInt16] = [503]
     /// A write fails with 503 if there is no quorum.
@@ -60,7 +61,7 @@ struct OpenAPIOperation {
 
 extension OpenAPIOperation.Parameter {
     static func path(_ name: String, _ summary: String, _ schema: JSONValue) -> Self {
-        Self(name: name, location: .path, summary: summary, schema: schema)
+        Self(name: name, location: .path, summary: summary, schema: schema, isRequired: true)
     }
 
     static func query(_ name: String, _ summary: String, _ schema: JSONValue) -> Self {
@@ -73,11 +74,20 @@ extension OpenAPIOperation.Parameter {
     static let upstream = path("upstream", "The name of an upstream.", name)
     static let address = path(
         "address", "Address of a backend, as in 10.0.0.1:8080, [fd00::1]:8080 or unix:/run/app.sock.",
-        ["type": "string", "examples": ["10.0.0.1:8080"]])
+        [
+            "type": "string", "pattern": .string("^(\(AddressPattern.ipAndPort)|\(AddressPattern.unixSocket))$"),
+            "examples": ["10.0.0.1:8080"],
+        ])
     static let route = path(
         "route", "The name of a route with a split, its path, or its host and path.",
         ["type": "string", "examples": ["checkout", "example.org/v1"]])
     static let registration = path("name", "The name under which the backend registers.", name)
+    static let token = path("name", "The name of a token.", name)
+    static let url = Self(
+        name: "url", location: .query, summary: "The request URL.",
+        schema: [
+            "type": "string", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://.", "examples": ["https://example.org/api?x=1"],
+        ], isRequired: true)
     static let consumer = path("consumer", "The name of a consumer.", name)
     static let secret = path("secret", "The name of a secret.", name)
     static let certificate = path("certificate", "The name of a stored certificate.", name)
@@ -104,4 +114,15 @@ extension OpenAPIOperation.Parameter {
         "type": "string", "pattern": "^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}(/[A-Za-z0-9_-][A-Za-z0-9._-]{0,31})?$",
         "examples": ["deploy/lock"],
     ]
+}
+
+/// Regular expressions for the forms that addresses have in the admin API.
+enum AddressPattern {
+    private static let octet = "(25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])"
+    private static let port = "(6553[0-5]|655[0-2][0-9]|65[0-4][0-9]{2}|6[0-4][0-9]{3}|[1-5][0-9]{4}|[1-9][0-9]{0,3})"
+    private static let ipv6 = #"\[[0-9A-Fa-f:.]{2,45}\]"#
+
+    static let ipAndPort = #"((\#(octet)\.){3}\#(octet)|\#(ipv6)):\#(port)"#
+    static let hostAndPort = "([A-Za-z0-9_.-]{1,253}|\(ipv6)):\(port)"
+    static let unixSocket = "unix:/.+"
 }

@@ -10,6 +10,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     case explainRequest, putRouteWeight
     case listRegistrations, putRegistration, deleteRegistration
     case listMembers, addMember, removeMember, promoteMember, drainMember, undrainMember, getLeader, transferLeadership
+    case getAccess, listTokens, createToken, revokeToken
     case listEvents, getSnapshot, getLive, watch
     case listSecrets, putSecret, removeSecret, listCertificates, putCertificate, removeCertificate
     case getEncryptionKey, rotateEncryptionKey, exportSnapshot
@@ -27,6 +28,10 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .getMetrics: .init(.get, "/metrics")
         case .getDocument: .init(.get, "/v1/openapi.json")
         case .getVersion: .init(.get, "/v1/version")
+        case .getAccess: .init(.get, "/v1/access")
+        case .listTokens: .init(.get, "/v1/tokens")
+        case .createToken: .init(.post, "/v1/tokens/{name}")
+        case .revokeToken: .init(.delete, "/v1/tokens/{name}")
         case .getNode: .init(.get, "/v1/node")
         case .upgradeNode: .init(.post, "/v1/node/upgrade")
         case .getStatus: .init(.get, "/v1/status")

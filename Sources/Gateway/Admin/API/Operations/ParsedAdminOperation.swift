@@ -13,6 +13,7 @@ package enum ParsedAdminOperation: Sendable {
     case metrics
     case document
     case version
+    case access(AdminAccessOperation)
     case node
     case upgrade
     case status(AdminServices.Consistency)
@@ -58,39 +59,8 @@ package enum ParsedAdminOperation: Sendable {
     case setConsumerPassword(of: String, to: String)
     case purgeCache(CachePurgeSelector)
 
-    /// Authorizes and parses a request, or throws the error response for it.
-    ///
-    /// - Parameters:
-    ///   - allowedHosts: The host names under which the API may be reached.
-    ///   - token: The token that clients must present, if any.
-    package static func parse(
-        _ request: AdminRequest, allowedHosts: Set<String>, token: AdminToken? = nil
-    ) throws(Rejection) -> ParsedAdminOperation {
-        let (operation, parameters) = try admit(request, allowedHosts: allowedHosts, token: token)
-        return try parseArguments(operation, request, PathParameters(values: parameters))
-    }
-
-    /// Finds the operation for a request head and checks that the client may call it.
-    static func admit(
-        _ request: AdminRequest, allowedHosts: Set<String>, token: AdminToken?
-    ) throws(Rejection) -> (operation: AdminOperation, parameters: [String: String]) {
-        if let refusal = CrossSiteProtection.rejection(
-            of: request.fields, allowedHosts: token == nil ? allowedHosts : nil)
-        {
-            throw Rejection(response: refusal)
-        }
-        let (operation, parameters) = try AdminOperation.find(request)
-        if let token, !operation.isPublic, !token.isPresented(by: request.fields.authorization) {
-            var response = AdminResponse.problem(
-                401, "the token is missing or wrong",
-                hint: "send it as Authorization: Bearer TOKEN; gwnode takes --token-file and GWNODE_TOKEN_FILE")
-            response.challenge = "Bearer realm=\"gwnode\""
-            throw Rejection(response: response)
-        }
-        return (operation, parameters)
-    }
-
-    private static func parseArguments(
+    /// Parses the arguments of an admitted request, or throws the error response for it.
+    static func parseArguments(
         _ operation: AdminOperation, _ request: AdminRequest, _ path: PathParameters
     ) throws(Rejection) -> ParsedAdminOperation {
         switch operation {
@@ -100,6 +70,10 @@ package enum ParsedAdminOperation: Sendable {
         case .getMetrics: .metrics
         case .getDocument: .document
         case .getVersion: .version
+        case .getAccess: .access(.describeClient)
+        case .listTokens: .access(.listTokens(try consistency(request)))
+        case .createToken: .access(try tokenCreation(request, path))
+        case .revokeToken: .access(.revokeToken(try path.token()))
         case .getNode: .node
         case .upgradeNode: .upgrade
         case .getStatus: .status(try consistency(request))

@@ -1,0 +1,120 @@
+import Model
+import Posix
+import Raft
+import TLS
+
+/// Decides who sent an admin API request, and whether that client may make it. The decision uses only this node's own
+/// state, so it needs no quorum. It is final: the leader receives the resulting change, never the request.
+package struct AdminAccessControl: Sendable {
+    /// The clients that have all rights on a listener without a named token.
+    package enum FullAccess: Sendable {
+        /// Everyone who can connect, which file permissions, loopback or client certificates restrict.
+        case everyone
+        /// Those who present the node file's `adminToken`.
+        case holders(of: AdminToken)
+        case nobody
+    }
+
+    package struct Admission: Sendable {
+        package var operation: AdminOperation
+        package var parameters: [String: String]
+        /// Nil if the operation is public and the listener requires a token.
+        package var principal: AdminPrincipal?
+    }
+
+    package typealias Rejection = ParsedAdminOperation.Rejection
+
+    var fullAccess: FullAccess
+    private let allowedHosts: Set<String>
+    private let services: AdminServices.AccessServices
+
+    /// - Parameter allowedHosts: The lowercase host names under which clients may reach a listener without a token.
+    package init(fullAccess: FullAccess, allowedHosts: Set<String>, services: AdminServices.AccessServices) {
+        self.fullAccess = fullAccess
+        self.allowedHosts = allowedHosts
+        self.services = services
+    }
+
+    var requiresToken: Bool {
+        switch fullAccess {
+        case .everyone: false
+        case .holders, .nobody: true
+        }
+    }
+
+    /// Finds the operation for a request head and checks that the client may call it.
+    package func admit(_ request: AdminRequest, at now: WallTime) throws(Rejection) -> Admission {
+        if let refusal = CrossSiteProtection.rejection(
+            of: request.fields, allowedHosts: requiresToken ? nil : allowedHosts)
+        {
+            throw Rejection(response: refusal)
+        }
+        let (operation, parameters) = try AdminOperation.find(request)
+        if operation.isPublic, requiresToken { return Admission(operation: operation, parameters: parameters) }
+        let principal = try authenticate(request, at: now)
+        let requirement = operation.requiredAccess
+        let part = parameters["part"] ?? request.query["part"]
+        guard requirement.isMet(by: principal.grant, upstream: parameters["upstream"], part: part)
+        else { throw Self.forbidden(requirement, for: principal) }
+        return Admission(operation: operation, parameters: parameters, principal: principal)
+    }
+
+    private func authenticate(_ request: AdminRequest, at now: WallTime) throws(Rejection) -> AdminPrincipal {
+        if case .node(let name) = request.certificate, services.isRemoved(NodeID(name.node)) {
+            throw ParsedAdminOperation.rejection(
+                403, Self.refusal(ofRemovedNode: name.node),
+                "use that of a member or an operator")
+        }
+        let unrestricted = AdminPrincipal(author: request.author, grant: .role(.admin))
+        let authorization = request.fields.authorization
+        if case .holders(let token) = fullAccess, token.isPresented(by: authorization) { return unrestricted }
+        // A named token limits its client even where none is needed, so that a tunnel or proxy can pass one on.
+        if let text = AdminToken.credentials(in: authorization), text.hasPrefix(NamedAdminToken.prefix) {
+            let token = try namedToken(text, at: now)
+            return AdminPrincipal(
+                author: "token \(token.name) from \(request.author)", grant: token.grant, tokenName: token.name)
+        }
+        switch fullAccess {
+        case .everyone: return unrestricted
+        case .holders: throw Self.unauthorized("the token is missing or wrong", Self.howToSend)
+        case .nobody:
+            throw Self.unauthorized(
+                "the token is missing or wrong", "make one with `gwnode tokens create` on a node, and \(Self.howToSend)"
+            )
+        }
+    }
+
+    private func namedToken(_ text: String, at now: WallTime) throws(Rejection) -> NamedAdminToken {
+        guard let tokens = services.tokens() else {
+            throw Rejection(response: .problem(503, "this node is starting and cannot check tokens", isRetryable: true))
+        }
+        let hint = "make a new one with `gwnode tokens create`"
+        guard let token = tokens.token(matching: text) else {
+            throw Self.unauthorized("the token is wrong or was revoked", hint)
+        }
+        if let expiry = token.expiresAt, token.hasExpired(at: now) {
+            throw Self.unauthorized("the token \(token.name) expired at \(expiry)", hint)
+        }
+        return token
+    }
+
+    package static func refusal(ofRemovedNode id: UInt64) -> String {
+        "this is the certificate of node \(id), which was removed from the cluster"
+    }
+
+    private static let howToSend =
+        "send it as Authorization: Bearer TOKEN; gwnode takes --token-file and GWNODE_TOKEN_FILE"
+
+    private static func unauthorized(_ detail: String, _ hint: String) -> Rejection {
+        var response = AdminResponse.problem(401, detail, hint: hint)
+        response.challenge = "Bearer realm=\"gwnode\""
+        return Rejection(response: response)
+    }
+
+    private static func forbidden(_ requirement: AdminAccessRequirement, for principal: AdminPrincipal) -> Rejection {
+        let advice = principal.grant.parts == nil ? "" : "; to work on one of its parts, add --part NAME"
+        return ParsedAdminOperation.rejection(
+            403, "the token \(principal.tokenName ?? "") has only the \(principal.grant)",
+            "this needs \(requirement)\(advice)")
+    }
+}

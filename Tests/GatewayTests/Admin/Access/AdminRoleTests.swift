@@ -1,0 +1,75 @@
+import Admin
+import HTTP
+import Model
+import Posix
+import Synchronization
+import Testing
+
+@testable import GatewayTestKit
+
+/// Sends every operation with every kind of token. The table is written apart from the product's, so that a new
+/// operation fails here until somebody has decided who may use it.
+@Suite struct AdminRoleTests {
+    private enum Client: CaseIterable {
+        case anonymous, read, register, operate, configure, admin
+        case ownUpstream, otherUpstream, ownPart, otherPart
+
+        var grant: AdminGrant? {
+            switch self {
+            case .anonymous: nil
+            case .read: .role(.read)
+            case .register: .role(.register)
+            case .operate: .role(.operate)
+            case .configure: .role(.configure)
+            case .admin: .role(.admin)
+            case .ownUpstream: .upstreams(["api", "app"])
+            case .otherUpstream: .upstreams(["ap", "shop"])
+            case .ownPart: .parts(["blog", "shop"])
+            case .otherPart: .parts(["app", "sho"])
+            }
+        }
+    }
+
+    private static let configuring: Set<Client> = [.configure, .admin]
+    private static let operating = configuring.union([.operate])
+    private static let reading = operating.union([.read])
+
+    private static let table: [(allowed: Set<Client>, operations: String)] = [
+        (Set(Client.allCases), "getDashboard getLiveness getReadiness"),
+        (Set(Client.allCases).subtracting([.anonymous]), "getDocument getVersion getAccess"),
+        (reading, "getMetrics getNode getStatus getHealth getLive watch listEvents getHistory"),
+        (reading, "listUpstreams getUpstream listBackends listMembers getLeader"),
+        (reading.union([.register, .ownUpstream]), "listRegistrations"),
+        (configuring.union([.register, .ownUpstream]), "putRegistration deleteRegistration"),
+        (operating, "setBackendMode putRouteWeight purgeCache drainMember undrainMember transferLeadership"),
+        (configuring, "getConfiguration putConfiguration getDifference rollBack explainRequest"),
+        (configuring, "putBackend removeBackend listSecrets"),
+        (reading, "listCertificates getEncryptionKey"),
+        ([.admin], "putSecret removeSecret putCertificate removeCertificate rotateEncryptionKey exportSnapshot"),
+        ([.admin], "upgradeNode addMember removeMember promoteMember getSnapshot listKeys getKey putKey deleteKey"),
+        ([.admin], "signOut listConsumers putConsumer removeConsumer makeConsumerKey removeConsumerKey"),
+        ([.admin], "putConsumerPassword removeConsumerPassword listTokens createToken revokeToken"),
+    ]
+
+    @Test(arguments: AdminOperation.allCases)
+    func onlyTheListedTokensAreAdmitted(operation: AdminOperation) throws {
+        let rows = Self.table.filter { $0.operations.split(separator: " ").contains(operation.rawValue[...]) }
+        try #require(rows.count == 1, "list \(operation) once in the table of this test")
+        let values = ["{upstream}": "app", "{part}": "shop", "{address}": "10.0.0.1:80"]
+        let path = operation.endpoint.template.split(separator: "/").map {
+            values[String($0)] ?? ($0.hasPrefix("{") ? "1" : String($0))
+        }
+        for client in Client.allCases {
+            let api = AdminAccessFixture()
+            let token = try client.grant.map { try api.makeToken("client", $0) }
+            let before = api.node.storage.withLock { $0.state }
+            let status = try api.send(operation.endpoint.method, path, query: ["part": "shop"], token: token).status
+            if rows[0].allowed.contains(client) {
+                #expect(status != 401 && status != 403, "\(client)")
+            } else {
+                #expect(status == (client == .anonymous ? 401 : 403), "\(client)")
+                #expect(api.node.storage.withLock { $0.state } == before)
+            }
+        }
+    }
+}

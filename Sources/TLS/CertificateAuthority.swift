@@ -8,6 +8,7 @@ public struct CertificateAuthority {
     /// Certificates are backdated by this amount, because a verifier's clock may lag behind the signer's.
     private static let clockSkewSeconds = 3600
     private static let secondsPerDay = 86_400
+    private static let maxCommonNameBytes = 64
 
     public init(_ certificate: Certificate, _ key: PrivateKey) throws(TLSError) {
         guard X509_check_private_key(certificate.raw, key.raw) == 1 else {
@@ -20,9 +21,10 @@ public struct CertificateAuthority {
         self.key = key
     }
 
-    /// Generates a new self-signed CA. `name` may contain only letters, digits, spaces and `-_.`.
+    /// Generates a new self-signed CA. `name` may contain only letters, digits, spaces and `-_.`. If `days` is nil, the
+    /// CA is valid at any time.
     public static func generate(
-        name: String, days: Int
+        name: String, days: Int?
     ) throws(TLSError) -> (authority: CertificateAuthority, key: PrivateKey) {
         let key = try PrivateKey.generate()
         let builder = try CertificateBuilder(subject: name, publicKey: key, start: 0, days: days)
@@ -42,25 +44,36 @@ public struct CertificateAuthority {
     public func issue(
         for node: CertificateNodeName, hosts: [String], days: Int, startingInDays start: Int = 0
     ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
-        try issue(
-            for: .node(node), altNames: hosts.map { Self.isIPAddress($0) ? "IP:\($0)" : "DNS:\($0)" },
-            usage: "serverAuth,clientAuth", days: days, start: start)
+        let key = try PrivateKey.generate()
+        return (try certify(key, as: .node(node), hosts: hosts, days: days, start: start), key)
+    }
+
+    /// Issues a certificate for a key that the node has created itself. It is valid at any time, because renewing it
+    /// would need a quorum, and a quorum needs valid certificates.
+    public func certify(_ key: PublicKey, for node: CertificateNodeName, hosts: [String]) throws(TLSError) -> Certificate {
+        guard let parsed = key.parsed() else { throw TLSError("not a public key") }
+        return try certify(parsed, as: .node(node), hosts: hosts, days: nil, start: 0)
     }
 
     /// Issues a client certificate and a new key with which an operator authenticates to the admin API.
     public func issue(
         forOperator name: String, of cluster: String, days: Int
     ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
-        try issue(for: .operatorNamed(name, cluster: cluster), altNames: [], usage: "clientAuth", days: days, start: 0)
+        let key = try PrivateKey.generate()
+        return (try certify(key, as: .operatorNamed(name, cluster: cluster), hosts: [], days: days, start: 0), key)
     }
 
-    private func issue(
-        for member: ClusterCertificateSubject, altNames names: [String], usage: String, days: Int, start: Int
-    ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
-        let memberKey = try PrivateKey.generate()
+    private func certify(
+        _ memberKey: PrivateKey, as member: ClusterCertificateSubject, hosts: [String], days: Int?, start: Int
+    ) throws(TLSError) -> Certificate {
+        let usage =
+            switch member {
+            case .node: "serverAuth,clientAuth"
+            case .operatorNamed: "clientAuth"
+            }
         let builder = try CertificateBuilder(
-            subject: "\(member.cluster) \(member)", publicKey: memberKey, start: start, days: days)
-        let names = ["URI:\(member.uri)"] + names
+            subject: String("\(member.cluster) \(member)".suffix(Self.maxCommonNameBytes)), publicKey: memberKey, start: start, days: days)
+        let names = ["URI:\(member.uri)"] + hosts.map { Self.isIPAddress($0) ? "IP:\($0)" : "DNS:\($0)" }
         try builder.addExtensions(
             issuer: certificate,
             [
@@ -72,7 +85,7 @@ public struct CertificateAuthority {
                 (NID_subject_alt_name, names.joined(separator: ",")),
             ])
         try builder.sign(issuer: certificate, key)
-        return (builder.certificate, memberKey)
+        return builder.certificate
     }
 
     private static func isIPAddress(_ host: String) -> Bool {
@@ -83,7 +96,7 @@ public struct CertificateAuthority {
     struct CertificateBuilder {
         let certificate: Certificate
 
-        init(subject: String, publicKey: PrivateKey, start: Int, days: Int) throws(TLSError) {
+        init(subject: String, publicKey: PrivateKey, start: Int, days: Int?) throws(TLSError) {
             guard let raw = X509_new() else { throw .fromErrorQueue("cannot create a certificate") }
             certificate = Certificate(owning: raw)
             let serial = BN_new()
@@ -92,11 +105,20 @@ public struct CertificateAuthority {
             defer { X509_NAME_free(name) }
             guard X509_set_version(raw, Int(X509_VERSION_3)) == 1, BN_rand(serial, 127, -1, 0) == 1,
                 BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(raw)) != nil,
-                X509_gmtime_adj(X509_getm_notBefore(raw), start * secondsPerDay - clockSkewSeconds) != nil,
-                X509_gmtime_adj(X509_getm_notAfter(raw), (start + days) * secondsPerDay) != nil,
+                Self.setValidity(of: raw, start: start, days: days),
                 X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_UTF8, subject, -1, -1, 0) == 1,
                 X509_set_subject_name(raw, name) == 1, X509_set_pubkey(raw, publicKey.raw) == 1
             else { throw .fromErrorQueue("cannot create a certificate") }
+        }
+
+        /// Without `days`, the certificate has no expiry date (RFC 5280, section 4.1.2.5).
+        private static func setValidity(of raw: OpaquePointer, start: Int, days: Int?) -> Bool {
+            guard let days else {
+                return ASN1_TIME_set_string_X509(X509_getm_notBefore(raw), "19700101000000Z") == 1
+                    && ASN1_TIME_set_string_X509(X509_getm_notAfter(raw), "99991231235959Z") == 1
+            }
+            return X509_gmtime_adj(X509_getm_notBefore(raw), start * secondsPerDay - clockSkewSeconds) != nil
+                && X509_gmtime_adj(X509_getm_notAfter(raw), (start + days) * secondsPerDay) != nil
         }
 
         /// Adds X.509v3 extensions, whose values use OpenSSL's x509v3_config syntax.

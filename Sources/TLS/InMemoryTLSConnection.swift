@@ -49,6 +49,15 @@ public final class InMemoryTLSConnection {
         self.connection = connection
     }
 
+    /// Creates a server connection. `server` must outlive it.
+    public init(serving server: TLSServerContext) throws(TLSError) {
+        bio = try SharedBIO(capacity: Self.bioCapacity)
+        guard let connection = SSLHandle(serving: server, on: bio) else {
+            throw .fromErrorQueue("cannot start TLS on a connection")
+        }
+        self.connection = connection
+    }
+
     deinit { connection.free() }
 
     /// Starts the handshake. Only a client produces output at this point.
@@ -97,6 +106,9 @@ public final class InMemoryTLSConnection {
 
     /// The subjectAltName URIs of the peer's certificate. Empty until the certificate has been received.
     public var peerURIs: [String] { connection.peerURIs }
+
+    /// The key in the peer's certificate, or nil until the certificate has been received.
+    public var peerKey: PublicKey? { connection.peerKey }
 
     /// Moves the BIO's output to `pendingOutput` and drops its input, which has been consumed or is no longer needed.
     private func drainBIO() {

@@ -91,7 +91,7 @@ final class ConsensusLoop<Host: RaftApplication> {
                     cluster: ClusterNameAndIncarnation(
                         name: options.cluster, incarnationState: Self.incarnationState(of: recovered, options)),
                     id: options.id, incarnation: identity.incarnation, starts: resources.starts),
-                certificate: resources.certificate, listener: resources.listener, registry: recovered.peers,
+                certificate: resources.certificate, policy: options.policy, listener: resources.listener, registry: recovered.peers,
                 peerStarts: resources.peerStarts, poller: poller,
                 firstToken: Token.firstOfTransport, resolve: { resolver.resolve($0) })
             heartbeatLoop = try HeartbeatFastPathLoop(raft, transport, poller, latencies) { host.didExtendLease($0) }
@@ -248,6 +248,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .publish(let info): transport.publish(info: info)
         case .peerMessage(let payload, let peer): transport.send(peerMessage: payload, to: peer)
         case .connect(let peers, let removed): transport.connect(to: peers, removed: removed)
+        case .secure(let update): transport.apply(update, at: now)
         case .didWithdrawLease(let term): raft.didWithdrawLease(term, at: now)
         case .leaderReleased(let node, let term, let processGone):
             raft.handleLeaderRelease(term, by: node, processGone: processGone, at: now)

@@ -24,11 +24,15 @@ struct ConsensusProblemMonitor {
     private static let checkInterval = Nanoseconds.seconds(1)
     /// The free disk space below which operators are warned.
     private static let lowSpaceBytes = 64 << 20
+    /// Longer than an election with any timing.
+    private static let leaderlessTimeout = Nanoseconds.seconds(10)
 
     private(set) var problems: [ConsensusProblem] = []
     private(set) var nextCheck = Instant.zero
     private var stuckFollowers = StuckFollowerDetector()
     private var diskSpace = DiskSpace()
+    /// The time since which this node has reached a majority of the voters without knowing a leader.
+    private var leaderlessSince: Instant?
     /// The index of the leader's snapshot that could not be loaded, and the reason.
     private var snapshot: (index: LogIndex, problem: String)?
     /// The error that prevented this node's last snapshot from being saved.
@@ -56,6 +60,7 @@ struct ConsensusProblemMonitor {
         if let index = snapshot?.index, status.applied >= index { snapshot = nil }
         var found =
             peers.compactMap(Self.refusalProblem) + peers.filter(\.losesLargePackets).map(Self.packetLossProblem)
+        found += peers.compactMap(Self.cloneProblem) + [leaderProblem(status, peers, at: now)].compactMap(\.self)
         found += implausibleTerms.sorted { $0.key < $1.key }.map { Self.termProblem($1, of: $0, in: status.term) }
         found += [
             snapshotLoadProblem, snapshotSaveProblem, diskSpaceProblem(directory), replicationProblem(status, at: now),
@@ -74,6 +79,31 @@ struct ConsensusProblemMonitor {
                 summary: "node \(peer.id) is refused: \($0)",
                 effect: "it cannot vote and receives no changes")
         }
+    }
+
+    private static func cloneProblem(_ peer: PeerTransport.PeerState) -> ConsensusProblem? {
+        peer.clone.map {
+            ConsensusProblem(
+                subject: "\(ConsensusProblem.subjectPrefix)copy of node \(peer.id)",
+                summary: "the machine at \($0) claims to be node \(peer.id), whose address is \(peer.address); if it is "
+                    + "a copy, stop gwnode there and empty its data directory",
+                effect: "it is refused", command: "ssh \($0) systemctl stop gwnode")
+        }
+    }
+
+    private mutating func leaderProblem(
+        _ status: RaftCoreStatus, _ peers: [PeerTransport.PeerState], at now: Instant
+    ) -> ConsensusProblem? {
+        let reachable = peers.filter(\.isConnected).map(\.id) + [status.id]
+        let isLeaderless =
+            status.leader == nil && status.membership.isVoter(status.id)
+            && status.membership.hasMajority { reachable.contains($0) }
+        leaderlessSince = isLeaderless ? leaderlessSince ?? now : nil
+        guard let leaderlessSince, now - leaderlessSince >= Self.leaderlessTimeout else { return nil }
+        return ConsensusProblem(
+            subject: "\(ConsensusProblem.subjectPrefix)leader",
+            summary: "this voter reaches a majority but follows no leader; check that the leader can connect to it",
+            effect: "it receives no changes", command: "journalctl -u gwnode -n 50")
     }
 
     private static func packetLossProblem(_ peer: PeerTransport.PeerState) -> ConsensusProblem {

@@ -1,6 +1,7 @@
 import Glibc
 import Posix
 import Synchronization
+import TLS
 
 /// One member of a Raft cluster: the consensus thread together with its storage, its peer connections and the
 /// application (`Host`) that runs on that thread.
@@ -20,6 +21,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         case publish([UInt8])
         case peerMessage([UInt8], NodeID)
         case connect([PeerAddress], removed: Set<NodeID>)
+        case secure(PeerSecurityUpdate)
         case didWithdrawLease(Term)
         case leaderReleased(NodeID, Term, processGone: Bool)
         case handleBorrowerDeath(NodeID, boot: UInt64)
@@ -133,6 +135,14 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         post(.connect(peers, removed: removed))
     }
 
+    /// Replaces the node's certificate and its policy for peers. Open connections that the policy does not allow are
+    /// replaced one at a time. Returns false if the request could not be queued.
+    package func secure(with files: NodeCertificateFiles, _ policy: PeerPolicy) throws(TLSError) -> Bool {
+        let name = CertificateNodeName(cluster: identity.cluster, node: identity.node.number)
+        let certificate = try NodeCertificate(files, name: name, at: .now())
+        return post(.secure(PeerSecurityUpdate(certificate: certificate, policy: policy)))
+    }
+
     /// Reports that the application has withdrawn everything tied to the leader lease of `term`, such as virtual
     /// addresses, so that another node can take over without waiting.
     package func didWithdrawLease(_ term: Term) { post(.didWithdrawLease(term)) }
@@ -230,7 +240,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
             case .read(_, let completion): completion(.failure(.stopping))
             case .transfer(_, let completion): completion(.notLeader(leader: nil))
             case .change(_, let completion): completion(.notLeader(leader: nil))
-            case .perform, .inspect, .publish, .peerMessage, .connect, .didWithdrawLease, .leaderReleased,
+            case .perform, .inspect, .publish, .peerMessage, .connect, .secure, .didWithdrawLease, .leaderReleased,
                 .handleBorrowerDeath,
                 .stepDown,
                 .deprioritize, .requestLongLease, .suspend, .stop:

@@ -15,6 +15,7 @@ package struct RaftNodeOptions: Sendable {
     package var peers: [PeerAddress]
     /// The node's certificate files. If set, peer connections use TLS, and peers need a certificate from the same CA.
     package var certificate: NodeCertificateFiles?
+    package var policy = PeerPolicy()
     /// The function that resolves the host names of peers.
     package var lookUp = HostResolver.system
     package var timing = RaftTiming.lan

@@ -22,6 +22,8 @@ package struct RaftStatus: Sendable {
         package var framesDropped: UInt64
         /// The reason why this node refuses the peer or the peer refuses this node, or nil if neither does.
         package var refusal: String?
+        /// Whether this node has dialed the peer without TLS.
+        package var usesPlaintext: Bool
     }
 
     init(at now: Instant, raft: RaftCoreStatus, transport: [PeerTransport.PeerState]) {
@@ -31,7 +33,7 @@ package struct RaftStatus: Sendable {
             Peer(
                 id: peer.id, address: peer.address, resolved: peer.resolved, isConnected: peer.isConnected,
                 lastReceived: peer.lastReceived, matched: raft.peers.first { $0.id == peer.id }?.matched,
-                framesDropped: peer.framesDropped, refusal: peer.refusal)
+                framesDropped: peer.framesDropped, refusal: peer.refusal, usesPlaintext: peer.usesPlaintext)
         }
     }
 }

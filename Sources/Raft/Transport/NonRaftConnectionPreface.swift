@@ -28,7 +28,13 @@ extension PeerTransport {
         connection.isPrefaceChecked = true
         var preface = [UInt8](repeating: 0, count: NonRaftConnectionPreface.byteCount)
         let count = recv(connection.descriptor, &preface, preface.count, Int32(MSG_PEEK))
-        guard count == preface.count, let tag = NonRaftConnectionPreface.tag(in: preface) else { return false }
+        guard count == preface.count, let tag = NonRaftConnectionPreface.tag(in: preface) else {
+            let tlsHandshakeRecord: [UInt8] = [0x16, 0x03]
+            if policy.plaintext != .refused, count >= 2, !preface.starts(with: tlsHandshakeRecord) {
+                connection.switchToPlaintext()
+            }
+            return false
+        }
         _ = recv(connection.descriptor, &preface, preface.count, 0)
         let copy = FileDescriptor.duplicate(of: connection.descriptor)
         removeConnection(connection.token)

@@ -30,7 +30,7 @@ final class PeerConnection {
     var deadline: Instant?
     var parser = PeerFrameParser()
     var output: PeerSendQueue
-    private let session: InMemoryTLSConnection?
+    private var session: InMemoryTLSConnection?
     /// The value of `PeerTransport.handshakeStepCount` when this unauthenticated connection last got a handshake step,
     /// so that the one that has waited longest goes next.
     var lastServedStep: UInt64 = 0
@@ -102,6 +102,14 @@ final class PeerConnection {
 
     /// Returns whether the peer's certificate was issued for `name`. It is always true without TLS.
     func isCertified(as name: CertificateNodeName) -> Bool { session.map { $0.peerURIs.contains(name.uri) } ?? true }
+
+    var peerKeyHash: PublicKeyHash? { session?.peerKey?.hash }
+
+    /// Continues an inbound connection without TLS. Nothing may have been read from it yet.
+    func switchToPlaintext() {
+        session = nil
+        phase = .handshake
+    }
 
     var certificateURIs: String { session?.peerURIs.joined(separator: ", ") ?? "" }
 

@@ -10,6 +10,7 @@ final class PeerLink {
     var control = PeerReconnectStateMachine()
     var bulk = PeerReconnectStateMachine()
     var packetLoss = MTUBlackHoleDetector()
+    var clones = CloneDetector()
     var framesDropped: UInt64 = 0
     /// Whether the newest status data that this node published with `publish(info:)` has yet to be sent to this peer.
     var needsInfo = false
@@ -30,6 +31,9 @@ final class PeerLink {
 
     /// The address to dial next, or nil if the host name must be resolved first.
     var resolved: SocketAddress? { candidates.first }
+
+    /// The peer's IP address, or nil if it is configured by name.
+    var fixedIP: IPAddress? { isNumeric ? resolved?.ip : nil }
 
     func setCandidates(_ addresses: [SocketAddress]) { candidates = addresses }
 

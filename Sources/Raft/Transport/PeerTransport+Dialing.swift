@@ -61,7 +61,7 @@ extension PeerTransport {
     }
 
     func makeSession(_ role: InMemoryTLSConnection.Role, at now: Instant) throws(TLSError) -> InMemoryTLSConnection? {
-        guard let certificate else { return nil }
+        guard let certificate, role == .server || policy.plaintext != .dialed else { return nil }
         return try InMemoryTLSConnection(certificate.refreshedContext(at: now), role)
     }
 

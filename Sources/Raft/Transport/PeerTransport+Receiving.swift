@@ -37,7 +37,7 @@ extension PeerTransport {
         if connection.canSendFrames {
             switch connection.purpose {
             case .dialed(let peer, let lane):
-                if let problem = certificateProblem(of: connection, claiming: peer) {
+                if let problem = certificateProblem(of: connection, claiming: peer) ?? keyProblem(of: connection, claiming: peer) {
                     return refuse(connection, problem, at: now)
                 }
                 sendHello(on: connection, peer, lane, at: now)
@@ -52,6 +52,10 @@ extension PeerTransport {
         if connection.isCertified(as: name) { return nil }
         let found = connection.certificateURIs
         return "its certificate is for \(found.isEmpty ? "no node" : found), not for \(name.uri)"
+    }
+
+    private func keyProblem(of connection: PeerConnection, claiming node: NodeID) -> String? {
+        hasTrustedKey(connection, of: node) ? nil : "its key is not the one that the cluster knows for node \(node)"
     }
 
     private func refuse(_ connection: PeerConnection, _ error: TLSError, at now: Instant) {
@@ -151,21 +155,39 @@ extension PeerTransport {
         if remote.name == local.cluster.name, removed.contains(hello.from) {
             return refuseRemovedNode(connection, hello.from, at: now)
         }
+        if let problem = keyProblem(of: connection, claiming: hello.from) { return refuse(connection, problem, at: now) }
         if let problem = refusalReason(for: hello, from: remote) {
             if links[hello.from] != nil { links[hello.from]!.inboundRefusal = "this node refuses it: \(problem)" }
             return refuse(connection, problem, at: now)
         }
         adoptIncarnation(remote.incarnationState)
-        for older in connections.values where older.purpose == .accepted(hello.from, hello.lane) {
-            removeConnection(older.token)
-        }
         connection.purpose = .accepted(hello.from, hello.lane)
+        // A connection from another address stays until the start history shows that this one is not from a clone.
+        closeConnections(replacedBy: connection) { $0.address.ip == connection.address.ip }
         connection.phase = .open
         connection.deadline = nil
         connection.parser.maxBodyBytes = PeerFrame.maxBodyBytes
         let welcome = PeerHandshakeWelcome(from: local.id, incarnation: local.incarnation)
         connection.queue(.welcome(welcome))
         flush(connection, at: now)
+    }
+
+    private func closeConnections(replacedBy connection: PeerConnection, where isReplaced: (PeerConnection) -> Bool) {
+        for older in connections.values where older.purpose == connection.purpose && older !== connection {
+            if isReplaced(older) { removeConnection(older.token) }
+        }
+    }
+
+    private func isClone(
+        _ connection: PeerConnection, of peer: NodeID, _ message: NodeStartHistoryMessage, at now: Instant
+    ) -> Bool {
+        guard let link = links[peer] else { return false }
+        let isConnectedElsewhere = connections.values.contains {
+            !$0.isDialed && $0.hasPeer(peer) && $0.address.ip != connection.address.ip
+        }
+        return link.clones.isClone(
+            from: connection.address.ip, isNewProcess: peerStarts.nodes[peer]?.start != message.history.newest,
+            memberAddress: link.fixedIP, lastActivity: isConnectedElsewhere ? link.packetLoss.lastActivity : nil, at: now)
     }
 
     private func recordActivity(_ peer: NodeID, at now: Instant) {
@@ -180,6 +202,14 @@ extension PeerTransport {
     ) -> Bool {
         do throws(BinaryDecodingError) {
             guard let message = try NodeStartHistoryMessage(payload) else { return false }
+            if isClone(connection, of: peer, message, at: now) {
+                let reason =
+                    "node \(peer) is known at another address; a copy of a machine must join as a new node, with an "
+                    + "empty data directory"
+                refuse(connection, reason, at: now)
+                return true
+            }
+            defer { if !connection.isRemoved { closeConnections(replacedBy: connection) { _ in true } } }
             switch peerStarts.register(peer, incarnation: registry.incarnations[peer] ?? 0, message) {
             case .known: recordActivity(peer, at: now)
             case .updated:

@@ -54,7 +54,10 @@ package final class PeerTransport {
     static let userTimeout = Nanoseconds.seconds(2)
 
     var local: LocalNode
-    let certificate: NodeCertificate?
+    var certificate: NodeCertificate?
+    var policy: PeerPolicy
+    /// The time at which to look for a connection that predates the current `policy`.
+    var nextRenewal = Instant.distantFuture
     let poller: SharedPoller
     let listener: FileDescriptor
     let listenerToken: UInt64
@@ -98,13 +101,14 @@ package final class PeerTransport {
     /// - Parameter firstToken: The lowest poller token that the transport uses. It also owns all higher ones.
     /// - Parameter resolve: Starts the DNS lookup of an address. The result must be passed to `handleResolution`.
     package init(
-        local: LocalNode, certificate: NodeCertificate? = nil, listener: consuming FileDescriptor,
+        local: LocalNode, certificate: NodeCertificate? = nil, policy: PeerPolicy = PeerPolicy(), listener: consuming FileDescriptor,
         registry: PeerIncarnationFile,
         peerStarts: PeerStartHistoryFile = PeerStartHistoryFile(), poller: SharedPoller, firstToken: UInt64,
         resolve: @escaping (String) -> Bool
     ) throws(SystemError) {
         self.local = local
         self.certificate = certificate
+        self.policy = policy
         self.listener = listener
         self.registry = registry
         self.peerStarts = peerStarts
@@ -239,7 +243,7 @@ package final class PeerTransport {
     }
 
     package var nextDeadline: Instant {
-        var deadline = acceptResumesAt ?? .distantFuture
+        var deadline = min(acceptResumesAt ?? .distantFuture, nextRenewal)
         for link in links.values { deadline = min(deadline, link.control.nextAttempt, link.bulk.nextAttempt) }
         for connection in connections.values { deadline = min(deadline, connection.deadline ?? .distantFuture) }
         return deadline
@@ -249,6 +253,7 @@ package final class PeerTransport {
         certificate?.logExpiryWarning(at: now)
         for (id, link) in links where link.isAccepted(at: now) { markPeerConnected(id) }
         guard nextDeadline <= now else { return }
+        if nextRenewal <= now { renewOutdatedConnection(at: now) }
         if let instant = acceptResumesAt, instant <= now {
             acceptResumesAt = nil
             try? poller.modify(listener.raw, .read, token: listenerToken)
@@ -287,6 +292,10 @@ package final class PeerTransport {
         package var refusal: String?
         /// Whether small packets reach the peer but large ones do not, which suggests an MTU problem.
         package var losesLargePackets: Bool
+        /// Whether this node has dialed the peer without TLS.
+        package var usesPlaintext: Bool
+        /// The address of a machine that is refused because it claims the peer's ID.
+        package var clone: IPAddress?
     }
 
     package func peers(at now: Instant) -> [PeerState] {
@@ -296,7 +305,10 @@ package final class PeerTransport {
                 id: id, address: link.address, resolved: link.resolved,
                 isConnected: link.control.openToken != nil, lastReceived: link.packetLoss.lastActivity,
                 framesDropped: link.framesDropped, refusal: link.inboundRefusal ?? link.outboundRefusal,
-                losesLargePackets: link.packetLoss.losesLargePackets(at: now))
+                losesLargePackets: link.packetLoss.losesLargePackets(at: now),
+                usesPlaintext: [link.control.openToken, link.bulk.openToken].contains { token in
+                    token.flatMap { connections[$0] }?.usesTLS == false
+                }, clone: link.clones.clone(at: now))
         }
     }
 

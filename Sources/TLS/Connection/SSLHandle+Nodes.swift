@@ -15,6 +15,8 @@ extension SSLHandle {
     /// The subjectAltName URIs of the peer's certificate. Empty until the certificate has been received.
     var peerURIs: [String] { SSL_get1_peer_certificate(ssl).map { Certificate(owning: $0).uris } ?? [] }
 
+    var peerKey: PublicKey? { SSL_get1_peer_certificate(ssl).map { Certificate(owning: $0).publicKey } }
+
     /// The reason why the last call failed, in either role. Reading this property clears OpenSSL's error queue.
     var lastError: TLSError {
         let verifyResult = SSL_get_verify_result(ssl)

@@ -1,0 +1,126 @@
+import Glibc
+import Model
+import Posix
+import Raft
+import State
+import TLS
+
+/// The files with which a node authenticates itself and its peers in a cluster that manages its own certificates. They
+/// are in the data directory, because the service cannot write anywhere else.
+struct NodeTrustFiles {
+    /// The content of the file `peers`.
+    struct Settings: Equatable {
+        /// False while a node that was set up by hand still presents the certificate from its node file.
+        var usesIssuedCertificate = true
+        var policy: PeerPolicy
+    }
+
+    /// The number under which the key of a node is kept while it joins. Rotations count from 1.
+    static let joinKeyNumber: UInt64 = 0
+
+    private static let title = "gwnode trusted peers 1"
+    private static let maxBytes = 64 << 10
+
+    let directory: String
+
+    init(dataDirectory: String) { directory = "\(dataDirectory)/tls" }
+
+    /// The certificate and its key share a file, so that both are replaced at once.
+    var issued: NodeCertificateFiles {
+        NodeCertificateFiles(
+            authority: "\(directory)/ca.crt", certificate: "\(directory)/node.pem", key: "\(directory)/node.pem")
+    }
+
+    func certificate(for settings: Settings, of node: NodeConfiguration) -> NodeCertificateFiles {
+        guard !settings.usesIssuedCertificate, var own = node.certificate else { return issued }
+        own.authority = issued.authority
+        return own
+    }
+
+    /// Returns the key that waits for a certificate, and creates it if necessary. It is on disk before anyone learns of
+    /// it, so an interrupted join or rotation continues with the same key.
+    func pendingKey(_ number: UInt64) throws(TLSError) -> PrivateKey {
+        if access("\(directory)/\(Self.keyName(number))", F_OK) == 0 {
+            return try PEMFile.key("\(directory)/\(Self.keyName(number))")
+        }
+        let key = try PrivateKey.generate()
+        try write(key.pem, to: Self.keyName(number))
+        return key
+    }
+
+    func removePendingKey(_ number: UInt64) { unlink("\(directory)/\(Self.keyName(number))") }
+
+    /// Puts a certificate for the pending key with this number into use.
+    func install(_ certificate: [UInt8], forKey number: UInt64) throws(TLSError) {
+        if (try? readFile(issued.certificate, limit: Self.maxBytes))?.starts(with: certificate) == true { return }
+        let key = try PEMFile.key("\(directory)/\(Self.keyName(number))")
+        guard try Certificate.readAll(certificate)[0].publicKey == key.publicKey else {
+            throw TLSError("\(directory)/\(Self.keyName(number)) is not the key that the cluster has certified")
+        }
+        try write(certificate + key.pem, to: "node.pem")
+    }
+
+    func save(authorities: [UInt8]) throws(TLSError) { try write(authorities, to: "ca.crt") }
+
+    func save(_ settings: Settings) throws(TLSError) {
+        var lines: [ChecksummedTextFile.Line] = [
+            .init(key: "certificate", value: settings.usesIssuedCertificate ? "issued" : "node-file"),
+            .init(key: "plaintext", value: settings.policy.plaintext.rawValue),
+            .init(key: "keys", value: settings.policy.keys == nil ? "any" : "listed"),
+        ]
+        for (node, keys) in (settings.policy.keys ?? [:]).sorted(by: { $0.key < $1.key }) {
+            lines += keys.map { .init(key: "\(node)", value: "\($0)") }
+        }
+        try write(ChecksummedTextFile(title: Self.title, lines: lines).encoded(), to: "peers")
+    }
+
+    /// Returns nil if the cluster has never given this node a certificate.
+    func loadSettings() throws(TLSError) -> Settings? {
+        let path = "\(directory)/peers"
+        guard access(path, F_OK) == 0 || errno != ENOENT else { return nil }
+        do {
+            let text = try ChecksummedTextFile.decode(readFile(path, limit: Self.maxBytes), title: Self.title)
+            var keys: [NodeID: [PublicKeyHash]] = [:]
+            for line in text.lines {
+                guard let id = UInt64(line.key), id > 0, let key = PublicKeyHash(line.value) else { continue }
+                keys[NodeID(id), default: []].append(key)
+            }
+            return Settings(
+                usesIssuedCertificate: try text.value("certificate") != "node-file",
+                policy: PeerPolicy(
+                    plaintext: PeerPolicy.Plaintext(rawValue: try text.value("plaintext")) ?? .refused,
+                    keys: try text.value("keys") == "any" ? nil : keys))
+        } catch {
+            throw TLSError("cannot use \(path): \(error); replace this node with `gwnode join --replace`")
+        }
+    }
+
+    private static func keyName(_ number: UInt64) -> String { "pending-\(number).key" }
+
+    private func write(_ bytes: [UInt8], to name: String) throws(TLSError) {
+        if (try? readFile("\(directory)/\(name)", limit: Self.maxBytes)) == bytes { return }
+        let disk = PosixFileSystem()
+        do throws(SystemError) {
+            try disk.createDirectory(directory)
+            try replaceFile("\(directory)/\(name)", with: bytes)
+            try disk.syncDirectory(directory)
+        } catch { throw TLSError("\(error); \(error.hint)") }
+    }
+}
+
+extension RaftNodeOptions {
+    /// Prefers what the cluster has issued to `nodeCertificate` in the node file.
+    mutating func secure(as node: NodeConfiguration) throws(StartupError) {
+        // A node without peers would otherwise start with an empty log, although it has voted under this ID.
+        guard !node.peers.isEmpty || OfflineDataDirectory.hasNodeData(node.dataDirectory) else {
+            throw StartupError(
+                "\(node.dataDirectory) has no data of node \(node.node.name); delete the node file and the contents of "
+                    + "this directory, then run `gwnode join --replace \(node.node.name)`, or `gwnode init --from BACKUP` "
+                    + "if no other node is left")
+        }
+        let files = NodeTrustFiles(dataDirectory: node.dataDirectory)
+        let saved = try StartupError.wrap { () throws(TLSError) in try files.loadSettings() }
+        certificate = saved.map { files.certificate(for: $0, of: node) } ?? node.certificate
+        policy = saved?.policy ?? PeerPolicy()
+    }
+}

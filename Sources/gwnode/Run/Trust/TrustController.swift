@@ -1,0 +1,156 @@
+import Admin
+import HTTP
+import Model
+import Posix
+import Raft
+import State
+import TLS
+
+/// Keeps this node's certificate and its peers' keys in line with the replicated state, and takes the node through a
+/// rotation. On the leader, it also promotes the nodes that have joined. Confined to the control thread.
+///
+/// The next proposal is derived from the current state each time, so a lost one is repeated.
+final class TrustController {
+    /// A member that has joined but never started blocks a name and an address.
+    static let startTimeout = Nanoseconds.seconds(15 * 60)
+    private static let proposalInterval = Nanoseconds.milliseconds(200)
+    private static let proposalTimeout = Nanoseconds.seconds(2)
+    private static let retryInterval = Nanoseconds.seconds(1)
+    private static let author = "the leader"
+
+    private enum Subject: String {
+        case files = "node certificate"
+        case rotation = "CA rotation"
+        case plaintext = "Raft port"
+    }
+
+    private let services: NodeAdminServices
+    private let proposer: AutomaticProposalSubmitter
+    private let files: NodeTrustFiles
+    private var adopted: ClusterTrust?
+    private var nextAdoption = Instant.zero
+    private var nextProposal = Instant.zero
+    private var unstartedSince: [NodeID: Instant] = [:]
+
+    private var node: NodeConfiguration { services.node }
+    private var report: LocalNodeReportExtension { services.dataPlane.reportExtension }
+
+    init(_ services: NodeAdminServices, _ proposer: AutomaticProposalSubmitter) {
+        self.services = services
+        self.proposer = proposer
+        files = NodeTrustFiles(dataDirectory: services.node.dataDirectory)
+    }
+
+    func update() {
+        let now = Instant.now()
+        // A node that has just joined replays states from before its admission, which are older than its files.
+        guard let view = services.view.current, !view.raft.isReplaying, let state = view.served,
+            state.members[node.node.id] != nil, now >= nextAdoption
+        else { return }
+        do throws(TLSError) {
+            if state.trust != adopted { try adopt(state.trust) }
+            guard now >= nextProposal else { return }
+            nextProposal = now + Self.proposalInterval
+            reportProblems(view)
+            if view.raft.hasQuorum, view.state.trust == adopted, let command = try nextCommand(view, at: now) {
+                proposer.propose(command, timeout: Self.proposalTimeout) {}
+            }
+            report.resolveProblem(Subject.files.rawValue)
+        } catch {
+            nextAdoption = now + Self.retryInterval
+            report.recordProblem(
+                Subject.files.rawValue, .degraded, summary: "cannot update the node's certificate files: \(error)",
+                effect: "it refuses new members, and a CA rotation cannot finish", command: "ls -l \(files.directory)")
+        }
+    }
+
+    private func adopt(_ trust: ClusterTrust) throws(TLSError) {
+        guard let plan = NodeTrustPlan(for: node.node.id, in: trust, hasOwnCertificate: node.certificate != nil) else {
+            return adopted = trust
+        }
+        var authorities = plan.authorities
+        if plan.trustsNodeFile, let own = node.certificate {
+            authorities += try PEMFile.certificates(own.authority).flatMap(\.pem)
+        }
+        try files.save(authorities: authorities)
+        if let certificate = plan.newCertificate { try files.install(certificate, forKey: trust.rotationCount) }
+        let settings = NodeTrustFiles.Settings(usesIssuedCertificate: !plan.presentsNodeFile, policy: plan.policy)
+        guard try services.raft.secure(with: files.certificate(for: settings, of: node), plan.policy) else {
+            throw TLSError("the node is overloaded")
+        }
+        try files.save(settings)
+        files.removePendingKey(NodeTrustFiles.joinKeyNumber)
+        if trust.rotation == nil { files.removePendingKey(trust.rotationCount) }
+        adopted = trust
+    }
+
+    private func nextCommand(_ view: ClusterStateView, at now: Instant) throws(TLSError) -> ClusterStateCommand? {
+        if let rotation = view.state.trust.rotation, let step = try nextStep(of: rotation, view) {
+            return .changeTrust(
+                TrustChange(.rotate(view.state.trust.rotationCount, step), author: node.node.name, at: .now()))
+        }
+        let unstarted = view.raft.role == .leader ? view.state.unstartedMembers : []
+        unstartedSince = Dictionary(uniqueKeysWithValues: unstarted.map { ($0, unstartedSince[$0] ?? now) })
+        guard view.raft.role == .leader else { return nil }
+        let voter = view.state.nextVoter(
+            reachable: Set(view.connected), allowsTwoVoters: services.dataPlane.configuration?.withoutQuorum == .hold)
+        let overdue = unstartedSince.filter { now - $0.value >= Self.startTimeout }.keys.min()
+        let request = voter.map(MemberChangeCommand.Request.promote) ?? overdue.map { .remove($0) }
+        return request.map { .changeMember(MemberChangeCommand($0, author: Self.author, at: .now())) }
+    }
+
+    private func nextStep(
+        of rotation: AuthorityRotation, _ view: ClusterStateView
+    ) throws(TLSError) -> TrustChange.RotationStep? {
+        let id = node.node.id
+        let pending = rotation.pending(in: MemberDirectory(of: view, node)).map(\.id)
+        switch rotation.phase {
+        case .offering where pending.contains(id):
+            return .offer(id, try files.pendingKey(view.state.trust.rotationCount).publicKey)
+        case .offering: return pending.isEmpty ? try issue(rotation, view.state) : nil
+        case .trusting, .switching:
+            if pending.isEmpty { return view.raft.role == .leader ? .end(rotation.phase) : nil }
+            // Once the rotation ends, all connections without TLS are closed at the same time.
+            let mustReconnect =
+                rotation.phase == .switching && services.raft.status?.peers.contains(where: \.usesPlaintext) != false
+            return pending.contains(id) && !mustReconnect ? .confirm(id, rotation.phase) : nil
+        }
+    }
+
+    /// Every node that has the encryption key tries this, and the first one wins. Without TLS between the nodes, the
+    /// leader may not have that key.
+    private func issue(_ rotation: AuthorityRotation, _ state: ClusterState) throws(TLSError) -> TrustChange.RotationStep? {
+        let keyring = services.dataPlane.keyring
+        guard let key = keyring.current else { return nil }
+        let authority = try ClusterAuthority.generate(sealedWith: key)
+        guard let signer = try authority.signer(keyring.open) else { return nil }
+        var certificates: [NodeID: [UInt8]] = [:]
+        for (id, key) in rotation.keys {
+            guard let member = state.members[id] else { continue }
+            certificates[id] = try signer.certify(key, of: member, in: node.cluster)
+        }
+        return .issue(authority, certificates)
+    }
+
+    /// Only the leader reports these, because they concern the whole cluster.
+    private func reportProblems(_ view: ClusterStateView) {
+        let (trust, isLeader) = (view.state.trust, view.raft.role == .leader)
+        if isLeader, let rotation = trust.rotation {
+            let names = rotation.pending(in: MemberDirectory(of: view, node)).map(\.name).joined(separator: ", ")
+            report.recordProblem(
+                Subject.rotation.rawValue, .warning,
+                summary: "the cluster is replacing its CA" + (names.isEmpty ? "" : ", and waits for \(names)"),
+                effect: "no machine can join until all members have taken part; start or remove those that are down",
+                command: "gwnode members list")
+        } else {
+            report.resolveProblem(Subject.rotation.rawValue)
+        }
+        guard isLeader, trust.authority == nil, node.certificate == nil, let address = node.localPeer?.raft,
+            address.numericAddress?.ip.isLoopback != true
+        else { return report.resolveProblem(Subject.plaintext.rawValue) }
+        report.recordProblem(
+            Subject.plaintext.rawValue, .warning, summary: "the nodes communicate without TLS",
+            effect: "anyone who can reach port \(address.port) can read and change the cluster's state",
+            command: "gwnode members secure")
+    }
+}

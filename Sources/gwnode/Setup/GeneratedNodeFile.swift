@@ -1,0 +1,116 @@
+import Glibc
+import HTTP
+import Model
+import Posix
+import Raft
+import State
+import TLS
+
+/// The settings that `init` and `join` choose for this machine, and the node file that holds them.
+package struct GeneratedNodeFile {
+    package enum Provider: Equatable {
+        case netlink(interface: String)
+        case loopback
+        case witness
+        case none
+    }
+
+    package let cluster: ClusterOutline
+    package let name: String
+    package let raft: SocketAddress
+    package let remoteAdmin: SocketAddress
+    package let provider: Provider
+    package private(set) var warnings: [String] = []
+
+    /// - Parameter source: The address from which this machine reaches the cluster, or nil if it founds one.
+    package init(
+        for cluster: ClusterOutline, _ options: MachineOptions, isWitness: Bool = false, replacing replaced: String? = nil,
+        source: SocketAddress?, network: MachineNetwork, hostName: String
+    ) throws(CommandError) {
+        self.cluster = cluster
+        let others = cluster.members.filter { $0.name != replaced }
+        let virtual = cluster.virtualAddresses.first
+        var beside: MachineNetwork.Address?
+        if let virtual, !virtual.isLoopback, !isWitness, !cluster.usesAddressHook {
+            beside = try network.address(beside: virtual, on: options.interface)
+        }
+        let loopback = virtual?.isLoopback == true ? IPAddress(v4: 0x7f00_0001) : nil
+        let fallback = (beside?.ip ?? loopback).map { SocketAddress(ip: $0, port: MachineOptions.defaultRaftPort) }
+        guard var raft = options.raft ?? source ?? fallback else {
+            throw CommandError(.failure, "the cluster has no virtual address to choose an interface by; use --raft IP")
+        }
+        // Nodes that share a machine need an address and a name each.
+        let taken = others.compactMap { SocketAddress($0.raft)?.ip } + cluster.virtualAddresses
+        while options.raft == nil, raft.ip.isLoopback, raft.ip.isIPv4, taken.contains(raft.ip) {
+            raft.ip = IPAddress(v4: raft.ip.v4 + 1)
+        }
+        self.raft = raft
+        let freeName = (1...).lazy.map { "gw\($0)" }.first { name in !others.contains { $0.name == name } }!
+        name = options.name ?? (raft.ip.isLoopback ? freeName : hostName)
+        remoteAdmin = options.remoteAdmin ?? SocketAddress(ip: raft.ip, port: MachineOptions.defaultAdminPort)
+        let interface = beside?.interface ?? options.interface ?? network[raft.ip]?.interface
+        provider =
+            if isWitness {
+                .witness
+            } else if cluster.usesAddressHook {
+                .none
+            } else if virtual?.isLoopback ?? raft.ip.isLoopback {
+                .loopback
+            } else {
+                interface.map { .netlink(interface: $0) } ?? .none
+            }
+        if cluster.usesAddressHook, !isWitness {
+            warnings.append("the cluster holds its addresses through a program; copy virtualAddress from another node file")
+        }
+        if network[raft.ip]?.isLeased == true {
+            warnings.append("\(raft.ip) seems to come from DHCP; make sure that this machine keeps it")
+        }
+    }
+
+    /// The first label of the host name, which users see in their prompts.
+    static var hostName: String {
+        var buffer = [CChar](repeating: 0, count: 256)
+        gethostname(&buffer, buffer.count - 1)
+        return String(buffer.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }.prefix { $0 != "." })
+    }
+
+    func member(_ id: NodeID) -> MemberRecord {
+        MemberRecord(id: id, name: name, raft: "\(raft)", admin: "\(remoteAdmin)", version: gwnodeVersion)
+    }
+
+    /// The file lists no `peers`. With them, a first node that lost its data would found a second cluster.
+    package func text(id: NodeID, dataDirectory: String, adminSocket: String) -> String {
+        let files = NodeTrustFiles(dataDirectory: dataDirectory).issued
+        var lines = [
+            "cluster: \(quoted(cluster.name))",
+            "node: { id: \(id), name: \(quoted(name)), raft: \"\(raft)\" }",
+            "dataDirectory: \(quoted(dataDirectory))",
+            "admin: \(quoted(AdminAddress.unixPrefix + adminSocket))",
+            "remoteAdmin: { address: \"\(remoteAdmin)\" }",
+            """
+            nodeCertificate: {
+                    authority: \(quoted(files.authority)),
+                    certificate: \(quoted(files.certificate)),
+                    key: \(quoted(files.key)),
+                }
+            """,
+            "timing: \"\(cluster.timing.rawValue)\"",
+        ]
+        switch provider {
+        case .netlink(let interface): lines.append("virtualAddress: { provider: \"netlink\", interface: \(quoted(interface)) }")
+        case .loopback:
+            let listen = cluster.listeners.sorted { $0.key < $1.key }.map { name, port in
+                "\(quoted(name)): \"\(SocketAddress(ip: raft.ip, port: port))\""
+            }
+            lines += ["virtualAddress: { provider: \"loopback\" }", "listen: { \(listen.joined(separator: ", ")) }"]
+        case .witness: lines.append("witness: true")
+        case .none: break
+        }
+        return "// This machine's settings. You can add to them; `gwnode reference` lists all keys.\n{\n"
+            + lines.map { "    \($0),\n" }.joined() + "}\n"
+    }
+
+    private func quoted(_ text: String) -> String {
+        "\"" + text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("${", with: "$${") + "\""
+    }
+}

@@ -1,0 +1,154 @@
+import Configuration
+import Glibc
+import HTTP
+import Model
+import Posix
+import Raft
+import State
+import TLS
+
+/// Implements `gwnode join`. The machine's key identifies it to the cluster, so every step can be repeated.
+struct JoinCommand {
+    private static let attemptTimeout = Nanoseconds.seconds(20)
+    private static let connectTimeout = Nanoseconds.seconds(3)
+    private static let retryMilliseconds: Int32 = 500
+    /// A follower may not have applied a token that was just created.
+    private static let unknownTokenAttempts = 4
+
+    private let options: JoinOptions
+    private let installation: NodeInstallation
+    private let deadline: Instant
+
+    init(_ options: JoinOptions) throws(CommandError) {
+        self.options = options
+        installation = try NodeInstallation(directory: options.machine.directory)
+        deadline = .now() + options.timeout
+    }
+
+    func run() throws(CommandError) {
+        if let node = try installation.existingNode() {
+            Terminal.write("\(node.node.name) is already a node of cluster \(node.cluster); nothing was changed.\n")
+            return try installation.start(node, within: options.timeout)
+        }
+        let token =
+            switch options.token {
+            case .argument(let token): token
+            case .file(let path): try JoinToken(file: path)
+            }
+        let node = try installation.withExclusiveAccess { () throws(CommandError) in try join(with: token) }
+        Terminal.write("\(node.node.name) has joined cluster \(node.cluster) as node \(node.node.id).\n")
+        if installation.directory != nil {
+            let minutes = Int(TrustController.startTimeout.seconds) / 60
+            Terminal.write("The cluster removes it again unless it starts within \(minutes) minutes.\n")
+        }
+        try installation.start(node, within: options.timeout)
+    }
+
+    private func join(with token: JoinToken) throws(CommandError) -> NodeConfiguration {
+        let key = try OfflineDataDirectory.asOwner(of: installation.dataDirectory) { path throws(TLSError) in
+            try NodeTrustFiles(dataDirectory: path).pendingKey(NodeTrustFiles.joinKeyNumber).publicKey
+        }
+        guard case (.outline(let cluster), let source) = try send(JoinRequest(key: key, machine: nil), token) else {
+            throw Self.unexpectedResponse
+        }
+        let port = source.ip.isLoopback ? options.host.port : MachineOptions.defaultRaftPort
+        let settings = try GeneratedNodeFile(
+            for: cluster, options.machine, isWitness: options.isWitness, replacing: options.replaces,
+            source: SocketAddress(ip: source.ip.isLoopback ? options.host.numericAddress?.ip ?? source.ip : source.ip, port: port),
+            network: try .current(), hostName: GeneratedNodeFile.hostName)
+        // A node file that would be invalid must not cost a use of the token.
+        _ = try installation.render(settings, id: NodeID(1))
+        let machine = JoinRequest.Machine(
+            name: settings.name, raft: settings.raft, admin: settings.remoteAdmin, replaces: options.replaces)
+        let response = try settings.whileListening { () throws(CommandError) in
+            try send(JoinRequest(key: key, machine: machine), token).0
+        }
+        guard case .admitted(let grant) = response else { throw Self.unexpectedResponse }
+        let (text, node) = try installation.render(settings, id: grant.id)
+        try OfflineDataDirectory(node).prepareToJoin(grant)
+        try installation.finish(nodeFile: text)
+        for warning in settings.warnings { Terminal.writeNotice("warning: \(warning)") }
+        return node
+    }
+
+    private static let unexpectedResponse = CommandError(
+        .failure, "cannot read the node's response; does it run another version of gwnode?")
+
+    /// Repeats the request until the cluster has decided, because all machines may be starting at the same time.
+    private func send(_ request: JoinRequest, _ token: JoinToken) throws(CommandError) -> (JoinResponse, source: SocketAddress) {
+        var (unknownCount, reported) = (0, Set<String>())
+        while true {
+            let reason: String
+            switch attempt(request, token) {
+            case .response(.refused(let text, isRetryable: false), _): throw CommandError(.failure, text)
+            case .response(.refused(let text, isRetryable: true), _), .failure(let text): reason = text
+            case .response(let response, let source): return (response, source)
+            case .unknownToken:
+                unknownCount += 1
+                reason = "it does not know this join token"
+                guard unknownCount < Self.unknownTokenAttempts, Instant.now() < deadline else {
+                    throw CommandError(
+                        .failure,
+                        "\(options.host) does not know this join token; it may have expired or been revoked; create a new "
+                            + "one on a node of the cluster: gwnode join-tokens create")
+                }
+            }
+            guard Instant.now() < deadline else {
+                throw CommandError(
+                    .unreachable,
+                    "cannot join through \(options.host): \(reason); check the address, and that the firewall allows port "
+                        + "\(options.host.port)")
+            }
+            if unknownCount == 0, reported.insert(reason).inserted {
+                Terminal.writeNotice("waiting for \(options.host): \(printable(reason))")
+            }
+            _ = poll(nil, 0, Self.retryMilliseconds)
+        }
+    }
+
+    private enum Outcome {
+        case response(JoinResponse, source: SocketAddress)
+        case unknownToken
+        case failure(String)
+    }
+
+    private func attempt(_ request: JoinRequest, _ token: JoinToken) -> Outcome {
+        do {
+            let channel = try connect()
+            channel.deadline = .now() + Self.attemptTimeout
+            switch try channel.present(token) {
+            case .unknownToken: return .unknownToken
+            case .notReady: return .failure("the node has no quorum, or is still starting")
+            case .proceed: try channel.send(request.encoded())
+            }
+            let response = try JoinResponse(decoding: channel.receive())
+            return channel.localAddress.map { .response(response, source: $0) } ?? .failure("the connection was lost")
+        } catch { return .failure("\(error)") }
+    }
+
+    private func connect() throws -> JoinChannel {
+        let addresses = try options.host.resolved()
+        for address in addresses.dropLast() {
+            if let channel = try? JoinChannel(connectingTo: address, deadline: .now() + Self.connectTimeout) { return channel }
+        }
+        return try JoinChannel(connectingTo: addresses[addresses.count - 1], deadline: .now() + Self.connectTimeout)
+    }
+}
+
+extension GeneratedNodeFile {
+    /// Runs `body` while listening on the node's addresses. That proves that they are free, and lets the cluster test
+    /// whether it can connect to this machine.
+    func whileListening<Value>(_ body: () throws(CommandError) -> Value) throws(CommandError) -> Value {
+        var descriptors: [Int32] = []
+        defer { for descriptor in descriptors { close(descriptor) } }
+        for (address, option) in [(raft, "--raft"), (remoteAdmin, "--remote-admin")] {
+            do throws(SystemError) { descriptors.append(try Socket.listen(on: address).take()) } catch {
+                throw CommandError(
+                    .failure,
+                    "cannot listen on \(address): \(SystemError.message(for: error.code)); select another address or port "
+                        + "with \(option)")
+            }
+        }
+        return try body()
+    }
+}

@@ -50,7 +50,9 @@ public struct CertificateAuthority {
 
     /// Issues a certificate for a key that the node has created itself. It is valid at any time, because renewing it
     /// would need a quorum, and a quorum needs valid certificates.
-    public func certify(_ key: PublicKey, for node: CertificateNodeName, hosts: [String]) throws(TLSError) -> Certificate {
+    public func certify(_ key: PublicKey, for node: CertificateNodeName, hosts: [String]) throws(TLSError)
+        -> Certificate
+    {
         guard let parsed = key.parsed() else { throw TLSError("not a public key") }
         return try certify(parsed, as: .node(node), hosts: hosts, days: nil, start: 0)
     }
@@ -72,7 +74,8 @@ public struct CertificateAuthority {
             case .operatorNamed: "clientAuth"
             }
         let builder = try CertificateBuilder(
-            subject: String("\(member.cluster) \(member)".suffix(Self.maxCommonNameBytes)), publicKey: memberKey, start: start, days: days)
+            subject: String("\(member.cluster) \(member)".suffix(Self.maxCommonNameBytes)), publicKey: memberKey,
+            start: start, days: days)
         let names = ["URI:\(member.uri)"] + hosts.map { Self.isIPAddress($0) ? "IP:\($0)" : "DNS:\($0)" }
         try builder.addExtensions(
             issuer: certificate,

@@ -57,6 +57,8 @@ package enum Program {
             case .completions(let shell):
                 Terminal.write(shell.script)
                 return .success
+            case .setup(let command):
+                return try command.run(client)
             case .run(let configPath):
                 return try RunCommand.start(configPath: configPath)
             case .proxy(let listen, let targets, let directory, let prints):

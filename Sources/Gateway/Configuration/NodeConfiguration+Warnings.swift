@@ -5,7 +5,7 @@ import Posix
 extension NodeConfiguration {
     /// Warnings about settings that are valid but probably unintended, each formatted as `path: problem; hint`.
     package var warnings: [String] {
-        guard !join, peers.count.isMultiple(of: 2) else { return [] }
+        guard !join, !peers.isEmpty, peers.count.isMultiple(of: 2) else { return [] }
         if peers.count == 2 {
             return [
                 "peers: a cluster of 2 voters needs both for every change, and fails over only with "

@@ -66,9 +66,7 @@ extension NodeConfiguration {
             "Serve the admin API over TLS 1.3 and require a node or operator certificate "
                 + "from the cluster's CA. Needs nodeCertificate. Use the same value on every node."),
         remoteAdminField,
-        .required(
-            "peers", .array(of: .peer, count: 1...maximumPeers),
-            "All voters of the cluster, including this node. Use the same list on every node."),
+        peersField,
         .optional(
             "join", .boolean, default: false,
             "Join a running cluster instead of starting a new one. The node waits for `gwnode members add`. "
@@ -160,8 +158,21 @@ extension NodeConfiguration {
             message: "the peer with this id has another name", hint: "use the same id and name here and among the peers"
         )
         .rule(
+            at: "peers", { !$0.peers.isEmpty || $0.node.raft != nil }, message: "this key is missing",
+            hint: "list the voters, or let `gwnode init` or `gwnode join` write the node file"
+        )
+        .rule(
+            at: "peers", { $0.peers.isEmpty || $0.node.raft == nil }, message: "node.raft is set too",
+            hint: "remove one of them"
+        )
+        .rule(
             at: "join", { !$0.join || $0.peers.count > 1 },
             message: "peers lists no other node to join", hint: "add the current voters to peers")
+
+    private static let peersField: SchemaField<[Peer]> = .optional(
+        "peers", .array(of: .peer, count: 1...maximumPeers), default: [],
+        "All voters of a cluster that is set up by hand, including this node. Use the same list on every node. "
+            + "Required unless node.raft is set.")
 
     private static let adminSocketField: SchemaField<AdminSocketPermissions?> = .optional(
         "adminSocket", .adminSocket, "Permissions of the admin API's Unix socket.")
@@ -261,6 +272,10 @@ extension Schema where Value == NodeConfiguration.Identity {
             "id", .nodeID.reference(to: "peers[].id", "peer with id"),
             "Numeric ID of this node. Never reuse the ID of another node."),
         .required("name", .name, "Name of this node."),
+        .optional(
+            "raft", .hostPort,
+            "Address on which this node listens for the other nodes, instead of peers. "
+                + "`gwnode init` and `gwnode join` set it."),
         make: NodeConfiguration.Identity.init)
 }
 

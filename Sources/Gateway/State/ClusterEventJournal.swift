@@ -52,6 +52,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     case memberRemoved(NodeID, author: String)
     case memberDrained(NodeID, author: String)
     case memberUndrained(NodeID, author: String)
+    case trustChanged(TrustEvent)
     case leadershipTransferRequested(to: NodeID?, author: String)
     case backendRegistered(BackendKey, id: String)
     case backendDeregistered(BackendKey, id: String)
@@ -93,6 +94,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .backendHealthChanged, .backendRegistered, .backendDeregistered, .registrationExpired, .nameResolved:
             .backends
         case .secretChanged: .configuration
+        case .trustChanged: .nodes
         case .scalingDecided, .scalingHookEnded: .scaling
         case .adminTokenCreated, .adminTokenRevoked: .configuration
         }
@@ -113,6 +115,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .memberRemoved: "member-removed"
         case .memberDrained: "member-drained"
         case .memberUndrained: "member-undrained"
+        case .trustChanged(let event): event.kind
         case .leadershipTransferRequested: "leadership-move-wanted"
         case .backendRegistered: "backend-registered"
         case .backendDeregistered: "backend-deregistered"
@@ -148,6 +151,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .memberRemoved(let node, let author): "node \(node) removed by \(author)"
         case .memberDrained(let node, let author): "node \(node) drained by \(author)"
         case .memberUndrained(let node, let author): "node \(node) undrained by \(author)"
+        case .trustChanged(let event): event.description
         case .backendRegistered(let backend, let id): "backend \(backend) registered as \(id)"
         case .backendDeregistered(let backend, let id): "backend \(backend) deregistered (\(id))"
         case .registrationExpired(let backend, let id):

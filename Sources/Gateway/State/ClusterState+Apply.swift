@@ -14,6 +14,7 @@ extension ClusterState {
         case .describeMember(let record, let time): describe(record, at: time)
         case .removeHealthReports(let nodes, let time): removeHealthReports(of: nodes, at: time)
         case .changeMember(let change): apply(change)
+        case .changeTrust(let change): apply(change)
         case .cleanUpMembers(let nodes, let time): cleanUpMembers(nodes, at: time)
         case .transferLeadership(let transfer): apply(transfer)
         case .register(let change): apply(change)

@@ -32,6 +32,7 @@ package struct ClusterState: Equatable, Sendable {
     package internal(set) var desiredRoles: [NodeID: DesiredMemberRole] = [:]
     /// The members that should lead or hold virtual addresses only if no other member can.
     package internal(set) var drained: Set<NodeID> = []
+    package internal(set) var trust = ClusterTrust()
     package internal(set) var ticketKeys = ReplicatedSessionTicketKeys()
     /// The cluster-wide secret for sticky sessions, or nil until an upstream needs one.
     package internal(set) var stickySecret: String?

@@ -15,6 +15,7 @@ package enum ClusterStateCommand: Equatable, Sendable {
     /// Removes all health reports from these nodes, because the nodes are gone.
     case removeHealthReports(of: [NodeID], at: WallTime)
     case changeMember(MemberChangeCommand)
+    case changeTrust(TrustChange)
     /// Deletes the records of removed members once they have left the Raft membership.
     case cleanUpMembers([NodeID], at: WallTime)
     /// Requests a leadership transfer. Only the leader of the term in which the entry was appended acts on it.

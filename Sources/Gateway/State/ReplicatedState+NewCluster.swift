@@ -16,6 +16,8 @@ extension ReplicatedState {
         }
         _ = cluster.removeHealthReports(of: absent, at: cluster.journal.entries.last?.at ?? .now())
         cluster.drained = []
+        // The nodes' keys are not in a backup, and its join tokens may have been revoked since.
+        cluster.trust = ClusterTrust()
         cluster.leader = nil
         cluster.virtualAddressHolder = nil
         cluster.loans.clear()

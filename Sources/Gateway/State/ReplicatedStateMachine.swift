@@ -75,6 +75,7 @@ extension ClusterStateCommand {
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,
             .rotateTicketKeys, .setStickySecret, .register, .deregister:
             true
+        case .changeTrust: true
         case .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember, .removeHealthReports,
             .changeMember,
             .cleanUpMembers, .transferLeadership, .expireRegistrations, .decideScaling,

@@ -28,6 +28,7 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
     case registration(BackendRegistrationRefusal)
     case adminToken(AdminTokenChangeRefusal)
     case consumer(APIConsumerChangeRefusal)
+    case trust(TrustRefusal)
     case tooMany(what: String, limit: Int)
     /// The change contains a value that exceeds the limits of the log format.
     case beyondLimit(BinaryDecodingError)
@@ -37,6 +38,7 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
     /// Whether the same command can succeed later without another change by the operator.
     package var isRetryable: Bool {
         switch self {
+        case .trust(let refusal): refusal.isRetryable
         case .member(let refusal): refusal.isRetryable
         case .secret: false
         case .adminToken: false
@@ -67,6 +69,8 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
         case .registration(let refusal):
             refusal.description
         case .consumer(let refusal):
+            refusal.description
+        case .trust(let refusal):
             refusal.description
         case .tooMany(let what, let limit):
             "more than \(limit) \(what)"

@@ -91,7 +91,8 @@ final class ConsensusLoop<Host: RaftApplication> {
                     cluster: ClusterNameAndIncarnation(
                         name: options.cluster, incarnationState: Self.incarnationState(of: recovered, options)),
                     id: options.id, incarnation: identity.incarnation, starts: resources.starts),
-                certificate: resources.certificate, policy: options.policy, listener: resources.listener, registry: recovered.peers,
+                certificate: resources.certificate, policy: options.policy, listener: resources.listener,
+                registry: recovered.peers,
                 peerStarts: resources.peerStarts, poller: poller,
                 firstToken: Token.firstOfTransport, resolve: { resolver.resolve($0) })
             heartbeatLoop = try HeartbeatFastPathLoop(raft, transport, poller, latencies) { host.didExtendLease($0) }

@@ -85,7 +85,8 @@ struct ConsensusProblemMonitor {
         peer.clone.map {
             ConsensusProblem(
                 subject: "\(ConsensusProblem.subjectPrefix)copy of node \(peer.id)",
-                summary: "the machine at \($0) claims to be node \(peer.id), whose address is \(peer.address); if it is "
+                summary:
+                    "the machine at \($0) claims to be node \(peer.id), whose address is \(peer.address); if it is "
                     + "a copy, stop gwnode there and empty its data directory",
                 effect: "it is refused", command: "ssh \($0) systemctl stop gwnode")
         }

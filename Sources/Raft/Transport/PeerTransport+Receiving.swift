@@ -37,7 +37,9 @@ extension PeerTransport {
         if connection.canSendFrames {
             switch connection.purpose {
             case .dialed(let peer, let lane):
-                if let problem = certificateProblem(of: connection, claiming: peer) ?? keyProblem(of: connection, claiming: peer) {
+                if let problem = certificateProblem(of: connection, claiming: peer)
+                    ?? keyProblem(of: connection, claiming: peer)
+                {
                     return refuse(connection, problem, at: now)
                 }
                 sendHello(on: connection, peer, lane, at: now)
@@ -155,7 +157,9 @@ extension PeerTransport {
         if remote.name == local.cluster.name, removed.contains(hello.from) {
             return refuseRemovedNode(connection, hello.from, at: now)
         }
-        if let problem = keyProblem(of: connection, claiming: hello.from) { return refuse(connection, problem, at: now) }
+        if let problem = keyProblem(of: connection, claiming: hello.from) {
+            return refuse(connection, problem, at: now)
+        }
         if let problem = refusalReason(for: hello, from: remote) {
             if links[hello.from] != nil { links[hello.from]!.inboundRefusal = "this node refuses it: \(problem)" }
             return refuse(connection, problem, at: now)
@@ -187,7 +191,8 @@ extension PeerTransport {
         }
         return link.clones.isClone(
             from: connection.address.ip, isNewProcess: peerStarts.nodes[peer]?.start != message.history.newest,
-            memberAddress: link.fixedIP, lastActivity: isConnectedElsewhere ? link.packetLoss.lastActivity : nil, at: now)
+            memberAddress: link.fixedIP, lastActivity: isConnectedElsewhere ? link.packetLoss.lastActivity : nil,
+            at: now)
     }
 
     private func recordActivity(_ peer: NodeID, at now: Instant) {

@@ -101,7 +101,8 @@ package final class PeerTransport {
     /// - Parameter firstToken: The lowest poller token that the transport uses. It also owns all higher ones.
     /// - Parameter resolve: Starts the DNS lookup of an address. The result must be passed to `handleResolution`.
     package init(
-        local: LocalNode, certificate: NodeCertificate? = nil, policy: PeerPolicy = PeerPolicy(), listener: consuming FileDescriptor,
+        local: LocalNode, certificate: NodeCertificate? = nil, policy: PeerPolicy = PeerPolicy(),
+        listener: consuming FileDescriptor,
         registry: PeerIncarnationFile,
         peerStarts: PeerStartHistoryFile = PeerStartHistoryFile(), poller: SharedPoller, firstToken: UInt64,
         resolve: @escaping (String) -> Bool

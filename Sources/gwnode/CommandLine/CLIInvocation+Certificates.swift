@@ -30,7 +30,7 @@ extension CLIInvocation {
 
     private static func directory(_ parsed: ParsedArguments) -> String { parsed.value("--directory") ?? "." }
 
-    private static func number(
+    static func number(
         _ option: String, _ parsed: ParsedArguments, _ range: ClosedRange<Int>
     ) throws(UsageError) -> Int? {
         guard let text = parsed.value(option) else { return nil }

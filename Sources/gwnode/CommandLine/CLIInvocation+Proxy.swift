@@ -18,7 +18,7 @@ extension CLIInvocation {
     }
 
     /// Parses a `--to` value: `HOST:PORT`, an `http://` URL, or a port alone, which means 127.0.0.1.
-    private static func target(_ text: String) throws(UsageError) -> HostPort {
+    static func target(_ text: String) throws(UsageError) -> HostPort {
         if text.hasPrefix("https://") {
             throw UsageError(
                 "--to \(printable(text)): HTTPS servers need a gateway file with `tls` in the upstream; "

@@ -1,3 +1,5 @@
+import Posix
+
 /// The error that ends a command, with the exit code and the message to print.
 package struct CommandError: Error, Equatable, Sendable {
     package var code: ExitCode
@@ -12,5 +14,14 @@ package struct CommandError: Error, Equatable, Sendable {
     package init(_ code: ExitCode, lines: [String]) {
         self.code = code
         self.lines = lines
+    }
+}
+
+extension CommandError {
+    static func wrap<Value, Failure: Error>(_ body: () throws(Failure) -> Value) throws(CommandError) -> Value {
+        do throws(Failure) { return try body() } catch {
+            if let error = error as? CommandError { throw error }
+            throw CommandError(.failure, (error as? SystemError).map { "\($0); \($0.hint)" } ?? "\(error)")
+        }
     }
 }

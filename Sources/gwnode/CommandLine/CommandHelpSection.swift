@@ -18,6 +18,8 @@ enum CommandHelpSection: String, CaseIterable {
 extension CommandName {
     fileprivate var topic: CommandHelpSection {
         switch self {
+        case .initialize, .join: .run
+        case .membersSecure, .joinTokensCreate, .joinTokensList, .joinTokensRevoke, .joinTokensGenerate: .nodes
         case .run, .proxy, .demo, .demoBackend, .upgrade: .run
         case .status, .top, .limits, .events, .explain, .drill: .observe
         case .validate, .configShow, .configApply, .configHistory, .configDiff, .configRollback, .routeWeight,

@@ -1,5 +1,7 @@
 /// The commands of the gwnode command line. The raw value is the command as the user types it.
 package enum CommandName: String, CaseIterable, Sendable {
+    case initialize = "init"
+    case join
     case run
     case proxy
     case demo
@@ -18,6 +20,11 @@ package enum CommandName: String, CaseIterable, Sendable {
     case membersAdd = "members add"
     case membersPromote = "members promote"
     case membersRemove = "members remove"
+    case membersSecure = "members secure"
+    case joinTokensCreate = "join-tokens create"
+    case joinTokensList = "join-tokens list"
+    case joinTokensRevoke = "join-tokens revoke"
+    case joinTokensGenerate = "join-tokens generate"
     case leaderTransfer = "leader transfer"
     case nodeDrain = "node drain"
     case nodeUndrain = "node undrain"

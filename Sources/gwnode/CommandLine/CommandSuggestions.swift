@@ -15,7 +15,6 @@ enum CommandSuggestions {
         case "apply": "use `gwnode config apply FILE`"
         case "diff", "history", "rollback", "show": "use `gwnode config \(command)`"
         case "get", "put", "set", "list", "ls", "delete": "use `gwnode keys` for the key-value store; see `gwnode help`"
-        case "join": "use `gwnode members add`"
         case "leave": "use `gwnode members remove NODE`"
         case "health", "ping", "nodes", "cluster", "info": "use `gwnode status`"
         case "logs", "log": "use `gwnode events`, or read the node's log on standard error"

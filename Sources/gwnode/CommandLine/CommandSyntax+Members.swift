@@ -13,8 +13,8 @@ extension CommandName {
             .flag("--learner", "Add a learner: it serves clients but never votes."),
             .value("--ask", "ADDRESS[,...]", endpointsSummary),
             .value("--config", "FILE", "Contact the peers listed in this node file."), tokenOption,
-        ],
-        summary: "Adds a node to the running cluster.",
+        ] + certificateOptions,
+        summary: "Adds a node to a cluster that was set up by hand.",
         details: """
             Run it on any node, then start the new node with `join: true` in its node file. The new node copies the \
             cluster's state and becomes a voter once it has caught up.

@@ -2,8 +2,12 @@ extension CommandName {
     private static func machineOptions(defaultRaft: String) -> [OptionSyntax] {
         [
             .value("--name", "NAME", "Name of this node. Default: the host name."),
-            .value("--raft", "IP[:PORT]", "Address at which the other nodes reach this one. Default: \(defaultRaft), port 8101."),
-            .value("--remote-admin", "IP[:PORT]", "Address of the admin API for other machines. Default: the same IP, port 8091."),
+            .value(
+                "--raft", "IP[:PORT]",
+                "Address at which the other nodes reach this one. Default: \(defaultRaft), port 8101."),
+            .value(
+                "--remote-admin", "IP[:PORT]",
+                "Address of the admin API for other machines. Default: the same IP, port 8091."),
             .value("--interface", "NAME", "Interface for the virtual address. Default: the one in its network."),
             .value("--directory", "DIR", "Keep all files in DIR, leave systemd alone, and start nothing."),
         ]
@@ -11,10 +15,14 @@ extension CommandName {
 
     static let initSyntax = CommandSyntax(
         options: [
-            .value("--address", "IP[:PORT]", "The virtual address, which must be unused, and its HTTP port. Default port: 80."),
+            .value(
+                "--address", "IP[:PORT]",
+                "The virtual address, which must be unused, and its HTTP port. Default port: 80."),
             .list("--to", "HOST:PORT[,...]", "Servers to forward requests to."),
             .value("--cluster", "NAME", "Name of the cluster. Default: main."),
-            .value("--without-quorum", "release|hold", "With hold, two machines are enough for failover. Default: release."),
+            .value(
+                "--without-quorum", "release|hold", "With hold, two machines are enough for failover. Default: release."
+            ),
             .value("--timing", "PROFILE", "Failure detection: fast, lan, calm, cautious or wan. Default: lan."),
             .value("--token-file", "FILE", "Use the join token in FILE, or - for standard input. Default: a new one."),
             .value("--from", "BACKUP", "Restore this backup instead of starting with a new configuration."),
@@ -72,7 +80,8 @@ extension CommandName {
 
     static let joinTokensGenerateSyntax = CommandSyntax(
         summary: "Prints a join token for a cluster that does not exist yet.",
-        details: "Pass it to both `gwnode init` and `gwnode join`, so that all machines can be set up at the same time.",
+        details:
+            "Pass it to both `gwnode init` and `gwnode join`, so that all machines can be set up at the same time.",
         examples: [("gwnode join-tokens generate > token", "Prepare a token for cloud-init")])
 
     static let membersSecureSyntax = CommandSyntax(

@@ -58,6 +58,13 @@ extension CommandName {
         case .membersAdd: Self.membersAddSyntax
         case .membersPromote: Self.membersPromoteSyntax
         case .membersRemove: Self.membersRemoveSyntax
+        case .initialize: Self.initSyntax
+        case .join: Self.joinSyntax
+        case .membersSecure: Self.membersSecureSyntax
+        case .joinTokensCreate: Self.joinTokensCreateSyntax
+        case .joinTokensList: Self.joinTokensListSyntax
+        case .joinTokensRevoke: Self.joinTokensRevokeSyntax
+        case .joinTokensGenerate: Self.joinTokensGenerateSyntax
         case .leaderTransfer: Self.leaderTransferSyntax
         case .nodeDrain: Self.nodeDrainSyntax
         case .nodeUndrain: Self.nodeUndrainSyntax

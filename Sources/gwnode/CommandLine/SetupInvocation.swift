@@ -53,7 +53,8 @@ package enum SetupInvocation: Equatable, Sendable {
     case generateToken
     case secure(AdminClientOptions, rotates: Bool)
 
-    func run(_ client: (AdminClientOptions) throws(CommandError) -> ClusterAdminClient) throws(CommandError) -> ExitCode {
+    func run(_ client: (AdminClientOptions) throws(CommandError) -> ClusterAdminClient) throws(CommandError) -> ExitCode
+    {
         switch self {
         case .initialize(let options): try InitCommand(options).run()
         case .join(let options): try JoinCommand(options).run()
@@ -89,7 +90,8 @@ extension SetupInvocation {
         case (CommandLineFileIO.standardStream, nil): token = .file(CommandLineFileIO.standardStream)
         case (let text?, nil):
             guard let value = JoinToken(parsing: text) else {
-                throw UsageError("this is not a join token; copy all of it, or run `gwnode join-tokens create` on a node")
+                throw UsageError(
+                    "this is not a join token; copy all of it, or run `gwnode join-tokens create` on a node")
             }
             token = .argument(value)
         case _: throw UsageError("join needs either TOKEN or --token-file; `gwnode join-tokens create` prints a token")

@@ -33,6 +33,11 @@ enum CertificateCommands {
         in directory: String, nodeFile: String, only node: UInt64?, days: Int, renew: Bool
     ) throws(CommandError) -> ExitCode {
         let configuration = try read(nodeFile)
+        guard !configuration.peers.isEmpty else {
+            throw CommandError(
+                .failure,
+                "this cluster issues its nodes' certificates itself; `gwnode members secure --rotate` replaces them")
+        }
         let peers = configuration.peers.filter { node == nil || $0.id.number == node }
         guard !peers.isEmpty else {
             let known = configuration.peers.map { "\($0.id)" }.joined(separator: ", ")

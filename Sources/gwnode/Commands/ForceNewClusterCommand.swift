@@ -1,4 +1,3 @@
-import Glibc
 import Model
 import Posix
 import Raft
@@ -10,7 +9,7 @@ enum ForceNewClusterCommand {
     static func run(configPath: String, isConfirmed: Bool) throws(CommandError) -> ExitCode {
         let stopped = try OfflineDataDirectory(configPath: configPath)
         let node = stopped.configuration.node
-        guard access("\(stopped.directory)/identity", F_OK) == 0 else {
+        guard OfflineDataDirectory.hasNodeData(stopped.directory) else {
             throw CommandError(
                 .failure, "\(stopped.directory) has no node data; check dataDirectory in \(configPath)")
         }
@@ -28,7 +27,7 @@ enum ForceNewClusterCommand {
             report = """
                 node \(node.id) (\(node.name)) is the only member of cluster \(stopped.configuration.cluster), \
                 with \(plan.stateSummary), incarnation \(incarnation); \(plan.removedNodes) removed
-                Next: start this node, then add new nodes with new ids (gwnode members add)
+                Next: start this node, then add new nodes (\(stopped.configuration.peers.isEmpty ? "gwnode join-tokens create" : "gwnode members add"))
 
                 """
             return OfflineDataDirectory.ForcedClusterChange(commands: plan.commands, cluster: incarnation)

@@ -1,6 +1,7 @@
 import Admin
 import FoundationEssentials
 import Posix
+import State
 
 enum MemberCommands {
     private static let removalTimeout = Nanoseconds.seconds(10)
@@ -32,6 +33,10 @@ enum MemberCommands {
 
     static func promote(_ client: ClusterAdminClient, _ node: String) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
+        guard member.member != .voter || member.transition != nil else {
+            Terminal.write("\(printable(member.name)) (\(member.id)) is already a voter\n")
+            return .success
+        }
         _ = try client.send(.put("/v1/members/\(member.id)/vote", []))
         Terminal.write("\(printable(member.name)) (\(member.id)) becomes a voter once it has caught up\n")
         return .success

@@ -4,6 +4,7 @@ import Glibc
 import Model
 import Posix
 import Raft
+import State
 import TLS
 
 /// Offline access to the data directory of a node that is not running. Changes are made as the directory's owner, so
@@ -11,6 +12,9 @@ import TLS
 struct OfflineDataDirectory: Sendable {
     let configuration: NodeConfiguration
     private let disk = PosixFileSystem()
+
+    /// The entries that an unused data directory may have.
+    static let ignoredNames = ["lock", "lost+found"]
 
     var directory: String { configuration.dataDirectory }
 
@@ -23,30 +27,83 @@ struct OfflineDataDirectory: Sendable {
         }
     }
 
+    init(_ configuration: NodeConfiguration) { self.configuration = configuration }
+
+    static func hasNodeData(_ directory: String) -> Bool { access("\(directory)/identity", F_OK) == 0 }
+
+    static func hasRun(_ directory: String) -> Bool { access("\(directory)/starts", F_OK) == 0 }
+
     func requireEmptyDirectory() throws(CommandError) {
         guard access(directory, F_OK) == 0 else { return }
-        try Self.mappingErrors { () throws(StorageError) in
+        try CommandError.wrap { () throws(StorageError) in
             try NodeStorage.expectEmpty(directory, disk)
         }
     }
 
-    func restore(_ snapshot: RaftSnapshot, cluster: ClusterIncarnation) throws(CommandError) {
-        try switchToDirectoryOwner()
-        try Self.mappingErrors { () throws(StorageError) in
-            do throws(SystemError) { try makeDirectories(directory) } catch { throw .system(error) }
-            let lock = try DirectoryLock(directory: directory)
-            try NodeStorage.restore(snapshot, in: directory, disk: disk, owner: owner, cluster: cluster)
+    /// Initializes the directory from a snapshot. `finish` adds further files.
+    func restore(
+        _ snapshot: RaftSnapshot, cluster: ClusterIncarnation, finish: (NodeConfiguration) throws -> Void
+    ) throws(CommandError) {
+        try CommandError.wrap { () throws(SystemError) in try makeDirectories(directory) }
+        try asOwner { node in
+            let lock = try DirectoryLock(directory: node.dataDirectory)
+            try NodeStorage.restore(snapshot, in: node.dataDirectory, disk: disk, owner: owner, cluster: cluster)
+            try finish(node)
             withExtendedLifetime(lock) {}
+        }
+    }
+
+    /// Makes this the only node of a new cluster, replacing whatever an interrupted attempt has left.
+    func found(
+        _ snapshot: RaftSnapshot, _ keyring: EncryptionKeyring, key: PrivateKey, certificate: [UInt8],
+        authority: [UInt8]
+    ) throws(CommandError) {
+        try asOwner { node in try removeFiles(in: node.dataDirectory, except: []) }
+        try restore(snapshot, cluster: .random()) { node in
+            var file = EncryptionKeyFile(path: node.encryptionKeyPath)
+            if let current = keyring.current { try file.replace(with: current) }
+            for other in keyring.keys.values { try file.add(other) }
+            let files = NodeTrustFiles(dataDirectory: node.dataDirectory)
+            try files.save(authorities: authority)
+            try files.install(certificate, key)
+            try files.save(NodeTrustFiles.Settings(policy: PeerPolicy(keys: [:])))
+            try disk.syncDirectory(node.dataDirectory)
+        }
+    }
+
+    /// Gives a new member an empty log and what it needs to reach the others.
+    func prepareToJoin(_ grant: JoinGrant) throws(CommandError) {
+        try asOwner { node in
+            let lock = try DirectoryLock(directory: node.dataDirectory)
+            // An interrupted attempt may have had another ID.
+            try removeFiles(in: node.dataDirectory, except: [NodeTrustFiles.directoryName])
+            let files = NodeTrustFiles(dataDirectory: node.dataDirectory)
+            try files.save(authorities: grant.authority)
+            try files.install(grant.certificate, forKey: NodeTrustFiles.joinKeyNumber)
+            let keys = Dictionary(grant.peers.map { ($0.id, [$0.key]) }) { first, _ in first }
+            try files.save(NodeTrustFiles.Settings(policy: PeerPolicy(keys: keys)))
+            try LastKnownMembers(dataDirectory: node.dataDirectory).save(
+                grant.peers.map { PeerAddress(id: $0.id, address: $0.raft) })
+            var recovered = NodeStorage<PosixFileSystem>.Recovered()
+            _ = try NodeStorage.open(node.dataDirectory, disk: disk, owner: owner, into: &recovered)
+            withExtendedLifetime(lock) {}
+        }
+    }
+
+    private func removeFiles(in path: String, except kept: [String]) throws(SystemError) {
+        for name in try disk.names(in: path) where !(kept + Self.ignoredNames).contains(name) {
+            TemporaryDirectory.remove("\(path)/\(name)")
         }
     }
 
     /// Saves the node's encryption key. This also works while the node runs, which notices the file within a second.
     func store(_ key: SealingKey) throws(CommandError) {
         // The previous key is read first, because the owner may be unable to read a file that root has copied.
-        var file = EncryptionKeyFile(path: configuration.encryptionKeyPath)
-        try switchToDirectoryOwner()
-        do throws(SystemError) { try file.replace(with: key) } catch {
-            throw CommandError(.failure, "cannot save the encryption key: \(error); \(error.hint)")
+        let previous = EncryptionKeyFile(path: configuration.encryptionKeyPath).key
+        try asOwner { node in
+            var file = EncryptionKeyFile(path: node.encryptionKeyPath)
+            try file.replace(with: key)
+            if let previous { try file.add(previous) }
         }
     }
 
@@ -55,20 +112,17 @@ struct OfflineDataDirectory: Sendable {
     func forceNewCluster(
         _ body: (NodeStorage<PosixFileSystem>.Recovered) throws(CommandError) -> ForcedClusterChange?
     ) throws(CommandError) {
-        try switchToDirectoryOwner()
-        let lock = try Self.mappingErrors { () throws(StorageError) in try DirectoryLock(directory: directory) }
-        var recovered = NodeStorage<PosixFileSystem>.Recovered()
-        var storage = try Self.mappingErrors { () throws(StorageError) in
-            try NodeStorage.open(directory, disk: disk, owner: owner, into: &recovered)
-        }
-        if let change = try body(recovered) {
-            try Self.mappingErrors { () throws(StorageError) in
+        try asOwner { node in
+            let lock = try DirectoryLock(directory: node.dataDirectory)
+            var recovered = NodeStorage<PosixFileSystem>.Recovered()
+            var storage = try NodeStorage.open(node.dataDirectory, disk: disk, owner: owner, into: &recovered)
+            if let change = try body(recovered) {
                 try storage.forceNewCluster(
                     after: recovered, running: change.commands, boot: .random(in: 1...UInt64.max),
                     cluster: change.cluster)
             }
+            withExtendedLifetime(lock) {}
         }
-        withExtendedLifetime(lock) {}
     }
 
     struct ForcedClusterChange {
@@ -82,21 +136,36 @@ struct OfflineDataDirectory: Sendable {
             newIncarnation: .random(in: 1...UInt64.max), created: WallTime.now().description)
     }
 
-    /// When running as root, switches to the user that owns the data directory. The switch is permanent, which is fine
-    /// because the process exits after one command.
-    private func switchToDirectoryOwner() throws(CommandError) {
+    private func asOwner(_ body: (NodeConfiguration) throws -> Void) throws(CommandError) {
+        try Self.asOwner(of: directory) { path in
+            var node = configuration
+            node.dataDirectory = path
+            if let key = node.encryptionKey, key.hasPrefix("\(directory)/") {
+                node.encryptionKey = path + key.dropFirst(directory.count)
+            }
+            try body(node)
+        }
+    }
+
+    /// Runs `body` as the user who owns the directory, if this process runs as root. `body` gets a path that this user
+    /// can follow, because systemd keeps the directories of dynamic users below one that only root may enter.
+    static func asOwner<Value>(of directory: String, _ body: (String) throws -> Value) throws(CommandError) -> Value {
+        let (descriptor, group) = (open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC), getegid())
+        defer { close(descriptor) }
         var status = stat()
-        guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return }
-        guard setgroups(0, nil) == 0, setgid(status.st_gid) == 0, setuid(status.st_uid) == 0 else {
+        guard geteuid() == 0, fstat(descriptor, &status) == 0, status.st_uid != 0 else {
+            return try CommandError.wrap { try body(directory) }
+        }
+        defer { precondition(seteuid(0) == 0 && setegid(group) == 0, "root can return to its own identity") }
+        guard setgroups(0, nil) == 0, setegid(status.st_gid) == 0, seteuid(status.st_uid) == 0 else {
             let reason = SystemError.message(for: errno)
             throw CommandError(
                 .failure, "cannot become the owner of \(directory): \(reason); run this command as that user")
         }
+        let path = "/proc/self/fd/\(descriptor)"
+        do throws(CommandError) { return try CommandError.wrap { try body(path) } } catch {
+            throw CommandError(error.code, lines: error.lines.map { $0.replacing(path, with: directory) })
+        }
     }
 
-    private static func mappingErrors<Value: ~Copyable>(
-        _ body: () throws(StorageError) -> Value
-    ) throws(CommandError) -> Value {
-        do throws(StorageError) { return try body() } catch { throw CommandError(.failure, error.description) }
-    }
 }

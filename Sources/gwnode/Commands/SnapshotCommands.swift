@@ -75,7 +75,7 @@ enum SnapshotCommands {
         }
         let voters = node.configuration.peers.map(\.id)
         let isFirstNode = token == nil
-        let token = token ?? String(UInt64.random(in: 1...UInt64.max), radix: 16)
+        let token = try restoreToken(token, for: voters, in: configPath)
         let incarnation = ClusterIncarnation(token: token, stateChecksum: archive.checksum, members: voters)
         try node.requireEmptyDirectory()
         if let notice = backup.keyNotice { Terminal.writeNotice(notice) }
@@ -89,8 +89,7 @@ enum SnapshotCommands {
         let snapshot = RaftSnapshot(
             index: max(archive.index, LogIndex(1)), term: max(archive.term, Term(1)),
             membership: Membership(voters: voters), state: state.encoded())
-        try node.restore(snapshot, cluster: incarnation)
-        try backup.installKeys(for: node.configuration, mayCreate: isFirstNode)
+        try node.restore(snapshot, cluster: incarnation) { try backup.installKeys(for: $0, mayCreate: isFirstNode) }
         Terminal.write(
             """
             \(node.directory) holds \(summary(of: archive)), incarnation \(incarnation)
@@ -98,6 +97,29 @@ enum SnapshotCommands {
 
             """)
         return .success
+    }
+
+    /// Returns the token of a restore. A new one ends with the voters' IDs, so that a node file with other peers is
+    /// refused at once, and not only when its node starts.
+    private static func restoreToken(_ given: String?, for voters: [NodeID], in configPath: String) throws(CommandError)
+        -> String
+    {
+        guard !voters.isEmpty else {
+            throw CommandError(
+                .failure, "\(configPath) lists no peers; delete it, and restore with `gwnode init --from BACKUP`")
+        }
+        let ids = voters.map(\.description)
+        guard let given else {
+            return "\(String(UInt64.random(in: 1...UInt64.max), radix: 16))@\(ids.joined(separator: ","))"
+        }
+        let parts = given.split(separator: "@")
+        guard parts.count == 2, UInt64(parts[0], radix: 16) != nil else { return given }
+        let expected = parts[1].split(separator: ",").map(String.init)
+        guard expected != ids, expected.allSatisfy({ UInt16($0) != nil }) else { return given }
+        throw CommandError(
+            .failure,
+            "the first machine was restored with the peers \(expected.joined(separator: ", ")), but \(configPath) lists "
+                + "\(ids.joined(separator: ", ")); all node files must list the same peers; nothing was changed")
     }
 
     private static func decoded(_ bytes: [UInt8], from source: String) throws(CommandError) -> SnapshotArchive {

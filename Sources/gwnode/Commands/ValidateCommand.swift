@@ -56,7 +56,8 @@ package enum ValidateCommand {
                     summary: summary)
             }
             let node = try NodeConfiguration.read(bytes, file: file)
-            let summary = "valid node file: node \(node.node.id) (\(node.node.name)) of \(count(node.peers, "peer"))"
+            let group = node.peers.isEmpty ? "cluster \(node.cluster)" : count(node.peers, "peer")
+            let summary = "valid node file: node \(node.node.id) (\(node.node.name)) of \(group)"
             let (conflicts, warnings) = try checkAgainstGatewayFile(node, readGatewayFile: readGatewayFile)
             let problems = (node.certificateProblem.map { [$0] } ?? []) + conflicts
             return ValidationResult(

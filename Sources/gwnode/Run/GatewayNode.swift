@@ -148,6 +148,7 @@ final class GatewayNode: Sendable {
                         on: $0, virtualIP: virtualIP, noticeKey: noticeKey, view: view,
                         reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: encryptionKeys, tokenKeys: workers.tokenKeys,
+                        joins: JoinServer(services),
                         timing: RaftTiming(configuration.timing))
                 },
                 onExit: { [weak self] reason in self?.failure.withLock { $0 = reason } })

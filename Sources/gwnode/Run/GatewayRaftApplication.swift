@@ -57,6 +57,7 @@ final class GatewayRaftApplication: RaftApplication {
     private let limits: RateLimitController
     private let encryptionKeys: EncryptionKeyInbox
     private let tokenKeys: JWKSFetcher
+    private let joins: JoinServer
 
     init(
         on node: RaftNode<GatewayRaftApplication>, virtualIP: any VirtualIPController,
@@ -64,7 +65,7 @@ final class GatewayRaftApplication: RaftApplication {
         view: SharedClusterStateView,
         reportExtension: LocalNodeReportExtension, mover: VirtualIPMover, migration: ConnectionMigration?,
         limits: RateLimitController,
-        encryptionKeys: EncryptionKeyInbox, tokenKeys: JWKSFetcher, timing: RaftTiming
+        encryptionKeys: EncryptionKeyInbox, tokenKeys: JWKSFetcher, joins: JoinServer, timing: RaftTiming
     ) {
         staleness = ApplyLagDetector(timing)
         self.node = node
@@ -73,6 +74,7 @@ final class GatewayRaftApplication: RaftApplication {
         self.limits = limits
         self.encryptionKeys = encryptionKeys
         self.tokenKeys = tokenKeys
+        self.joins = joins
         self.virtualIP = virtualIP
         self.noticeKey = noticeKey
         self.view = view
@@ -310,6 +312,7 @@ final class GatewayRaftApplication: RaftApplication {
     }
 
     func didReceive(hostConnection: Int32, _ word: UInt64) {
+        if word == JoinChannel.tag { return joins.serve(hostConnection) }
         mover.workers.servePeer(on: hostConnection, listener: word)
     }
 

@@ -48,7 +48,7 @@ extension RaftNodeOptions {
             peers: configuration.peers.filter { $0.id != localPeer.id }.map {
                 PeerAddress(id: $0.id, address: $0.raft.description)
             })
-        certificate = configuration.certificate
+        try secure(as: configuration)
         timing = RaftTiming(configuration.timing)
         lookUp = DNSConfigurationSources(servers: configuration.nameServers).lookUp
     }

@@ -24,7 +24,8 @@ package struct GeneratedNodeFile {
 
     /// - Parameter source: The address from which this machine reaches the cluster, or nil if it founds one.
     package init(
-        for cluster: ClusterOutline, _ options: MachineOptions, isWitness: Bool = false, replacing replaced: String? = nil,
+        for cluster: ClusterOutline, _ options: MachineOptions, isWitness: Bool = false,
+        replacing replaced: String? = nil,
         source: SocketAddress?, network: MachineNetwork, hostName: String
     ) throws(CommandError) {
         self.cluster = cluster
@@ -60,7 +61,8 @@ package struct GeneratedNodeFile {
                 interface.map { .netlink(interface: $0) } ?? .none
             }
         if cluster.usesAddressHook, !isWitness {
-            warnings.append("the cluster holds its addresses through a program; copy virtualAddress from another node file")
+            warnings.append(
+                "the cluster holds its addresses through a program; copy virtualAddress from another node file")
         }
         if network[raft.ip]?.isLeased == true {
             warnings.append("\(raft.ip) seems to come from DHCP; make sure that this machine keeps it")
@@ -97,7 +99,8 @@ package struct GeneratedNodeFile {
             "timing: \"\(cluster.timing.rawValue)\"",
         ]
         switch provider {
-        case .netlink(let interface): lines.append("virtualAddress: { provider: \"netlink\", interface: \(quoted(interface)) }")
+        case .netlink(let interface):
+            lines.append("virtualAddress: { provider: \"netlink\", interface: \(quoted(interface)) }")
         case .loopback:
             let listen = cluster.listeners.sorted { $0.key < $1.key }.map { name, port in
                 "\(quoted(name)): \"\(SocketAddress(ip: raft.ip, port: port))\""

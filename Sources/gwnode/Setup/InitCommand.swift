@@ -69,8 +69,10 @@ struct InitCommand {
         let sealingKey = keyring.current ?? .random()
         keyring = EncryptionKeyring(keyring.keys.values + [sealingKey], currentID: sealingKey.id)
         let (key, authority, certificate, record) = try CommandError.wrap { () throws(TLSError) in
-            let kept = try origin.authority?.signer(keyring.open) == nil ? nil : origin.authority
-            let authority = try kept ?? ClusterAuthority.generate(sealedWith: sealingKey)
+            let authority =
+                if let kept = origin.authority, try kept.signer(keyring.open) != nil { kept } else {
+                    try ClusterAuthority.generate(sealedWith: sealingKey)
+                }
             guard let signer = try authority.signer(keyring.open) else { throw TLSError("cannot decrypt the CA's key") }
             let key = try PrivateKey.generate()
             return (
@@ -83,11 +85,14 @@ struct InitCommand {
             .changeSecrets(SecretChange(.introduceKey(sealingKey.id), author: Self.author, at: .now())),
             .changeSecrets(SecretChange(.activateKey(sealingKey.id), author: Self.author, at: .now())),
             .describeMember(member, at: .now()),
-            .changeTrust(TrustChange(.found(authority, member.id, key.publicKey.hash), author: Self.author, at: .now())),
+            .changeTrust(
+                TrustChange(.found(authority, member.id, key.publicKey.hash), author: Self.author, at: .now())),
             .changeTrust(TrustChange(.createToken(record), author: Self.author, at: .now())),
         ]
         for command in commands {
-            if case .refused(let refusal) = state.apply(.cluster(command)) { throw CommandError(.failure, "\(refusal)") }
+            if case .refused(let refusal) = state.apply(.cluster(command)) {
+                throw CommandError(.failure, "\(refusal)")
+            }
         }
         let archive = origin.backup?.archive
         let snapshot = RaftSnapshot(
@@ -145,7 +150,9 @@ struct InitCommand {
                 lines.append(#"routes: [{ path: "/", respond: { body: "This gateway has no routes yet.\n" } }]"#)
             } else {
                 let list = backends.map { "{ address: \"\($0)\" }" }.joined(separator: ", ")
-                lines += [#"routes: [{ path: "/", upstream: "app" }]"#, "upstreams: [{ name: \"app\", backends: [\(list)] }]"]
+                lines += [
+                    #"routes: [{ path: "/", upstream: "app" }]"#, "upstreams: [{ name: \"app\", backends: [\(list)] }]",
+                ]
             }
             return "{\n" + lines.map { "    \($0),\n" }.joined() + "}\n"
         }

@@ -45,7 +45,7 @@ struct JoinCommand {
     }
 
     private func join(with token: JoinToken) throws(CommandError) -> NodeConfiguration {
-        let key = try OfflineDataDirectory.asOwner(of: installation.dataDirectory) { path throws(TLSError) in
+        let key = try OfflineDataDirectory.asOwner(of: installation.dataDirectory) { path in
             try NodeTrustFiles(dataDirectory: path).pendingKey(NodeTrustFiles.joinKeyNumber).publicKey
         }
         guard case (.outline(let cluster), let source) = try send(JoinRequest(key: key, machine: nil), token) else {
@@ -54,7 +54,8 @@ struct JoinCommand {
         let port = source.ip.isLoopback ? options.host.port : MachineOptions.defaultRaftPort
         let settings = try GeneratedNodeFile(
             for: cluster, options.machine, isWitness: options.isWitness, replacing: options.replaces,
-            source: SocketAddress(ip: source.ip.isLoopback ? options.host.numericAddress?.ip ?? source.ip : source.ip, port: port),
+            source: SocketAddress(
+                ip: source.ip.isLoopback ? options.host.numericAddress?.ip ?? source.ip : source.ip, port: port),
             network: try .current(), hostName: GeneratedNodeFile.hostName)
         // A node file that would be invalid must not cost a use of the token.
         _ = try installation.render(settings, id: NodeID(1))
@@ -75,7 +76,9 @@ struct JoinCommand {
         .failure, "cannot read the node's response; does it run another version of gwnode?")
 
     /// Repeats the request until the cluster has decided, because all machines may be starting at the same time.
-    private func send(_ request: JoinRequest, _ token: JoinToken) throws(CommandError) -> (JoinResponse, source: SocketAddress) {
+    private func send(_ request: JoinRequest, _ token: JoinToken) throws(CommandError) -> (
+        JoinResponse, source: SocketAddress
+    ) {
         var (unknownCount, reported) = (0, Set<String>())
         while true {
             let reason: String
@@ -129,7 +132,9 @@ struct JoinCommand {
     private func connect() throws -> JoinChannel {
         let addresses = try options.host.resolved()
         for address in addresses.dropLast() {
-            if let channel = try? JoinChannel(connectingTo: address, deadline: .now() + Self.connectTimeout) { return channel }
+            if let channel = try? JoinChannel(connectingTo: address, deadline: .now() + Self.connectTimeout) {
+                return channel
+            }
         }
         return try JoinChannel(connectingTo: addresses[addresses.count - 1], deadline: .now() + Self.connectTimeout)
     }

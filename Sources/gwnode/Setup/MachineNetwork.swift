@@ -54,7 +54,8 @@ package struct MachineNetwork {
     package func address(beside virtual: IPAddress, on interface: String?) throws(CommandError) -> Address {
         if let own = self[virtual] {
             throw CommandError(
-                .failure, "\(virtual) is this machine's own address on \(own.interface); the virtual address must be unused")
+                .failure,
+                "\(virtual) is this machine's own address on \(own.interface); the virtual address must be unused")
         }
         let eligible = addresses.filter { interface == nil ? !$0.ip.isLoopback : $0.interface == interface }
         let matching = eligible.filter { $0.isInNetwork(virtual) }
@@ -71,7 +72,8 @@ package struct MachineNetwork {
         if let other = matching.first(where: { $0.interface != chosen.interface }) {
             throw CommandError(
                 .failure,
-                "both \(chosen.interface) and \(other.interface) are in the network of \(virtual); select one with --interface")
+                "both \(chosen.interface) and \(other.interface) are in the network of \(virtual); select one with --interface"
+            )
         }
         return chosen
     }

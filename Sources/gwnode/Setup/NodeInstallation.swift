@@ -22,7 +22,8 @@ struct NodeInstallation {
             throw CommandError(.failure, "setting up the service needs root; use sudo, or --directory DIR")
         }
         if directory == nil, Self.systemctlPath == nil {
-            throw CommandError(.failure, "this machine has no systemctl; use --directory DIR, and start the node yourself")
+            throw CommandError(
+                .failure, "this machine has no systemctl; use --directory DIR, and start the node yourself")
         }
         if let directory, absolute("\(directory)/admin.sock").utf8.count > UnixSocket.maxPathLength {
             throw CommandError(.failure, "the path of \(directory) is too long for a Unix socket; use a shorter one")
@@ -71,9 +72,10 @@ struct NodeInstallation {
         }
         let names = try CommandError.wrap { () throws(SystemError) in try PosixFileSystem().names(in: dataDirectory) }
         let isUnfinished = access(draft, F_OK) == 0 && !OfflineDataDirectory.hasRun(dataDirectory)
-        if !isUnfinished, let name = names.filter({ $0 != "lost+found" && $0 != "lock" }).min() {
+        if !isUnfinished, let name = names.filter({ !OfflineDataDirectory.ignoredNames.contains($0) }).min() {
             throw CommandError(
-                .failure, "\(dataDirectory) is not empty (it contains '\(name)'); if that node is gone for good, empty it")
+                .failure,
+                "\(dataDirectory) is not empty (it contains '\(name)'); if that node is gone for good, empty it")
         }
         try CommandLineFileIO.write([], to: draft)
         return try body()
@@ -161,13 +163,5 @@ extension JoinToken {
                     + "that begins with gwjoin_")
         }
         self = token
-    }
-}
-
-extension CommandError {
-    static func wrap<Value, Failure: Error>(_ body: () throws(Failure) -> Value) throws(CommandError) -> Value {
-        do throws(Failure) { return try body() } catch {
-            throw CommandError(.failure, (error as? SystemError).map { "\($0); \($0.hint)" } ?? "\(error)")
-        }
     }
 }

@@ -36,7 +36,9 @@ enum TrustCommands {
         guard !document.tokens.isEmpty else { return Terminal.write("no valid join tokens\n") }
         var table = TextTable(columns: [.left, .right, .left])
         table.add(["ID", "USES LEFT", "EXPIRES"].map { .init($0, .heading) })
-        for token in document.tokens { table.add([.init(token.id), .init("\(token.usesLeft)"), .init(token.expiresAt)]) }
+        for token in document.tokens {
+            table.add([.init(token.id), .init("\(token.usesLeft)"), .init(token.expiresAt)])
+        }
         Terminal.write(table.lines(coloured: Terminal.isColoured).map { $0 + "\n" }.joined())
     }
 
@@ -61,7 +63,8 @@ enum TrustCommands {
         let deadline = Instant.now() + rotationTimeout
         while latest.certificate == before.certificate {
             guard Instant.now() < deadline else {
-                let waiting = latest.waitingFor.isEmpty ? "" : " and waits for \(latest.waitingFor.joined(separator: ", "))"
+                let waiting =
+                    latest.waitingFor.isEmpty ? "" : " and waits for \(latest.waitingFor.joined(separator: ", "))"
                 throw CommandError(.failure, "the change has started\(waiting); see `gwnode status`")
             }
             _ = poll(nil, 0, 100)

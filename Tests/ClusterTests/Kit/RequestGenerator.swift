@@ -96,6 +96,10 @@ struct RequestGenerator {
         case .removeMember, .promoteMember, .drainMember, .undrainMember:
             return [path.replacing("<number:9>", with: "<number:9>0")]
         case .transferLeadership: return [path + #" {"to": <number:9>0}"#]
+        case .listJoinTokens, .revokeJoinToken, .getAuthority: return [path]
+        case .createJoinToken: return [path + #" {"uses": <number:2>, "ttlSeconds": <number:60>}"#]
+        // A rotation takes no values, and would wait for the learners that never start.
+        case .rotateAuthority: return []
         case .listEvents: return [path + "?after=<number:0>"]
         case .getAccess, .listTokens, .revokeToken: return [path]
         case .createToken:

@@ -107,6 +107,7 @@ final class FakeNode: Sendable {
                 }
                 completion(.success(()))
             },
+            trust: trust,
             transferLeadership: { transfer, completion in
                 self.storage.withLock { $0.transferTargets.append(transfer.target) }
                 if transfer.target == NodeID(3) {
@@ -154,6 +155,16 @@ final class FakeNode: Sendable {
                 }
                 completion(.success(()))
             }, remoteAccess: { RemoteAccessDocument(addresses: [], authority: nil) })
+    }
+
+    private var trust: TrustServices {
+        TrustServices(
+            createToken: { uses, lifetime, _, completion in
+                let token = JoinToken.random()
+                let record = try! JoinTokenRecord(
+                    token, sealedWith: .random(), uses: uses, lifetimeSeconds: lifetime, at: .now())
+                completion(.success(NewJoinTokenDocument(token, record, address: "10.0.0.1:8101")))
+            }, change: { _, completion in completion(.success(())) })
     }
 
     private var registrations: AdminServices.RegistrationServices {

@@ -1,3 +1,4 @@
+import Model
 import Posix
 import State
 
@@ -12,7 +13,10 @@ package enum TrustOperation: Sendable {
 
 package struct TrustServices: Sendable {
     package typealias CreateToken =
-        @Sendable (_ uses: Int, _ lifetimeSeconds: Int, _ author: String, @escaping AdminServices.Completion<NewJoinTokenDocument>) -> Void
+        @Sendable (
+            _ uses: Int, _ lifetimeSeconds: Int, _ author: String,
+            @escaping AdminServices.Completion<NewJoinTokenDocument>
+        ) -> Void
     package typealias Change = @Sendable (TrustChange, @escaping AdminServices.Completion<Void>) -> Void
 
     let createToken: CreateToken
@@ -75,7 +79,8 @@ extension ParsedAdminOperation {
 extension OpenAPIOperation {
     static let createJoinToken = Self(
         tag: .members, summary: "Creates a token for `gwnode join`, which is revealed only in this response.",
-        body: .document(JoinTokenRequestDocument.self, isRequired: false), response: .document(NewJoinTokenDocument.self),
+        body: .document(JoinTokenRequestDocument.self, isRequired: false),
+        response: .document(NewJoinTokenDocument.self),
         errorStatuses: writeErrorStatuses + [409])
 
     static let revokeJoinToken = Self(

@@ -105,6 +105,7 @@ package struct AdminHandler: Sendable {
             services.registrations.remove(key) { result in
                 respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
             }
+        case .trust(let operation): serve(operation, author: author, respond)
         case .changeMember(let memberRequest):
             services.changeMember(MemberChangeCommand(memberRequest, author: author, at: .now())) {
                 respond(Self.response(accepting: $0))
@@ -233,6 +234,8 @@ package struct AdminHandler: Sendable {
         case .adminToken(.unknown): 404
         case .adminToken(.exists): 409
         case .revisionConflict, .keyConflict: 412
+        case .trust(.unknownToken): 404
+        case .trust: 409
         case .unknownBackend, .unknownUpstream, .registration(.unknown), .consumer: 404
         case .registration(.alreadyConfigured), .registration(.alreadyRegistered): 409
         case .staleTerm, .member, .tooMany, .unsupportedByMembers: 409

@@ -25,6 +25,7 @@ package struct AdminServices: Sendable {
     /// Proposes a change of cluster membership. Completes when the request is committed, not when the leader has
     /// carried it out.
     package var changeMember: @Sendable (MemberChangeCommand, @escaping Completion<Void>) -> Void
+    package var trust: TrustServices
     package var transferLeadership: @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void
     /// Replaces this process with the installed binary. Completes when the new process has taken over or the upgrade
     /// has failed.
@@ -99,6 +100,7 @@ package struct AdminServices: Sendable {
         apply: @escaping @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void,
         setMode: @escaping @Sendable (BackendKey, BackendAdminMode, String, @escaping Completion<Void>) -> Void,
         changeMember: @escaping @Sendable (MemberChangeCommand, @escaping Completion<Void>) -> Void,
+        trust: TrustServices,
         transferLeadership: @escaping @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void,
         upgrade: @escaping @Sendable (@escaping Completion<UpgradeDocument>) -> Void,
         keys: KeyValueServices, registrations: RegistrationServices,
@@ -121,6 +123,7 @@ package struct AdminServices: Sendable {
         self.apply = apply
         self.setMode = setMode
         self.changeMember = changeMember
+        self.trust = trust
         self.transferLeadership = transferLeadership
         self.upgrade = upgrade
         self.keys = keys

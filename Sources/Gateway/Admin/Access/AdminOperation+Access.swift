@@ -13,6 +13,8 @@ extension AdminOperation {
         case .putRegistration, .deleteRegistration: .roleOrUpstream(.register)
         case .setBackendMode, .putRouteWeight, .purgeCache: .role(.operate)
         case .drainMember, .undrainMember, .transferLeadership: .role(.operate)
+        case .getAuthority: .role(.read)
+        case .listJoinTokens, .createJoinToken, .revokeJoinToken, .rotateAuthority: .role(.admin)
         // The text of a gateway file and the headers in an explanation can contain credentials.
         case .getConfiguration, .getDifference, .explainRequest: .role(.configure)
         case .putConfiguration, .rollBack: .role(.configure)

@@ -26,7 +26,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var adminTLS: Bool
     /// The admin API's listener for other machines, if any. The paths are resolved like `dataDirectory`.
     package var remoteAdmin: RemoteAdminSettings?
-    /// All voters of the cluster, including this node, sorted by ID.
+    /// All voters of the cluster, including this node, sorted by ID. Empty in a file from `gwnode init` or `gwnode join`.
     package var peers: [Peer]
     /// Whether this node, instead of bootstrapping a cluster, waits for `gwnode members add` to add it to a running
     /// one.
@@ -78,10 +78,13 @@ package struct NodeConfiguration: Equatable, Sendable {
     package struct Identity: Equatable, Sendable {
         package var id: NodeID
         package var name: String
+        /// The node's Raft address in a file without `peers`.
+        package var raft: HostPort?
 
-        package init(id: NodeID, name: String) {
+        package init(id: NodeID, name: String, raft: HostPort? = nil) {
             self.id = id
             self.name = name
+            self.raft = raft
         }
     }
 
@@ -172,7 +175,11 @@ package struct NodeConfiguration: Equatable, Sendable {
         }
     }
 
-    package var localPeer: Peer? { peers.first { $0.id == node.id } }
+    package var localPeer: Peer? {
+        guard let raft = node.raft else { return peers.first { $0.id == node.id } }
+        return Peer(
+            id: node.id, name: node.name, raft: raft, admin: remoteAdmin.map { .tcp(HostPort($0.address)) } ?? admin)
+    }
 }
 
 /// The mechanism by which a node claims and releases virtual addresses.

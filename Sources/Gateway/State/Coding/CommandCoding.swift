@@ -24,6 +24,7 @@ extension ClusterStateCommand {
         case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeCertificates, .changeIssuerKeys:
             .second
         case .purgeCache(let change): change.purge.requiredLevel
+        case .changeTrust: TrustChange.requirement.level
         case .applyConfiguration(let change): change.levelRequirement?.level ?? .released
         case .setBackendMode(let change): change.backend.address.requiredLevel
         case .reportHealth(let report): report.changes.lazy.map(\.backend.address.requiredLevel).max() ?? .released
@@ -55,6 +56,7 @@ extension ClusterStateCommand {
             writer.write(list: nodes)
             writer.write(time)
         case .changeMember(let change): writer.write(Kind.changeMember, change)
+        case .changeTrust(let change): writer.write(Kind.changeTrust, change)
         case .cleanUpMembers(let nodes, let time):
             writer.write(Kind.cleanUpMembers.rawValue)
             writer.write(list: nodes)
@@ -108,6 +110,7 @@ extension ClusterStateCommand {
         case .removeHealthReports:
             self = .removeHealthReports(of: try reader.readList("nodes", limit: Limit.nodes), at: try reader.read())
         case .changeMember: self = .changeMember(try reader.read())
+        case .changeTrust: self = .changeTrust(try reader.read())
         case .cleanUpMembers:
             self = .cleanUpMembers(try reader.readList("nodes", limit: Limit.nodes), at: try reader.read())
         case .transferLeadership: self = .transferLeadership(try reader.read())
@@ -152,6 +155,7 @@ extension ClusterStateCommand {
         case describeMember = 6
         case removeHealthReports = 7
         case changeMember = 8
+        case changeTrust = 80
         case cleanUpMembers = 9
         case transferLeadership = 10
         case register = 11

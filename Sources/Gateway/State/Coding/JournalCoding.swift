@@ -58,6 +58,7 @@ extension ClusterEvent: BinaryCodable {
         case 18:
             self = .scalingHookEnded(
                 try reader.readString("upstream name", limit: textLimit), number: try reader.read(), try reader.read())
+        case 80: self = .trustChanged(try reader.read())
         case 19: self = .addressLent(try reader.read(), to: try reader.read())
         case 20: self = .addressReturned(try reader.read())
         case 21:
@@ -179,6 +180,9 @@ extension ClusterEvent: BinaryCodable {
             writer.write(upstream)
             writer.write(number)
             writer.write(result)
+        case .trustChanged(let event):
+            writer.write(UInt8(80))
+            writer.write(event)
         case .addressLent(let address, let node):
             writer.write(UInt8(19))
             writer.write(address)

@@ -18,6 +18,7 @@ extension FeatureLevel {
 private enum SnapshotSectionTag: UInt8 {
     case passwords = 1
     case adminTokens = 60
+    case trust = 80
     case cachePurges = 2
     case signOuts = 51
     case certificates = 3
@@ -53,6 +54,7 @@ extension ClusterState {
         // Newer snapshot sections come last and are omitted when empty, so that a state that does not use them still
         // encodes in the older layout.
         let passwords = PasswordSnapshotEntry.all(of: consumers)
+        let hasTrust = trust != ClusterTrust()
         let hasPurges = cachePurges.totalCount > 0
         let hasAdminTokens = !adminTokens.entries.isEmpty
         let hasCertificates = certificates != ReplicatedACMEState()
@@ -60,7 +62,7 @@ extension ClusterState {
         let hasIssuerKeys = !issuerKeys.entries.isEmpty
         let hasConsumers =
             !signOuts.serials.isEmpty || hasPurges || hasCertificates || hasSecrets || hasIssuerKeys
-            || hasAdminTokens || !consumers.entries.isEmpty
+            || hasTrust || hasAdminTokens || !consumers.entries.isEmpty
         let hasNames = hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(resolvedBackends) }
@@ -72,6 +74,10 @@ extension ClusterState {
         if hasAdminTokens {
             writer.write(SnapshotSectionTag.adminTokens.rawValue)
             writer.write(adminTokens)
+        }
+        if hasTrust {
+            writer.write(SnapshotSectionTag.trust.rawValue)
+            writer.write(trust)
         }
         if hasPurges {
             writer.write(SnapshotSectionTag.cachePurges.rawValue)
@@ -150,6 +156,7 @@ extension ClusterState {
                 consumers.entries[entry.name]?.password = entry.password
             }
         case .adminTokens: adminTokens = try reader.read()
+        case .trust: trust = try reader.read()
         case .cachePurges: cachePurges = try reader.read()
         case .signOuts: signOuts = try reader.read()
         case .certificates: certificates = try reader.read()

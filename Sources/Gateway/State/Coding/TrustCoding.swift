@@ -4,7 +4,9 @@ import Raft
 import TLS
 
 extension JoinToken.ID: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) { self.init(try reader.read(UInt64.self)) }
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        self.init(try reader.read(UInt64.self))
+    }
     package func write(to writer: inout BinaryWriter) { writer.write(number) }
 }
 
@@ -44,7 +46,8 @@ extension BinaryReader {
 }
 
 extension BinaryWriter {
-    fileprivate mutating func write<Value>(byNode values: [NodeID: Value], _ write: (inout BinaryWriter, Value) -> Void) {
+    fileprivate mutating func write<Value>(byNode values: [NodeID: Value], _ write: (inout BinaryWriter, Value) -> Void)
+    {
         self.write(list: values.sorted { $0.key < $1.key }) { writer, entry in
             writer.write(entry.key)
             write(&writer, entry.value)

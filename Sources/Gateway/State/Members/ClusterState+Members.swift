@@ -17,6 +17,7 @@ extension ClusterState {
     private mutating func add(_ record: MemberRecord, as role: DesiredMemberRole, _ change: MemberChangeCommand)
         -> StateCommandOutcome
     {
+        if trust.authority != nil || trust.rotation != nil { return .refused(.trust(.needsJoin)) }
         if let refusal = conflict(of: record) { return .refused(.member(refusal)) }
         if members.count == Limit.members { return .refused(.tooMany(what: "members", limit: Limit.members)) }
         members[record.id] = record
@@ -79,6 +80,7 @@ extension ClusterState {
     mutating func cleanUpMembers(_ nodes: [NodeID], at time: WallTime) -> StateCommandOutcome {
         let removedNodes = nodes.filter { desiredRoles[$0] == .removed }
         let reportsOutcome = removeHealthReports(of: removedNodes, at: time)
+        for node in removedNodes { trust.forget(node) }
         let deletedRecords = removedNodes.filter { members.removeValue(forKey: $0) != nil }
         return deletedRecords.isEmpty ? reportsOutcome : .applied
     }

@@ -7,6 +7,7 @@ extension ClusterState {
     mutating func updateSealedValues(_ body: (inout SealedSecret, _ purpose: String) -> Void) {
         secrets.values.update { body(&$1.value, StoredSecret.sealingContext($0)) }
         secrets.certificates.update { body(&$1.key, StoredCertificate.sealingContext($0)) }
+        trust.updateSealedValues(body)
         certificates.accounts.update { body(&$1.key, ACMEAccount.sealingContext($0)) }
         certificates.entries.update { body(&$1.key, IssuedACMECertificate.sealingContext($0)) }
         if var order = certificates.order {

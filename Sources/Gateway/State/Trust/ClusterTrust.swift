@@ -31,6 +31,13 @@ package struct ClusterTrust: Equatable, Sendable {
         return token.usesLeft > 0 || isRepeat ? nil : .spentToken(id)
     }
 
+    mutating func forget(_ node: NodeID) {
+        credentials[node] = nil
+        rotation?.keys[node] = nil
+        rotation?.certificates[node] = nil
+        rotation?.confirmed.remove(node)
+    }
+
     mutating func updateSealedValues(_ body: (inout SealedSecret, _ purpose: String) -> Void) {
         if authority != nil { body(&authority!.key, ClusterAuthority.purpose) }
         if rotation?.authority != nil { body(&rotation!.authority!.key, ClusterAuthority.purpose) }
@@ -61,7 +68,8 @@ package struct ClusterAuthority: Equatable, Sendable {
     }
 
     /// Returns the CA with its key, or nil if `open` cannot decrypt that.
-    package func signer(_ open: (SealedSecret, _ purpose: String) -> [UInt8]?) throws(TLSError) -> CertificateAuthority? {
+    package func signer(_ open: (SealedSecret, _ purpose: String) -> [UInt8]?) throws(TLSError) -> CertificateAuthority?
+    {
         guard let pem = open(key, Self.purpose) else { return nil }
         return try CertificateAuthority(Certificate.readAll(certificate)[0], PrivateKey.read(pem))
     }

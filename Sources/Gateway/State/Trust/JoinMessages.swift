@@ -113,7 +113,8 @@ package struct JoinGrant: Equatable, Sendable {
         authority = try reader.readCertificate()
         peers = try reader.readList("peers", limit: ClusterState.Limit.members) { reader throws(BinaryDecodingError) in
             Peer(
-                id: try reader.read(), raft: try reader.readString("address", limit: ClusterStateCommand.Limit.addressBytes),
+                id: try reader.read(),
+                raft: try reader.readString("address", limit: ClusterStateCommand.Limit.addressBytes),
                 key: try reader.read())
         }
     }
@@ -171,10 +172,12 @@ package enum JoinResponse: Equatable, Sendable {
                     virtualAddresses: try reader.readList("virtual addresses", limit: limits.virtualAddresses),
                     usesAddressHook: try reader.readBool("hook"),
                     listeners: Dictionary(
-                        try reader.readList("listeners", limit: limits.listeners) { reader throws(BinaryDecodingError) in
+                        try reader.readList("listeners", limit: limits.listeners) {
+                            reader throws(BinaryDecodingError) in
                             (try reader.readName(), try reader.read(UInt16.self))
                         }
-                    ) { first, _ in first }, members: try reader.readList("members", limit: ClusterState.Limit.members)))
+                    ) { first, _ in first }, members: try reader.readList("members", limit: ClusterState.Limit.members))
+            )
         case 2: self = .admitted(try JoinGrant(from: &reader))
         case 3:
             self = .refused(

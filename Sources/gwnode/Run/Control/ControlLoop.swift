@@ -30,7 +30,7 @@ enum ControlLoop {
     static func run(
         _ mailbox: Mailbox<Event>, _ dataPlane: DataPlaneController, _ proposer: AutomaticProposalSubmitter,
         _ proposals: AutomaticProposalController,
-        _ members: MembershipController,
+        _ members: MembershipController, _ trust: TrustController,
         _ scaling: ScalingController, _ addresses: VirtualIPMemberConflictFilter, _ fitness: NodeFitnessController,
         _ limits: RateLimitController,
         _ certificates: ACMECertificateController, _ services: NodeAdminServices,
@@ -64,6 +64,7 @@ enum ControlLoop {
             if services.updateLive(hasChanges: hasChanges) { hasChanges = true }
             proposals.update()
             proposer.update()
+            trust.update()
             members.update(fitness.succession.eligibility)
             scaling.update()
             if hasChanges { notifyWatchers() }

@@ -68,7 +68,8 @@ extension GatewayNode {
         ) { nodes in raft.perform { $0.avoid(nodes) } }
         if isUpgrade { control.waitForQuorum() }
         ControlLoop.run(
-            events, control, proposer, proposals, members, scaling, addresses, fitness, limits, certificates, services,
+            events, control, proposer, proposals, members, TrustController(services, proposer), scaling, addresses,
+            fitness, limits, certificates, services,
             access: AdminAccessController(services, certificate: adminCertificate), notifyWatchers: notifyWatchers)
     }
 }

@@ -30,12 +30,8 @@ struct LastKnownMembers {
         }
     }
 
-    func save(_ members: [PeerAddress]) {
+    func save(_ members: [PeerAddress]) throws(SystemError) {
         let lines = members.map { ChecksummedTextFile.Line(key: "\($0.id)", value: $0.address) }
-        do throws(SystemError) {
-            try replaceFile(path, with: ChecksummedTextFile(title: Self.title, lines: lines).encoded())
-        } catch {
-            Log.warning("members: cannot save the members' addresses: \(error)")
-        }
+        try replaceFile(path, with: ChecksummedTextFile(title: Self.title, lines: lines).encoded())
     }
 }

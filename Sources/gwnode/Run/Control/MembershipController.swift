@@ -68,11 +68,15 @@ final class MembershipController {
     /// fill in for members whose addresses are not committed yet, because after a restart of all nodes those members
     /// may be needed for a majority.
     private func updateAddressBook(of directory: MemberDirectory, _ view: ClusterStateView) -> [PeerAddress] {
+        // A node that has just joined replays states that are older than the addresses that it was given.
+        if node.peers.isEmpty, view.state.members[node.node.id] == nil { return savedAddresses }
         var book = directory.addressBook(without: node.node.id)
         let missing = Set(view.raft.membership.allMembers).subtracting(book.map(\.id))
         book += savedAddresses.filter { missing.contains($0.id) }
         if !view.state.members.isEmpty, book != savedAddresses {
-            lastKnown.save(book)
+            do throws(SystemError) { try lastKnown.save(book) } catch {
+                Log.warning("members: cannot save the members' addresses: \(error)")
+            }
             savedAddresses = book
         }
         return book

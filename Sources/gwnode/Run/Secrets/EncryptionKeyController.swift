@@ -37,9 +37,6 @@ final class EncryptionKeyController {
     /// Whether the configuration has names for ACME, and so needs a key although nothing may be sealed yet.
     var isNeededForACME = false
 
-    /// Whether the connections between nodes use TLS, so that the cluster's encryption key can be sent over them.
-    private var hasPeerTLS: Bool { node.certificate != nil }
-
     init(
         _ node: NodeConfiguration, configPath: String, _ dataPlane: DataPlaneState, _ inbox: EncryptionKeyInbox,
         propose: @escaping EncryptionKeyProposer.Propose, send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void
@@ -68,6 +65,7 @@ final class EncryptionKeyController {
             otherKeys = [:]
             for id in wanted where id != file.key?.id { otherKeys[id] = file.key(withID: id) }
         }
+        let hasPeerTLS = node.certificate != nil || view.state.trust.authority != nil
         if hasPeerTLS { exchangeKeys(wanted, view, at: now) }
         let isLeading = view.raft.role == .leader && view.raft.hasQuorum && state.leader?.term == view.raft.term
         if isNeeded, saveError == nil, file.problem == nil {

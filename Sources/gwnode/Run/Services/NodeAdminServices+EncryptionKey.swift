@@ -14,13 +14,17 @@ extension NodeAdminServices {
     /// the cluster's first key.
     func withEncryptionKey(by author: String, _ completion: @escaping AdminServices.Completion<SealingKey>) {
         if let key = dataPlane.keyring.current { return completion(.success(key)) }
-        let wait: AdminServices.Completion<Void> = { result in
+        introduceFirstKey(by: author) { result in
             if case .failure(let failure) = result { return completion(.failure(failure)) }
             dataPlane.encryptionKeys.waitForKey { completion($0.map { .success($0) } ?? .failure(.lacksEncryptionKey)) }
         }
+    }
+
+    /// Gives the cluster an encryption key unless it has one, without waiting for the other nodes to get it.
+    func introduceFirstKey(by author: String, _ completion: @escaping AdminServices.Completion<Void>) {
         raiseLevel(by: author, orFail: completion) { state in
-            guard state.encryptionKeyID == nil, state.secrets.nextKeyID == nil else { return wait(.success(())) }
-            introduceKey(reusesMainKey: true, by: author) { wait($0.map { _ in }) }
+            guard state.encryptionKeyID == nil, state.secrets.nextKeyID == nil else { return completion(.success(())) }
+            introduceKey(reusesMainKey: true, by: author) { completion($0.map { _ in }) }
         }
     }
 

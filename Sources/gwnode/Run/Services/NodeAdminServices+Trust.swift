@@ -2,6 +2,7 @@ import Admin
 import HTTP
 import Model
 import Posix
+import Raft
 import State
 import TLS
 
@@ -11,7 +12,7 @@ extension NodeAdminServices {
     func changeTrust(_ change: TrustChange, _ completion: @escaping AdminServices.Completion<Void>) {
         guard change.action == .startRotation else { return proposeTrust(change, completion) }
         // The key of the new CA will be sealed, so the cluster needs an encryption key first.
-        withEncryptionKey(by: change.author) { result in
+        introduceFirstKey(by: change.author) { result in
             switch result {
             case .success: proposeTrust(change, completion)
             case .failure(let error): completion(.failure(error))
@@ -43,7 +44,9 @@ extension NodeAdminServices {
     }
 
     private func proposeTrust(_ change: TrustChange, _ completion: @escaping AdminServices.Completion<Void>) {
-        if case .revokeToken(let id) = change.action, view.current?.state.level ?? .released < TrustChange.requirement.level {
+        if case .revokeToken(let id) = change.action,
+            view.current?.state.level ?? .released < TrustChange.requirement.level
+        {
             return completion(.failure(.refused(.trust(.unknownToken(id)))))
         }
         propose(.changeTrust(change), needing: [TrustChange.requirement], by: change.author) { result in

@@ -48,7 +48,8 @@ final class JoinServer: Sendable {
 
     private func reserveSlot(for source: IPAddress) -> Bool {
         sources.withLock { sources in
-            guard sources.count < Self.maxConnections, sources.count(where: { $0 == source }) < Self.maxConnectionsPerAddress
+            guard sources.count < Self.maxConnections,
+                sources.count(where: { $0 == source }) < Self.maxConnectionsPerAddress
             else { return false }
             sources.append(source)
             return true
@@ -127,7 +128,8 @@ final class JoinServer: Sendable {
             throw Refusal(reason: "there is no node \(printable(name)) to replace; the nodes are \(known)")
         }
         guard member.id != services.node.node.id, services.view.current?.connected.contains(member.id) == false else {
-            throw Refusal(reason: "\(name) is running; stop it first, or join without --replace and remove it afterwards")
+            throw Refusal(
+                reason: "\(name) is running; stop it first, or join without --replace and remove it afterwards")
         }
         return member.id
     }
@@ -163,7 +165,8 @@ final class JoinServer: Sendable {
     private func signer(in state: ClusterState) throws(Refusal) -> CertificateAuthority {
         guard let signer = try? state.trust.authority?.signer(services.dataPlane.keyring.open) else {
             throw Refusal(
-                reason: "\(services.node.node.name) cannot decrypt the CA's key; see `gwnode status`", isRetryable: true)
+                reason: "\(services.node.node.name) cannot decrypt the CA's key; see `gwnode status`", isRetryable: true
+            )
         }
         return signer
     }

@@ -18,12 +18,14 @@ struct NodeTrustFiles {
     /// The number under which the key of a node is kept while it joins. Rotations count from 1.
     static let joinKeyNumber: UInt64 = 0
 
+    static let directoryName = "tls"
+
     private static let title = "gwnode trusted peers 1"
     private static let maxBytes = 64 << 10
 
     let directory: String
 
-    init(dataDirectory: String) { directory = "\(dataDirectory)/tls" }
+    init(dataDirectory: String) { directory = "\(dataDirectory)/\(Self.directoryName)" }
 
     /// The certificate and its key share a file, so that both are replaced at once.
     var issued: NodeCertificateFiles {
@@ -57,6 +59,10 @@ struct NodeTrustFiles {
         guard try Certificate.readAll(certificate)[0].publicKey == key.publicKey else {
             throw TLSError("\(directory)/\(Self.keyName(number)) is not the key that the cluster has certified")
         }
+        try install(certificate, key)
+    }
+
+    func install(_ certificate: [UInt8], _ key: PrivateKey) throws(TLSError) {
         try write(certificate + key.pem, to: "node.pem")
     }
 
@@ -119,7 +125,8 @@ extension RaftNodeOptions {
                     + "if no other node is left")
         }
         let files = NodeTrustFiles(dataDirectory: node.dataDirectory)
-        let saved = try StartupError.wrap { () throws(TLSError) in try files.loadSettings() }
+        let saved: NodeTrustFiles.Settings?
+        do throws(TLSError) { saved = try files.loadSettings() } catch { throw StartupError("\(error)") }
         certificate = saved.map { files.certificate(for: $0, of: node) } ?? node.certificate
         policy = saved?.policy ?? PeerPolicy()
     }

@@ -119,9 +119,14 @@ final class TrustController {
 
     /// Every node that has the encryption key tries this, and the first one wins. Without TLS between the nodes, the
     /// leader may not have that key.
-    private func issue(_ rotation: AuthorityRotation, _ state: ClusterState) throws(TLSError) -> TrustChange.RotationStep? {
+    private func issue(_ rotation: AuthorityRotation, _ state: ClusterState) throws(TLSError) -> TrustChange
+        .RotationStep?
+    {
         let keyring = services.dataPlane.keyring
-        guard let key = keyring.current else { return nil }
+        // A cluster's first key takes over only when a majority has it, which needs the TLS that this step brings.
+        guard let key = (state.encryptionKeyID ?? state.secrets.nextKeyID).flatMap({ keyring.keys[$0] }) else {
+            return nil
+        }
         let authority = try ClusterAuthority.generate(sealedWith: key)
         guard let signer = try authority.signer(keyring.open) else { return nil }
         var certificates: [NodeID: [UInt8]] = [:]

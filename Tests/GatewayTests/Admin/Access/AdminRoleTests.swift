@@ -39,6 +39,8 @@ import Testing
         (Set(Client.allCases).subtracting([.anonymous]), "getDocument getVersion getAccess"),
         (reading, "getMetrics getNode getStatus getHealth getLive watch listEvents getHistory"),
         (reading, "listUpstreams getUpstream listBackends listMembers getLeader"),
+        (reading, "getAuthority"),
+        ([.admin], "listJoinTokens createJoinToken revokeJoinToken rotateAuthority"),
         (reading.union([.register, .ownUpstream]), "listRegistrations"),
         (configuring.union([.register, .ownUpstream]), "putRegistration deleteRegistration"),
         (operating, "setBackendMode putRouteWeight purgeCache drainMember undrainMember transferLeadership"),

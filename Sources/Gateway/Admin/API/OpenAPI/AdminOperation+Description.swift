@@ -171,6 +171,12 @@ extension AdminOperation {
         case .listMembers: .readOperation(.members, "All members, including unreachable ones.", MembersDocument.self)
         case .addMember:
             .memberChange("Adds a node to the running cluster.", body: .document(NewMemberDocument.self))
+        case .listJoinTokens: .readOperation(.members, "The join tokens that are still valid.", JoinTokensDocument.self)
+        case .createJoinToken: .createJoinToken
+        case .revokeJoinToken: .revokeJoinToken
+        case .getAuthority:
+            .readOperation(.members, "The cluster's CA, and the progress of its rotation.", AuthorityDocument.self)
+        case .rotateAuthority: .rotateAuthority
         case .removeMember: .memberChange("Permanently removes a node, whether or not it is reachable.")
         case .promoteMember: .memberChange("Promotes a learner to voter once it has caught up.")
         case .drainMember:
@@ -196,7 +202,7 @@ extension AdminOperation {
 }
 
 extension OpenAPIOperation.Body {
-    fileprivate static func document(_ type: any Decodable.Type, isRequired: Bool = true) -> Self {
+    static func document(_ type: any Decodable.Type, isRequired: Bool = true) -> Self {
         Self(schema: JSONSchemaDeriver.reference(to: type), isRequired: isRequired)
     }
 

@@ -11,6 +11,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     case listRegistrations, putRegistration, deleteRegistration
     case listMembers, addMember, removeMember, promoteMember, drainMember, undrainMember, getLeader, transferLeadership
     case getAccess, listTokens, createToken, revokeToken
+    case listJoinTokens, createJoinToken, revokeJoinToken, getAuthority, rotateAuthority
     case listEvents, getSnapshot, getLive, watch
     case listSecrets, putSecret, removeSecret, listCertificates, putCertificate, removeCertificate
     case getEncryptionKey, rotateEncryptionKey, exportSnapshot
@@ -58,6 +59,11 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .promoteMember: .init(.put, "/v1/members/{id}/vote")
         case .drainMember: .init(.put, "/v1/members/{id}/drain")
         case .undrainMember: .init(.delete, "/v1/members/{id}/drain")
+        case .listJoinTokens: .init(.get, "/v1/join-tokens")
+        case .createJoinToken: .init(.post, "/v1/join-tokens")
+        case .revokeJoinToken: .init(.delete, "/v1/join-tokens/{id}")
+        case .getAuthority: .init(.get, "/v1/ca")
+        case .rotateAuthority: .init(.post, "/v1/ca/rotate")
         case .getLeader: .init(.get, "/v1/leader")
         case .transferLeadership: .init(.post, "/v1/leader/transfer")
         case .listEvents: .init(.get, "/v1/events")

@@ -179,8 +179,9 @@
       : (isGood ? "healthy, " : "") + problems.length + (isGood ? " warning" : " problem") + (problems.length === 1 ? "" : "s"));
     byId("problems").hidden = problems.length === 0;
     syncChildren(byId("problems"), problems, p => p.subject, createProblem, updateProblem);
+    const holdsAlone = id => status.nodes.some(node => node.id === id && node.holdsAloneSince);
     const holders = status.virtualAddresses.map(a =>
-      a.address + " on " + (a.holder === null ? "no node" : nodeName(a.holder)));
+      a.address + " on " + (a.holder === null ? "no node" : nodeName(a.holder) + (holdsAlone(a.holder) ? " alone" : "")));
     setText(byId("addresses"), (holders.length ? "Virtual address " + holders.join(", ") + " · " : "") + "term " + status.term);
   }
 

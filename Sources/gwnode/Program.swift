@@ -125,6 +125,8 @@ package enum Program {
                 return try NodeDrainCommands.drain(client(access), node)
             case .undrainNode(let access, let node):
                 return try NodeDrainCommands.undrain(client(access), node)
+            case .holdAddresses(let access): return try AddressCommands.hold(singleNodeClient(access))
+            case .releaseAddresses(let access): return try AddressCommands.release(singleNodeClient(access))
             case .upgrade(let access):
                 let usesNodeFile = access.tokenPath == nil && environment.tokenPath == nil && access.certificate == nil
                 return try UpgradeCommand.run(

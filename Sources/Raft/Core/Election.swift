@@ -96,7 +96,9 @@ extension Raft {
     /// Replies to a pre-vote without changing any local state, not even the election deadline (hashicorp/raft#609).
     mutating func handlePreVoteRequest(_ request: VoteRequest, from sender: NodeID) {
         let granted = request.term >= term && request.last >= log.last && !mayHaveLiveLeader(given: request)
-        let reply = VoteReply(term: term, attempt: request.attempt, granted: granted, contact: contactAge)
+        let isContested = contests(request, from: sender)
+        let reply = VoteReply(
+            term: term, attempt: request.attempt, granted: granted && !isContested, contact: contactAge)
         send(.preVoteReply(reply), to: sender)
     }
 
@@ -120,6 +122,7 @@ extension Raft {
 
     /// Sends the reply for a granted vote once the vote is durable.
     mutating func sendPendingVote() {
+        guard loneHold == nil else { return }
         guard let pending = following.pendingVote, writes.durableHardState == hardState else { return }
         following.pendingVote = nil
         let reply = VoteReply(term: term, attempt: pending.attempt, granted: true, contact: contactAge)
@@ -127,6 +130,7 @@ extension Raft {
     }
 
     mutating func handleVoteReply(_ reply: VoteReply, kind: ElectionCampaign.Kind, from sender: NodeID) {
+        retrySoonIfVoterIsStarting(reply)
         guard reply.granted, campaign?.kind == kind, campaign?.attempt == reply.attempt else { return }
         countGrant(of: sender, contact: reply.contact)
     }

@@ -40,16 +40,16 @@ struct RejectedSnapshot: Hashable, Sendable {
 /// The follower's handling of heartbeats and AppendEntries requests (Raft paper section 5.3).
 extension Raft {
     /// Returns true, and records the contact, if `sender` is the leader of the current term. A stale leader is notified
-    /// of the newer term.
+    /// of the newer term. A lone holder answers no leader until it has released its addresses.
     mutating func acceptLeader(of term: Term, _ sender: NodeID) -> Bool {
         guard term == self.term else {
             send(.newerTerm(NewerTermNotice(term: self.term)), to: sender)
             return false
         }
-        guard leadership == nil else { return false }
+        guard leadership == nil, !ignoresLeader else { return false }
         becomeFollower(in: term, of: sender)
         recordContact(with: sender)
-        return true
+        return loneHold == nil
     }
 
     /// Replies to a heartbeat immediately, because the leader's lease must not depend on a disk write. A heartbeat

@@ -73,7 +73,7 @@ extension Raft {
     ) -> FastPathHeartbeat? {
         guard heartbeat.term == term, leader == sender, heartbeat.stamp > following.lastHeartbeat,
             heartbeat.index <= commit, borrowerRequest == nil, borrowed == nil, hardState.promisedTerm == .zero,
-            plausibility.claims.isEmpty
+            plausibility.claims.isEmpty, loneHold == nil
         else { return nil }
         advanceClock(to: now)
         recordContact(with: sender)

@@ -39,6 +39,8 @@ package struct Raft: Hashable, Sendable {
     /// those to expire.
     var releasedThrough = Term.zero
     var promise: LongLeasePromise?
+    /// Set while this node may be holding virtual addresses without a quorum.
+    var loneHold: LoneHoldState?
     /// The nodes that should become leader only if no other voter can.
     var deprioritized: Set<NodeID> = []
     /// The newest term in which this node was leader or heard from one since it started.

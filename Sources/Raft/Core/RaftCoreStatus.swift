@@ -60,6 +60,10 @@ package struct RaftCoreStatus: Sendable {
     package var lending: LeaderLendingStatus
     /// The voter to which this leader would transfer leadership, or nil on other nodes.
     package var nextLeader: NodeID?
+    /// Whether the host application has reported that it may be holding virtual addresses without a quorum.
+    package var holdsAlone: Bool
+    /// Whether a vote for another node waits until the host application has released those addresses.
+    package var isVoteWithheld: Bool
 
     /// Whether the committed membership includes this node. This is how a node learns that it was removed.
     package var isMember: Bool { committedMembership.contains(id) }
@@ -205,7 +209,8 @@ extension Raft {
             committedMembership: log.membership(at: commit), lease: lease,
             longLeaseEnd: longLeaseEnd,
             hasQuorum: leadership != nil ? hasActiveQuorum : leader != nil, peers: peers ?? [], borrowed: borrowed,
-            lending: lendingStatus, nextLeader: mostUpToDateVoter)
+            lending: lendingStatus, nextLeader: mostUpToDateVoter, holdsAlone: loneHold != nil,
+            isVoteWithheld: isVoteWithheld)
     }
 
     private var lendingStatus: LeaderLendingStatus {

@@ -16,6 +16,7 @@ extension ConsensusLoop {
         raft.lend(result.lent, longGrantees: result.longGrantees, at: now)
         raft.borrow(result.borrowerRequest, at: now)
         raft.hostNeedsLease = result.needsLease
+        raft.setHoldsAlone(result.holdsAlone, at: now)
         hasPendingWork = hasPendingWork || raft.hasPendingOutput
         publish(RaftStatus(at: now, raft: status, transport: peers))
     }

@@ -70,11 +70,14 @@ package struct RaftApplicationTurnResult: Sendable {
     /// False if the application does nothing that requires the leader lease, such as holding virtual addresses. A
     /// single-node cluster then skips periodic heartbeats.
     package var needsLease: Bool
+    /// Whether the application may be holding virtual addresses without a quorum. The node then helps no other node to
+    /// a lease.
+    package var holdsAlone: Bool
 
     package init(
         deadline: Instant, lent: [NodeID: [LendableResourceID]] = [:], longGrantees: Set<NodeID> = [],
         borrowerRequest: LoanPreferences? = nil,
-        isIdle: Bool = false, needsLease: Bool = true
+        isIdle: Bool = false, needsLease: Bool = true, holdsAlone: Bool = false
     ) {
         self.deadline = deadline
         self.lent = lent
@@ -82,6 +85,7 @@ package struct RaftApplicationTurnResult: Sendable {
         self.borrowerRequest = borrowerRequest
         self.isIdle = isIdle
         self.needsLease = needsLease
+        self.holdsAlone = holdsAlone
     }
 }
 

@@ -49,6 +49,15 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         /// The leader lent the addresses to this node. After a release, the leader may lend them again in the same
         /// term.
         case borrowed
+        /// The node has no quorum and renews a local lease, whose term means nothing to Raft.
+        case alone
+
+        package var isLeader: Bool {
+            switch self {
+            case .sole, .shared: true
+            case .borrowed, .alone: false
+            }
+        }
     }
 
     package enum Action: Equatable, Sendable {
@@ -69,6 +78,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         case shuttingDown
         case guardLost
         case movedAway
+        case loneHoldEnded
 
         package var description: String {
             switch self {
@@ -81,6 +91,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
             case .shuttingDown: "the node is stopping"
             case .guardLost: "the guard process does not respond"
             case .movedAway: "it moves to another node"
+            case .loneHoldEnded: "this node no longer holds it alone"
             }
         }
     }
@@ -179,7 +190,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     private func reasonToRelease(_ conditions: Conditions) -> Reason? {
         guard !held.isEmpty else { return nil }
         guard let lease = conditions.lease, isCovered(by: lease, conditions) else {
-            return tenure == .borrowed ? .leaseExpired : .leadershipLost
+            return tenure == .alone ? .loneHoldEnded : tenure == .borrowed ? .leaseExpired : .leadershipLost
         }
         if conditions.now >= lease.validUntil { return .leaseExpired }
         return blocker(conditions)
@@ -190,14 +201,14 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     private func isCovered(by lease: LeaderLease, _ conditions: Conditions) -> Bool {
         if lease.term == heldTerm { return true }
         switch conditions.tenure {
-        case .sole: return false
-        case .shared, .borrowed: return conditions.now < heldUntil && lease.isHeld(at: conditions.now)
+        case .sole where tenure != .alone: return false
+        case .sole, .shared, .borrowed, .alone: return conditions.now < heldUntil && lease.isHeld(at: conditions.now)
         }
     }
 
     private func reasonAgainstHolding(_ lease: LeaderLease, _ conditions: Conditions) -> Reason? {
         guard !conditions.wanted.isEmpty else { return nil }
-        if let released, lease.term <= released.term, conditions.tenure != .borrowed { return released.reason }
+        if let released, lease.term <= released.term, conditions.tenure.isLeader { return released.reason }
         return blocker(conditions)
     }
 
@@ -213,7 +224,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         if now - claimedAt >= VirtualIPClaimBackoff.minDelay { resignationBackoff = VirtualIPClaimBackoff() }
         actions += held.map { .release($0, because: reason) }
         held = []
-        if tenure != .borrowed { released = ReleasedTerm(term: heldTerm, reason: reason) }
+        if tenure.isLeader { released = ReleasedTerm(term: heldTerm, reason: reason) }
     }
 
     private mutating func resign(because reason: Reason, at now: Instant, _ actions: inout [Action]) {

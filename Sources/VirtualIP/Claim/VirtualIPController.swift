@@ -10,6 +10,8 @@ package protocol VirtualIPController: AnyObject {
     var canHoldAddresses: Bool { get }
     /// The helper process (the guard) that adds and removes the virtual addresses, or nil if there is none.
     var guardIdentity: GuardPIDAndVersion? { get }
+    /// Whether `turn` accepts `VirtualIPsToHold.alone`, which needs a running guard that knows local leases.
+    var canHoldAlone: Bool { get }
     /// Whether the virtual addresses are off this machine, with no removal pending. Check it after calling `turn`
     /// without a lease, to confirm that the release is complete.
     var isClear: Bool { get }
@@ -40,6 +42,7 @@ package protocol VirtualIPController: AnyObject {
 
 extension VirtualIPController {
     package var guardIdentity: GuardPIDAndVersion? { nil }
+    package var canHoldAlone: Bool { false }
     package func didExtendLease(to lease: LeaderLease) -> Instant? { nil }
 }
 
@@ -52,11 +55,14 @@ package enum VirtualIPsToHold: Equatable, Sendable {
     /// The node holds these virtual addresses on loan from the leader. `bootID` identifies the run of the borrowing
     /// process.
     case borrowed([IPAddress], bootID: UInt64)
+    /// The node holds these virtual addresses without a quorum, under a local lease (`LoneHolder`).
+    case alone([IPAddress])
 
     package func wanted(of configuredAddresses: [IPAddress]) -> [IPAddress] {
         switch self {
         case .all: configuredAddresses
-        case .leader(let addresses), .borrowed(let addresses, _): configuredAddresses.filter(addresses.contains)
+        case .leader(let addresses), .borrowed(let addresses, _), .alone(let addresses):
+            configuredAddresses.filter(addresses.contains)
         }
     }
 
@@ -65,6 +71,7 @@ package enum VirtualIPsToHold: Equatable, Sendable {
         case .all: .sole
         case .leader: .shared
         case .borrowed: .borrowed
+        case .alone: .alone
         }
     }
 }

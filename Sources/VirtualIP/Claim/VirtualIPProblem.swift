@@ -31,7 +31,7 @@ package struct VirtualIPProblem: Equatable, Sendable {
         package static let maxDetailBytes = 200
     }
 
-    static func heldElsewhere(_ address: IPAddress, by macAddress: [UInt8]) -> VirtualIPProblem {
+    package static func heldElsewhere(_ address: IPAddress, by macAddress: [UInt8]) -> VirtualIPProblem {
         let digits = macAddress.map { String($0, radix: 16, digits: 2) }
         return VirtualIPProblem(address, .heldElsewhere, digits.joined(separator: ":"))
     }

@@ -61,6 +61,14 @@ package final class GuardVirtualIPController: VirtualIPController {
 
     package var guardIdentity: GuardPIDAndVersion? { supervisor.view.identity }
 
+    package var canHoldAlone: Bool { supervisor.view.state?.localLease ?? .unsupported != .unsupported }
+
+    /// The addresses that the guard holds under a local lease, with its end. After an upgrade, they are the previous
+    /// process's.
+    package var heldAlone: (addresses: [IPAddress], until: Instant)? {
+        supervisor.view.state.flatMap { $0.localLease == .inUse ? ($0.held, $0.holdsUntil) : nil }
+    }
+
     package var isClear: Bool {
         let view = supervisor.view
         guard let state = view.state else { return view.isCleared }
@@ -141,12 +149,12 @@ package final class GuardVirtualIPController: VirtualIPController {
     }
 
     /// Returns whether virtual addresses may be claimed under `lease`, which is false for a leader's lease from a term
-    /// in which the guard process exited. Borrowed addresses are exempt, because the leader decides whether to lend
-    /// them again.
+    /// in which the guard process exited. Other leases are exempt: the leader decides whether to lend an address again,
+    /// and a lone holder probes first.
     private func isUsable(_ lease: LeaderLease, by share: VirtualIPsToHold, _ view: VirtualIPGuardSupervisor.View)
         -> Bool
     {
-        share.tenure == .borrowed || lease.term > view.lastLostTerm
+        !share.tenure.isLeader || lease.term > view.lastLostTerm
     }
 
     private func held(in view: VirtualIPGuardSupervisor.View) -> [IPAddress] { view.state?.held ?? [] }

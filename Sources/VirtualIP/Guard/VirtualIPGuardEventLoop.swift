@@ -22,6 +22,8 @@ final class VirtualIPGuardEventLoop {
     private var command = MessageToVirtualIPGuard(sequence: 0, lease: nil, isShuttingDown: false)
     private var noticePeers: ReleaseNoticeRecipients?
     private var schedule = VirtualIPReleaseNoticeSchedule()
+    /// The share under which the addresses were last held. A later command must not change what a notice means.
+    private var noticeShare = VirtualIPsToHold.all
     private var gatewayExitedAt: Instant?
     /// The reason why the gateway should resign as leader, kept until the guard process has managed to report it.
     private var resignation: VirtualIPClaimStateMachine.Reason?
@@ -109,6 +111,7 @@ final class VirtualIPGuardEventLoop {
     }
 
     private func sendDueNotice(servesAddresses: Bool, at now: Instant) {
+        if servesAddresses { noticeShare = command.share }
         schedule.update(
             holdsAddresses: servesAddresses, lease: command.isShuttingDown ? nil : command.lease?.term,
             isGatewayGone: gatewayExitedAt != nil, now: now)
@@ -121,20 +124,22 @@ final class VirtualIPGuardEventLoop {
         var notice = VirtualIPReleaseNotice(
             node: noticePeers.node, term: term, cause: cause,
             connections: pendingOrphans.map { UInt32(max($0.count, 1)) } ?? 0)
-        if case .borrowed(_, let bootID) = command.share {
+        if case .borrowed(_, let bootID) = noticeShare {
             guard cause == .processGone else { return }
             notice.cause = .borrowerGone
             notice.bootID = bootID
         }
+        if noticeShare.tenure == .alone { notice.cause = .localLeaseEnded }
         for peer in noticePeers.peers { noticeSocket.send(notice.encoded(key: noticePeers.key), to: peer) }
     }
 
     private func report() {
-        let state = MessageFromVirtualIPGuard.State(
+        var state = MessageFromVirtualIPGuard.State(
             sequence: command.sequence, fence: manager.fence, held: manager.held,
             holdsUntil: command.lease?.validUntil ?? .zero,
             pendingRemoval: Array(manager.occupied.subtracting(manager.held)), ingressBlock: manager.ingressBlock,
             resignation: resignation)
+        state.localLease = command.share.tenure == .alone ? .inUse : .supported
         guard channel.send(MessageFromVirtualIPGuard.state(state).encoded()) else { return }
         needsReport = false
         resignation = nil

@@ -122,6 +122,14 @@ package enum MessageFromVirtualIPGuard: Equatable, Sendable {
     /// this report.
     case problems([VirtualIPProblem])
 
+    /// Whether a guard knows `VirtualIPsToHold.alone`, and has such a lease. It is sent in place of a missing
+    /// resignation, because earlier versions read any unknown value there as none.
+    package enum LocalLeaseState: UInt8, Sendable {
+        case unsupported = 0
+        case supported = 0x80
+        case inUse = 0x81
+    }
+
     package struct State: Equatable, Sendable {
         /// The sequence number of the last gateway command that the guard process executed.
         package var sequence: UInt64
@@ -134,6 +142,7 @@ package enum MessageFromVirtualIPGuard: Equatable, Sendable {
         package var ingressBlock: IngressBlockLevel
         /// The reason why the gateway should give up leadership, or nil if it should not.
         package var resignation: VirtualIPClaimStateMachine.Reason?
+        package var localLease = LocalLeaseState.unsupported
 
         package init(
             sequence: UInt64, fence: VirtualIPFenceKind, held: [IPAddress], holdsUntil: Instant,
@@ -171,7 +180,7 @@ package enum MessageFromVirtualIPGuard: Equatable, Sendable {
             writer.write(state.holdsUntil.nanoseconds)
             writer.write(list: state.pendingRemoval) { $0.write($1) }
             writer.write(state.ingressBlock.rawValue)
-            writer.write(state.resignation?.rawValue ?? 0)
+            writer.write(state.resignation?.rawValue ?? state.localLease.rawValue)
         case .refused(let message, let hint):
             writer.write(UInt8(2))
             writer.write(String(decoding: message.utf8.prefix(Self.maxTextBytes), as: UTF8.self))
@@ -196,12 +205,12 @@ package enum MessageFromVirtualIPGuard: Equatable, Sendable {
             let holdsUntil = Instant(nanoseconds: try reader.read())
             let pendingRemoval = try reader.readAddresses("stuck")
             let ingressBlock = try reader.readIngressBlock()
-            let resignation = VirtualIPClaimStateMachine.Reason(rawValue: try reader.read())
-            self = .state(
-                State(
-                    sequence: sequence, fence: fence, held: held, holdsUntil: holdsUntil,
-                    pendingRemoval: pendingRemoval,
-                    ingressBlock: ingressBlock, resignation: resignation))
+            let code = try reader.read(UInt8.self)
+            var state = State(
+                sequence: sequence, fence: fence, held: held, holdsUntil: holdsUntil, pendingRemoval: pendingRemoval,
+                ingressBlock: ingressBlock, resignation: VirtualIPClaimStateMachine.Reason(rawValue: code))
+            state.localLease = LocalLeaseState(rawValue: code) ?? .unsupported
+            self = .state(state)
         case 2:
             // The sender truncates the text at a byte limit, which can split a UTF-8 sequence. The resulting U+FFFD is
             // up to three times as long as the bytes that it replaces.
@@ -234,6 +243,9 @@ extension BinaryWriter {
             write(UInt8(2))
             write(list: addresses) { $0.write($1) }
             write(bootID)
+        case .alone(let addresses):
+            write(UInt8(3))
+            write(list: addresses) { $0.write($1) }
         }
     }
 
@@ -256,6 +268,7 @@ extension BinaryReader {
         case 0: return .all
         case 1: return .leader(try readAddresses("leader addresses"))
         case 2: return .borrowed(try readAddresses("borrowed addresses"), bootID: try read())
+        case 3: return .alone(try readAddresses("addresses held alone"))
         default: throw .invalid(label: "share", offset: offset - 1)
         }
     }

@@ -60,6 +60,8 @@ extension VirtualIPGuardSupervisor {
             let hasChanged = state.withLock { state in
                 let before = state.view.state
                 state.view.state = new
+                // A report with a resignation has no room to say whether the guard knows local leases.
+                if new.resignation != nil, let before { state.view.state?.localLease = before.localLease }
                 state.view.resignation = new.resignation ?? state.view.resignation
                 if new.sequence == state.view.lastSequence { state.view.unconfirmedSince = nil }
                 return new.resignation != nil || before?.held != new.held

@@ -13,6 +13,9 @@ package struct VirtualIPReleaseNotice: Equatable, Sendable {
         /// The gateway process identified by `bootID` has exited, and the virtual addresses that the leader had lent to
         /// it are off the machine. This implies nothing about any leader's lease.
         case borrowerGone = 3
+        /// The addresses that the node held without a quorum are off the machine. This implies nothing about any
+        /// leader's lease.
+        case localLeaseEnded = 4
         /// Nothing was released. A gateway sends this periodically, so that its peers learn whether notices arrive.
         case probe = 5
     }

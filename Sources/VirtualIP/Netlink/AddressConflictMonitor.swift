@@ -63,29 +63,17 @@ package final class AddressConflictMonitor: Sendable {
                 if let address = NeighbourPacket.arpSender(bytes) { handleReply(address, sender) }
             }
             while let (address, sender) = nextAdvertisement(&buffer) { handleReply(address, sender) }
-            for address in state.withLock({ $0.detector.takeDueProbes(at: .now()) }) { sendProbe(for: address) }
+            for address in state.withLock({ $0.detector.takeDueProbes(at: .now()) }) {
+                packetSocket.sendProbe(for: address)
+            }
             if conflicts != before { onChange() }
         }
     }
 
     private func handleReply(_ address: IPAddress, _ sender: AddressConflictDetector.MACAddress) {
         // A machine with two interfaces on the same link answers its own probes, which is not a conflict.
-        guard !Self.isLocalMAC(sender) else { return }
+        guard !PacketSocket.isLocalMAC(sender) else { return }
         state.withLock { $0.detector.handleReply(address, from: sender, at: .now()) }
-    }
-
-    /// Sends an ARP probe or neighbour solicitation to learn whether another machine has `address`. Errors are ignored,
-    /// because the probe is repeated later.
-    private func sendProbe(for address: IPAddress) {
-        let mac = packetSocket.macAddress
-        guard !mac.isEmpty else { return }
-        if address.isIPv4 {
-            let probe = NeighbourPacket.arpProbe(address, mac: mac)
-            try? packetSocket.send("a probe", probe, ETH_P_ARP, to: NeighbourPacket.broadcastMAC)
-        } else {
-            let probe = NeighbourPacket.neighbourProbe(address)
-            try? packetSocket.send("a probe", probe, ETH_P_IPV6, to: NeighbourPacket.solicitedNodeMAC(address))
-        }
     }
 
     /// Opens a raw ICMPv6 socket that receives only neighbour advertisements. A packet socket would also receive all
@@ -115,17 +103,4 @@ package final class AddressConflictMonitor: Sendable {
         }
     }
 
-    private static func isLocalMAC(_ mac: AddressConflictDetector.MACAddress) -> Bool {
-        var first: UnsafeMutablePointer<ifaddrs>?
-        guard getifaddrs(&first) == 0 else { return false }
-        defer { freeifaddrs(first) }
-        var next = first
-        while let entry = next?.pointee {
-            next = entry.ifa_next
-            guard let address = entry.ifa_addr, Int32(address.pointee.sa_family) == AF_PACKET else { continue }
-            let linkAddress = UnsafeRawPointer(address).loadUnaligned(as: sockaddr_ll.self)
-            if PacketSocket.macAddress(of: linkAddress) == mac { return true }
-        }
-        return false
-    }
 }

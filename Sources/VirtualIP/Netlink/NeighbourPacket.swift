@@ -19,7 +19,7 @@ package enum NeighbourPacket {
         arpRequest(for: address, from: [0, 0, 0, 0], mac)
     }
 
-    private static func arpRequest(for address: IPAddress, from sender: [UInt8], _ mac: [UInt8]) -> [UInt8] {
+    static func arpRequest(for address: IPAddress, from sender: [UInt8], _ mac: [UInt8]) -> [UInt8] {
         precondition(address.isIPv4 && mac.count == 6, "ARP is IPv4 over Ethernet here")
         let ethernet: [UInt8] = [0, 1]
         let ipv4: [UInt8] = [8, 0]
@@ -46,6 +46,14 @@ package enum NeighbourPacket {
         return neighbourDiscovery(
             type: 135, from: [UInt8](repeating: 0, count: 16), to: solicitedNode(address),
             [0, 0, 0, 0] + address.networkBytes)
+    }
+
+    /// Builds a neighbour solicitation that resolves `address`, with an IPv6 header (RFC 4861, section 7.2.2).
+    static func neighbourSolicitation(_ address: IPAddress, from sender: IPAddress, mac: [UInt8]) -> [UInt8] {
+        let sourceLinkLayerAddress: [UInt8] = [1, 1]
+        return neighbourDiscovery(
+            type: 135, from: sender.networkBytes, to: solicitedNode(address),
+            [0, 0, 0, 0] + address.networkBytes + sourceLinkLayerAddress + mac)
     }
 
     /// Returns the solicited-node multicast group of `address` (RFC 4291, section 2.7.1).

@@ -30,6 +30,13 @@ package enum NetlinkRequest {
         return message.finished()
     }
 
+    /// Encodes a request for the routes of all tables. The kernel responds with RTM_NEWROUTE messages and NLMSG_DONE.
+    package static func dumpRoutes(sequence: UInt32) -> [UInt8] {
+        var message = NetlinkMessageBuilder(type: Int32(RTM_GETROUTE), flags: NLM_F_REQUEST | NLM_F_DUMP, sequence)
+        message.append(rtmsg())
+        return message.finished()
+    }
+
     /// Encodes RTM_GETLINK for one interface. The kernel responds with RTM_NEWLINK.
     package static func getLink(interface: UInt32, sequence: UInt32) -> [UInt8] {
         var message = NetlinkMessageBuilder(type: Int32(RTM_GETLINK), flags: NLM_F_REQUEST, sequence)
@@ -61,6 +68,8 @@ package enum NetlinkEvent: Equatable, Sendable {
     case address(InterfaceAddress)
     case addressRemoved(IPAddress, interface: UInt32)
     case link(interface: UInt32, isUp: Bool)
+    /// A route, with its gateways if it is a default route.
+    case route([DefaultGateway])
     case other
 
     /// Parses all messages in one datagram, and stops at the first one whose length is invalid.
@@ -88,6 +97,8 @@ package enum NetlinkEvent: Equatable, Sendable {
             return parseAddress(body).map { .address($0) } ?? .other
         case Int32(RTM_DELADDR):
             return parseAddress(body).map { .addressRemoved($0.address, interface: $0.interface) } ?? .other
+        case Int32(RTM_NEWROUTE):
+            return .route(DefaultGateway.parse(body))
         case Int32(RTM_NEWLINK):
             guard let message = body.read(ifinfomsg.self) else { return .other }
             let lowerUp: UInt32 = 1 << 16

@@ -75,7 +75,22 @@ package struct NetlinkSocket: ~Copyable {
                 case .address(let address): found.append(address)
                 case .dumpDone(sequence): return found
                 case .acknowledgement(sequence, let code): throw SystemError("list addresses", code: code)
-                case .acknowledgement, .dumpDone, .addressRemoved, .link, .other: break
+                case .acknowledgement, .dumpDone, .addressRemoved, .link, .route, .other: break
+                }
+            }
+        }
+    }
+
+    package mutating func defaultGateways() throws(SystemError) -> [DefaultGateway] {
+        try send(NetlinkRequest.dumpRoutes(sequence: nextSequence()), "list routes")
+        var found: [DefaultGateway] = []
+        while true {
+            for event in try receive("list routes") {
+                switch event {
+                case .route(let gateways): found += gateways
+                case .dumpDone(sequence): return found
+                case .acknowledgement(sequence, let code): throw SystemError("list routes", code: code)
+                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .other: break
                 }
             }
         }
@@ -89,7 +104,7 @@ package struct NetlinkSocket: ~Copyable {
                 switch event {
                 case .link(interface, let isUp): return isUp
                 case .acknowledgement(sequence, let code): throw SystemError("query the interface", code: code)
-                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .other: break
+                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .route, .other: break
                 }
             }
         }

@@ -25,13 +25,15 @@ extension VirtualIPSpreader {
         package var canHold: Bool
         /// Whether an upgrade is about to replace this process.
         package var isUpgrading: Bool
+        /// The virtual addresses that this node holds without a quorum. It keeps them when it becomes the leader.
+        package var heldAlone: [IPAddress]
 
         package init(
             now: Instant, raft: RaftCoreStatus, addresses: [IPAddress], isSpread: Bool,
             loans: [IPAddress: VirtualIPLoan],
             drained: Set<NodeID> = [], barred: Set<NodeID> = [], occupied: Set<IPAddress>,
             evacuated: Set<IPAddress> = [], refused: Set<IPAddress> = [], canHold: Bool = true,
-            isUpgrading: Bool = false
+            isUpgrading: Bool = false, heldAlone: [IPAddress] = []
         ) {
             self.now = now
             self.raft = raft
@@ -45,6 +47,7 @@ extension VirtualIPSpreader {
             self.refused = refused
             self.canHold = canHold
             self.isUpgrading = isUpgrading
+            self.heldAlone = heldAlone
         }
     }
 

@@ -32,6 +32,8 @@ package struct VirtualIPSpreader: Sendable {
         /// The lent virtual addresses whose borrowers' leases the leader no longer renews in this term, so that it can
         /// take them back.
         var ended: [IPAddress: VirtualIPLoan] = [:]
+        /// The loans of addresses that this node held without a quorum when it was elected.
+        var takenAlone: [IPAddress: VirtualIPLoan] = [:]
         var firstGrantedAt: [IPAddress: Instant] = [:]
         var proposed: [IPAddress: Proposal] = [:]
         /// The lent virtual addresses for which a return to leases of regular length has been proposed after an
@@ -127,6 +129,7 @@ package struct VirtualIPSpreader: Sendable {
         givenBack = []
         var leaderState = self.leaderState?.term == lease.term ? self.leaderState! : makeLeaderState(conditions, lease)
         leaderState.ended = leaderState.ended.filter { conditions.loans[$0.key] == $0.value }
+        leaderState.takenAlone = leaderState.takenAlone.filter { conditions.loans[$0.key] == $0.value }
         leaderState.firstGrantedAt = leaderState.firstGrantedAt.filter { conditions.loans[$0.key] != nil }
         leaderState.shortened = leaderState.shortened.filter { conditions.loans[$0.key] == $0.value }
         for (address, loan) in conditions.loans where loan.node != conditions.raft.id {
@@ -156,6 +159,8 @@ package struct VirtualIPSpreader: Sendable {
 
     private func makeLeaderState(_ conditions: Conditions, _ lease: LeaderLease) -> LeaderState {
         var leaderState = LeaderState(term: lease.term)
+        leaderState.takenAlone = conditions.loans.filter { conditions.heldAlone.contains($0.key) }
+        leaderState.ended = leaderState.takenAlone
         for (address, loan) in conditions.loans where belongsToPreviousLeader(loan, conditions.raft) {
             leaderState.ended[address] = loan
         }
@@ -210,6 +215,7 @@ package struct VirtualIPSpreader: Sendable {
     /// the borrower can no longer be using it.
     private func isReclaimable(_ address: IPAddress, _ conditions: Conditions, _ leaderState: LeaderState) -> Bool {
         guard let loan = leaderState.ended[address], !conditions.raft.isClaimed(address) else { return false }
+        if leaderState.takenAlone[address] != nil { return true }
         return belongsToPreviousLeader(loan, conditions.raft) || conditions.now >= inheritedUntil(loan, conditions.raft)
     }
 

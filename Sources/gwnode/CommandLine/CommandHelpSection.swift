@@ -30,6 +30,7 @@ extension CommandName {
             .backends
         case .membersList, .membersAdd, .membersPromote, .membersRemove, .leaderTransfer, .nodeDrain, .nodeUndrain:
             .nodes
+        case .addressHold, .addressRelease: .recover
         case .snapshotSave, .snapshotShow, .snapshotRestore, .forceNewCluster: .recover
         case .secretsList, .secretsSet, .secretsRemove, .certificatesList, .certificatesAdd, .certificatesRemove,
             .encryptionKeyShow, .encryptionKeyRotate, .encryptionKeyImport:

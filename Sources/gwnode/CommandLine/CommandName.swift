@@ -28,6 +28,8 @@ package enum CommandName: String, CaseIterable, Sendable {
     case leaderTransfer = "leader transfer"
     case nodeDrain = "node drain"
     case nodeUndrain = "node undrain"
+    case addressHold = "address hold"
+    case addressRelease = "address release"
     case upgrade
     case drill
     case secretsList = "secrets list"

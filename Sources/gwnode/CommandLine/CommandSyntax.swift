@@ -68,6 +68,8 @@ extension CommandName {
         case .leaderTransfer: Self.leaderTransferSyntax
         case .nodeDrain: Self.nodeDrainSyntax
         case .nodeUndrain: Self.nodeUndrainSyntax
+        case .addressHold: Self.addressHoldSyntax
+        case .addressRelease: Self.addressReleaseSyntax
         case .upgrade: Self.upgradeSyntax
         case .drill: Self.drillSyntax
         case .secretsList: Self.secretsListSyntax

@@ -171,7 +171,10 @@ package enum ClusterStatusFormatter {
     private static func virtualAddresses(_ status: StatusDocument) -> TextTable {
         var table = TextTable(columns: [.left, .left])
         for address in status.virtualAddresses {
-            let holder = address.holder.map { TextTable.Cell("held by \(name(of: $0, status))") }
+            let isAlone = status.loneHolders.contains { $0.id == address.holder }
+            let holder = address.holder.map {
+                TextTable.Cell("held by \(name(of: $0, status))\(isAlone ? " alone" : "")")
+            }
             table.add([.init("virtual address \(address.address)"), holder ?? .init("not held by any node", .bad)])
         }
         return table

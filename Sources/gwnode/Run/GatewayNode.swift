@@ -67,7 +67,10 @@ final class GatewayNode: Sendable {
         proxy.peerCacheServer = try? TLSServerContext(cacheSecret)
         let dataPlane = DataPlaneState(
             roundRobinOffset: Int(configuration.node.id.number) - 1, workers: proxy.workers, engine: proxy.engine)
-        if proxy.peerCacheServer != nil { dataPlane.reportExtension.update { $0.cacheSecret = cacheSecret } }
+        dataPlane.reportExtension.update { [hasPeerCache = proxy.peerCacheServer != nil] in
+            $0.isWitness = configuration.isWitness
+            if hasPeerCache, !configuration.isWitness { $0.cacheSecret = cacheSecret }
+        }
         let workers = try StartupError.wrap { [proxy] () throws(SystemError) in
             try WorkerPool(proxy, table: dataPlane.emptyTable())
         }
@@ -89,6 +92,11 @@ final class GatewayNode: Sendable {
             configuration, workers, migrationSetup.descriptorStore, loopbackLink, inheriting: inherited?.guard,
             isUpgrade: inherited != nil,
             onChange: { raft.perform { _ in } }, reportProblems: addressProblems.report)
+        nonisolated(unsafe) let loneHolder = try StartupError.wrap { () throws(SystemError) in
+            try LoneHolderDriver(
+                configuration, virtualIP, dataPlane.reportExtension, wake: { raft.perform { _ in } },
+                onControlThread: { events.post(.perform($0)) })
+        }
         let migration = try migrationSetup.makeMigration(raft, workers, view)
         let mover = VirtualIPMover(
             raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
@@ -145,7 +153,7 @@ final class GatewayNode: Sendable {
             try raft.start(
                 makeHost: {
                     GatewayRaftApplication(
-                        on: $0, virtualIP: virtualIP, noticeKey: noticeKey, view: view,
+                        on: $0, virtualIP: virtualIP, loneHolder: loneHolder, noticeKey: noticeKey, view: view,
                         reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: encryptionKeys, tokenKeys: workers.tokenKeys,
                         joins: JoinServer(services),
@@ -210,7 +218,9 @@ final class GatewayNode: Sendable {
     /// Releases the virtual addresses and leadership, lets in-flight requests finish, and stops all threads.
     func stop(finishingWithin timeout: Nanoseconds = GatewayNode.drainTimeout) {
         Log.info("stopping: moving the virtual addresses, then finishing open requests")
+        let held = view.current?.heldAddresses ?? []
         mover.handOverBeforeShutdown()
+        if dataPlane.configuration?.withoutQuorum == .hold { mover.waitUntilAnotherNodeHolds(held) }
         limits.stop()
         raft.perform { $0.shutDown() }
         raft.stop(graceful: true)

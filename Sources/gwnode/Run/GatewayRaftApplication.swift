@@ -17,6 +17,7 @@ final class GatewayRaftApplication: RaftApplication {
     private var served = ServedStateSelector<ClusterState>()
     private var staleness: ApplyLagDetector
     private let virtualIP: any VirtualIPController
+    let loneHolder: LoneHolderDriver
     private let noticeKey: ReleaseNoticeSigningKey
     private let view: SharedClusterStateView
     private var lastReports: [NodeID: ClusterStatusInputs.LastReport] = [:]
@@ -61,7 +62,7 @@ final class GatewayRaftApplication: RaftApplication {
 
     init(
         on node: RaftNode<GatewayRaftApplication>, virtualIP: any VirtualIPController,
-        noticeKey: ReleaseNoticeSigningKey,
+        loneHolder: LoneHolderDriver, noticeKey: ReleaseNoticeSigningKey,
         view: SharedClusterStateView,
         reportExtension: LocalNodeReportExtension, mover: VirtualIPMover, migration: ConnectionMigration?,
         limits: RateLimitController,
@@ -76,6 +77,7 @@ final class GatewayRaftApplication: RaftApplication {
         self.tokenKeys = tokenKeys
         self.joins = joins
         self.virtualIP = virtualIP
+        self.loneHolder = loneHolder
         self.noticeKey = noticeKey
         self.view = view
         self.reportExtension = reportExtension
@@ -129,8 +131,9 @@ final class GatewayRaftApplication: RaftApplication {
         if turn.problems != raftProblems { reportProblems(turn.problems) }
         updateServedState(turn.raft, at: turn.now)
         let plan = spreading.turn(conditions(turn))
-        share = plan.share
-        let deadline = updateAddresses(by: plan.lease, at: turn.now)
+        let holding = loneHolder.turn(conditions(turn, plan))
+        share = holding.share
+        let deadline = min(holding.deadline, updateAddresses(by: holding.lease, at: turn.now))
         for var change in plan.changes {
             change.at = .now()
             node.propose(ClusterStateCommand.changeLoan(change).encoded(), timeout: Self.loanTimeout) { _ in }
@@ -159,8 +162,8 @@ final class GatewayRaftApplication: RaftApplication {
             borrowerRequest: plan.request,
             // If no virtual address is or can be lent, Raft may skip calling this host in event loop iterations that
             // only extend this node's own lease.
-            isIdle: surrendered == nil && plan.request == nil && plan.lease == turn.raft.lease,
-            needsLease: needsLease)
+            isIdle: surrendered == nil && plan.request == nil && holding.lease == turn.raft.lease,
+            needsLease: needsLease, holdsAlone: loneHolder.blocksRaft(at: turn.now))
     }
 
     private func updateServedState(_ raft: RaftCoreStatus, at now: Instant) {
@@ -187,7 +190,7 @@ final class GatewayRaftApplication: RaftApplication {
     func didExtendLease(_ lease: LeaderLease) -> Instant {
         let deadline = virtualIP.didExtendLease(to: lease) ?? updateAddresses(by: lease, at: .now())
         view.extend(lease)
-        return clusterHasChanged ? .zero : deadline
+        return clusterHasChanged ? .zero : min(deadline, loneHolder.deadline(under: lease))
     }
 
     /// Claims or releases virtual addresses according to `lease`. Returns the deadline for the next call.
@@ -196,6 +199,7 @@ final class GatewayRaftApplication: RaftApplication {
         if address.didHeldAddressesChange { clusterHasChanged = true }
         if address.resignation != nil {
             node.stepDown()
+            loneHolder.release()
             holdBackoffEnd = now + Self.holdBackoff
         }
         return address.nextDeadline
@@ -228,7 +232,22 @@ final class GatewayRaftApplication: RaftApplication {
             refused: virtualIP.refused,
             canHold: virtualIP.canHoldAddresses && !isShuttingDown && !isLeaving && turn.now >= holdBackoffEnd
                 && !staleness.isStale,
+            isUpgrading: isPausing, heldAlone: turn.raft.holdsAlone ? loneHolder.held : [])
+    }
+
+    private func conditions(
+        _ turn: RaftApplicationTurnContext, _ plan: VirtualIPSpreader.Decision
+    ) -> LoneHolder.Conditions {
+        LoneHolder.Conditions(
+            now: turn.now, raft: turn.raft, regular: (plan.lease, plan.share), held: virtualIP.held,
+            connected: turn.connected, avoided: avoided.union(eligibility.ineligible),
+            canHold: virtualIP.canHoldAlone && !isShuttingDown && !isLeaving, isStale: staleness.isStale,
             isUpgrading: isPausing)
+    }
+
+    /// Handles a notice that the guard of `node` has removed its virtual addresses.
+    func didReceiveReleaseNotice(from node: NodeID) {
+        loneHolder.handleReleaseNotice(from: node, of: lastReports[node]?.report.heldAddresses ?? [])
     }
 
     private func updateLastResorts(_ raft: RaftCoreStatus) {
@@ -265,6 +284,7 @@ final class GatewayRaftApplication: RaftApplication {
     }
 
     func didSurrender(lease term: Term) {
+        loneHolder.release()
         _ = virtualIP.turn(now: .now(), lease: nil, share: .all, isShuttingDown: isShuttingDown)
         surrendered = term
         confirmSurrender()
@@ -319,6 +339,7 @@ final class GatewayRaftApplication: RaftApplication {
     func serve(addresses: [IPAddress], ports: [UInt16]) {
         needsLease = virtualIP.canHoldAddresses && !addresses.isEmpty
         virtualIP.configure(addresses: addresses, ports: ports)
+        loneHolder.configure(addresses)
         migration?.serve(addresses: addresses, ports: ports)
     }
 

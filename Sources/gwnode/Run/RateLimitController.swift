@@ -99,8 +99,10 @@ extension RateLimitCoordinator.ClusterSnapshot {
             } else {
                 .leaderless
             }
+        // A lone holder serves all clients, so it keeps no share for the voters that it cannot reach.
+        let voters = raft.holdsAlone && role == .leaderless ? 1 : raft.membership.voters.count
         self.init(
-            role: role, voters: raft.membership.voters.count, connectedPeers: view.connected,
+            role: role, voters: voters, connectedPeers: view.connected,
             openedConnections: view.openedConnections)
     }
 }

@@ -115,7 +115,9 @@ final class FakeNode: Sendable {
                 }
                 completion(.success(()))
             },
-            upgrade: { completion in completion(.failure(.upgrade("nothing is installed"))) }, keys: keys,
+            upgrade: { completion in completion(.failure(.upgrade("nothing is installed"))) },
+            orderAddresses: { _, completion in completion(.failure(.notPossible("the cluster has a quorum"))) },
+            keys: keys,
             registrations: registrations,
             changeConsumer: { change, completion in
                 switch self.storage.withLock({ $0.state.apply(.changeConsumer(change)) }) {

@@ -79,6 +79,7 @@ package struct AdminHandler: Sendable {
         case .health(let consistency):
             respondWithStatus(consistency, respond) { .json(HealthDocument(ClusterHealth($0))) }
         case .leader(let consistency): respondWithStatus(consistency, respond) { .json(LeaderDocument($0)) }
+        case .orderAddresses(let order): services.orderAddresses(order) { respond(Self.response(accepting: $0)) }
         case .liveness: respond(.text("live\n"))
         case .dashboard: respond(.dashboard())
         case .liveDocument: respond(.json(services.live().live))
@@ -218,7 +219,7 @@ package struct AdminHandler: Sendable {
                 hint: "fix the listed problems", problems: problems)
         case .refused(let refusal):
             .problem(status(of: refusal), "\(refusal)", isRetryable: refusal.isRetryable)
-        case .upgrade(let reason): .problem(409, reason)
+        case .upgrade(let reason), .notPossible(let reason): .problem(409, reason)
         case .unavailable(let reason): .problem(503, reason, isRetryable: true)
         case .timedOut:
             .problem(

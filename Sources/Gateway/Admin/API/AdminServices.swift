@@ -2,6 +2,7 @@ import Model
 import Posix
 import Raft
 import State
+import VirtualIP
 
 /// The node operations that the admin API depends on. They are called on the admin thread or from another operation's
 /// completion, and return immediately. Operations that need consensus call their completion later, exactly once, on any
@@ -30,6 +31,8 @@ package struct AdminServices: Sendable {
     /// Replaces this process with the installed binary. Completes when the new process has taken over or the upgrade
     /// has failed.
     package var upgrade: @Sendable (@escaping Completion<UpgradeDocument>) -> Void
+    /// Tells this node to hold or release the virtual addresses until a majority returns.
+    package var orderAddresses: @Sendable (LoneHolder.Order, @escaping Completion<Void>) -> Void
     package var keys: KeyValueServices
     package var secrets: SecretServices
     package var registrations: RegistrationServices
@@ -103,6 +106,7 @@ package struct AdminServices: Sendable {
         trust: TrustServices,
         transferLeadership: @escaping @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void,
         upgrade: @escaping @Sendable (@escaping Completion<UpgradeDocument>) -> Void,
+        orderAddresses: @escaping @Sendable (LoneHolder.Order, @escaping Completion<Void>) -> Void,
         keys: KeyValueServices, registrations: RegistrationServices,
         changeConsumer: @escaping @Sendable (APIConsumerChange, @escaping Completion<Void>) -> Void,
         signOut: @escaping @Sendable (SignOutChange, @escaping Completion<Void>) -> Void,
@@ -126,6 +130,7 @@ package struct AdminServices: Sendable {
         self.trust = trust
         self.transferLeadership = transferLeadership
         self.upgrade = upgrade
+        self.orderAddresses = orderAddresses
         self.keys = keys
         self.secrets = secrets
         self.registrations = registrations
@@ -185,6 +190,8 @@ package enum AdminError: Error, Sendable {
     case refused(StateCommandRefusal)
     /// The binary upgrade did not happen, for the given reason.
     case upgrade(String)
+    /// The node's present state does not allow the operation, for the given reason.
+    case notPossible(String)
     /// The cluster is temporarily unavailable. Nothing was changed, and a later retry may succeed.
     case unavailable(String)
     /// The operation timed out, but the change may still take effect.

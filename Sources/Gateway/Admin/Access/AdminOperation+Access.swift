@@ -12,6 +12,7 @@ extension AdminOperation {
         case .listRegistrations: .roleOrUpstream(.read)
         case .putRegistration, .deleteRegistration: .roleOrUpstream(.register)
         case .setBackendMode, .putRouteWeight, .purgeCache: .role(.operate)
+        case .holdAddresses, .releaseAddresses: .role(.operate)
         case .drainMember, .undrainMember, .transferLeadership: .role(.operate)
         case .getAuthority: .role(.read)
         case .listJoinTokens, .createJoinToken, .revokeJoinToken, .rotateAuthority: .role(.admin)

@@ -246,6 +246,9 @@ package struct NodeMetrics: Sendable {
         page.gauge(
             "gwnode_drained", "1 if this node is drained: it leads and holds virtual addresses only if no other can.",
             status.state.drained.contains(status.node) ? 1 : 0)
+        page.gauge(
+            "gwnode_holds_alone", "1 if this node holds virtual addresses without a quorum.",
+            status.localExtension.holdsAloneSince == nil ? 0 : 1)
         page.gauge("gwnode_raft_leader", "1 if this node is the leader.", raft.role == .leader ? 1 : 0)
         page.gauge(
             "gwnode_raft_leader_id", "ID of the leader known to this node; 0 if there is none.",

@@ -46,6 +46,9 @@ package struct NodeReportExtension: Equatable, Sendable {
     /// The secret with which peers authenticate to fetch from the node's cache, or nil if the node does not serve peer
     /// fetches.
     package var cacheSecret: PreSharedKey?
+    /// The time since which the node has held virtual addresses without a quorum, or nil if it holds none that way.
+    package var holdsAloneSince: WallTime?
+    package var isWitness = false
 
     package init(pid: Int32, newestLevel: UInt8 = FeatureLevel.newest.rawValue) {
         self.pid = pid
@@ -69,6 +72,8 @@ package struct NodeReportExtension: Equatable, Sendable {
         case encryptionKeyID = 30
         case acmeChallengeMark = 31
         case cacheSecret = 32
+        case holdsAloneSince = 40
+        case isWitness = 41
         case storage = 50
         case otherEncryptionKeyIDs = 70
         case unreadableSecrets = 71
@@ -104,6 +109,8 @@ package struct NodeReportExtension: Equatable, Sendable {
         }
         if unreadableSecrets != 0 { write(.unreadableSecrets) { $0.write(unreadableSecrets) } }
         if acmeChallengeMark != 0 { write(.acmeChallengeMark) { $0.write(acmeChallengeMark) } }
+        if let holdsAloneSince { write(.holdsAloneSince) { $0.write(holdsAloneSince) } }
+        if isWitness { write(.isWitness) { $0.write(true) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
     }
@@ -142,6 +149,8 @@ package struct NodeReportExtension: Equatable, Sendable {
                 }
             case .unreadableSecrets: unreadableSecrets = try attribute.read()
             case .acmeChallengeMark: acmeChallengeMark = try attribute.read()
+            case .holdsAloneSince: holdsAloneSince = try attribute.read()
+            case .isWitness: isWitness = try attribute.readBool("is witness")
             case .cacheSecret:
                 cacheSecret = PreSharedKey(bytes: try attribute.readBytes("secret", limit: PreSharedKey.byteCount))
             case nil: break
@@ -157,6 +166,7 @@ extension NodeReportExtension {
 
     package var capabilities: NodeCapabilities {
         NodeCapabilities(
-            newestLevel: Int(newestLevel), canHoldAddresses: canHoldAddresses, hasSkippedChanges: hasSkippedChanges)
+            newestLevel: Int(newestLevel), canHoldAddresses: canHoldAddresses, hasSkippedChanges: hasSkippedChanges,
+            isWitness: isWitness)
     }
 }

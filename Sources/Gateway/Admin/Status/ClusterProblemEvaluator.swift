@@ -12,7 +12,8 @@ import State
 /// here, which can inspect the whole status.
 package enum ClusterProblemEvaluator {
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
-        quorum, leader, configuration, addresses, nodes, outdatedNodes, certificateFiles, managedCertificates,
+        quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, certificateFiles,
+        managedCertificates,
         unavailableUpstreams, downBackends,
     ]
 
@@ -37,13 +38,35 @@ package enum ClusterProblemEvaluator {
     @Sendable private static func quorum(_ status: StatusDocument) -> [Finding] {
         if status.quorum { return [] }
         let missing = status.nodes.filter { $0.member == .voter && !$0.alive }.map(\.name).joined(separator: ", ")
+        let isServed = !status.loneHolders.isEmpty && status.virtualAddresses.allSatisfy { $0.holder != nil }
+        let effect =
+            if isServed {
+                "changes are refused"
+            } else if status.withoutQuorum != nil || !status.loneHolders.isEmpty {
+                "changes are refused, and a virtual address has no holder among the reachable nodes"
+            } else {
+                "no node holds the virtual addresses, and changes are refused"
+            }
         return [
             Finding(
-                subject: "quorum", severity: .outage,
-                summary: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(missing)",
-                effect: "no node holds the virtual addresses, and changes are refused",
+                subject: "quorum", severity: isServed ? .degraded : .outage,
+                summary: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(missing)", effect: effect,
                 command: missing.isEmpty ? "gwnode status --stale" : "systemctl start gwnode")
         ]
+    }
+
+    @Sendable private static func loneHolders(_ status: StatusDocument) -> [Finding] {
+        let firstExpiry = (status.certificates ?? []).compactMap(\.expiresAt).min()
+        let expiry = firstExpiry.map { "; the first certificate expires on \($0.prefix(10))" } ?? ""
+        return status.loneHolders.map { node in
+            Finding(
+                subject: "lone holder \(node.name)", severity: .degraded,
+                summary: "\(node.name) has held virtual addresses alone since \(node.holdsAloneSince ?? "")",
+                effect:
+                    "it serves configuration \(status.revision); consumers, tokens, registrations, ACME renewals and "
+                    + "TLS ticket keys are frozen\(expiry). If the other nodes are lost for good, make it a cluster of one",
+                command: "gwnode force-new-cluster --config NODEFILE")
+        }
     }
 
     @Sendable private static func leader(_ status: StatusDocument) -> [Finding] {
@@ -105,10 +128,11 @@ package enum ClusterProblemEvaluator {
         return status.nodes.filter { !$0.alive }.map { node in
             let effect =
                 !status.quorum || node.member != .voter
-                ? "clients of this node's own address get no response"
+                ? node.witness == true ? "its vote is missing" : "clients of this node's own address get no response"
                 : tolerableFailures > 0
                     ? "the other nodes serve clients; the cluster tolerates \(counted(tolerableFailures, "more failure"))"
-                    : "the other nodes serve clients; one more failure is an outage"
+                    : "the other nodes serve clients; one more failure "
+                        + (status.withoutQuorum == nil ? "is an outage" : "stops all changes")
             return Finding(
                 subject: "node \(node.name)", severity: .degraded, summary: "\(node.name) is unreachable",
                 effect: effect,
@@ -198,6 +222,10 @@ package enum ClusterProblemEvaluator {
         let firstReasons = reasons.prefix(3).joined(separator: ", ")
         return reasons.count > 3 ? "\(firstReasons) and \(reasons.count - 3) more" : firstReasons
     }
+}
+
+extension StatusDocument {
+    package var loneHolders: [Node] { nodes.filter { $0.holdsAloneSince != nil } }
 }
 
 extension StatusDocument.Backend {

@@ -95,6 +95,7 @@ package struct ClusterStatusInputs: Sendable {
             })
         document.featureLevel = Int(state.level.rawValue)
         document.certificates = certificateDocuments
+        if configuration?.withoutQuorum == .hold { document.withoutQuorum = WithoutQuorumPolicy.hold.rawValue }
         return document
     }
 
@@ -142,7 +143,8 @@ package struct ClusterStatusInputs: Sendable {
             raft: member.raft, admin: member.admin,
             pid: report?.pid,
             version: report?.version, featureLevel: capabilities?.newestLevel,
-            canHoldAddresses: capabilities?.canHoldAddresses)
+            canHoldAddresses: capabilities?.canHoldAddresses, witness: capabilities?.isWitness == true ? true : nil,
+            holdsAloneSince: aliveExtensions.first { $0.node == member.id }?.report.holdsAloneSince?.description)
     }
 
     private func describe(

@@ -9,7 +9,7 @@ extension StatusDocument {
         for node in nodes {
             guard let level = node.featureLevel else { continue }
             capabilities[NodeID(node.id)] = NodeCapabilities(
-                newestLevel: level, canHoldAddresses: node.canHoldAddresses)
+                newestLevel: level, canHoldAddresses: node.canHoldAddresses, isWitness: node.witness == true)
         }
         return LeaderEligibility(
             capabilities, level: featureLevel ?? Int(FeatureLevel.released.rawValue),

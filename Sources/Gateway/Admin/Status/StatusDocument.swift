@@ -28,6 +28,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package var olderMembers: [String]?
     /// The certificates that the cluster obtains through ACME. Absent if there are none.
     package var certificates: [Certificate]?
+    /// `hold` if a node may hold the virtual addresses without a quorum. Absent with the default, `release`.
+    package var withoutQuorum: String?
 
     package struct Certificate: Codable, Equatable, Sendable {
         package var name: String
@@ -85,6 +87,10 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var featureLevel: Int?
         /// False if the node's virtual address provider is `none`. Absent while unknown, and for older versions.
         package var canHoldAddresses: Bool?
+        /// True if the node only votes and serves no clients. Absent otherwise.
+        package var witness: Bool?
+        /// The time since which the node has held virtual addresses without a quorum. Absent unless it does.
+        package var holdsAloneSince: String?
     }
 
     package struct Upstream: Codable, Equatable, Sendable {

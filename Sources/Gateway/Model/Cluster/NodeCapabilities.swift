@@ -5,10 +5,15 @@ package struct NodeCapabilities: Equatable, Sendable {
     /// versions, which do not report this.
     package var canHoldAddresses: Bool?
     package var hasSkippedChanges: Bool
+    /// Whether the node file says `witness: true`.
+    package var isWitness: Bool
 
-    package init(newestLevel: Int, canHoldAddresses: Bool? = nil, hasSkippedChanges: Bool = false) {
+    package init(
+        newestLevel: Int, canHoldAddresses: Bool? = nil, hasSkippedChanges: Bool = false, isWitness: Bool = false
+    ) {
         self.newestLevel = newestLevel
         self.canHoldAddresses = canHoldAddresses
         self.hasSkippedChanges = hasSkippedChanges
+        self.isWitness = isWitness
     }
 }

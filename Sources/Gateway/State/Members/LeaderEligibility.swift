@@ -7,7 +7,7 @@ import Raft
 /// virtual addresses, and above outdated nodes, whose version cannot apply the current state. An outdated node ranks
 /// lowest, because sending no response is better than ignoring the active access rules.
 package struct LeaderEligibility: Equatable, Sendable {
-    /// The nodes that cannot hold virtual addresses. The set is empty unless some other node can hold them.
+    /// The nodes whose node file says so, and those that cannot hold virtual addresses although another node can.
     package private(set) var witnesses: Set<NodeID> = []
     /// The nodes whose software is too old for the cluster's feature level, or whose replicated state lacks changes
     /// that such a version skipped. They should not lead.
@@ -27,6 +27,7 @@ package struct LeaderEligibility: Equatable, Sendable {
         outdated = Set(nodes.filter { $0.value.newestLevel < level || $0.value.hasSkippedChanges }.keys)
         let withoutAddresses = Set(nodes.filter { $0.value.canHoldAddresses == false }.keys)
         if hasAddresses, withoutAddresses.count < nodes.count { witnesses = withoutAddresses }
+        witnesses.formUnion(nodes.filter(\.value.isWitness).keys)
     }
 
     package var ineligible: Set<NodeID> { witnesses.union(outdated) }
@@ -47,10 +48,12 @@ package struct LeaderEligibility: Equatable, Sendable {
         let candidates = raft.peers.filter { peer in
             // Skip peers whose Raft match index is still zero, because the previous leader can look reachable for a
             // second after its machine died.
-            guard peer.matched > .zero, reachable.contains(peer.id), mayLead(peer.id, raft, state) else { return false }
+            guard peer.matched > .zero, reachable.contains(peer.id), mayLead(peer.id, raft, state),
+                !witnesses.contains(peer.id)
+            else { return false }
             // Skip a drained node of an older version. It does not know that this node cannot hold virtual addresses,
             // and would transfer leadership straight back.
-            return nodes[peer.id]?.canHoldAddresses ?? !state.drained.contains(peer.id)
+            return nodes[peer.id]?.canHoldAddresses != nil || !state.drained.contains(peer.id)
         }
         let undrained = candidates.filter { !state.drained.contains($0.id) }
         return (undrained.isEmpty ? candidates : undrained).max { ($0.matched, $1.id) < ($1.matched, $0.id) }?.id

@@ -117,8 +117,10 @@ enum VirtualAddressSetup {
                     case .processGone: raft.handleLeaderRelease(notice.term, by: notice.node, processGone: true)
                     case .leaseExpired: raft.handleLeaderRelease(notice.term, by: notice.node, processGone: false)
                     case .borrowerGone: raft.handleBorrowerDeath(notice.node, boot: notice.bootID)
+                    case .localLeaseEnded: break
                     case .probe: network?.didReceiveProbe(from: notice.node)
                     }
+                    if notice.cause != .probe { raft.perform { $0.didReceiveReleaseNotice(from: notice.node) } }
                 case .orphanMessage(let message): migration?.handleOrphanMessage(message)
                 }
             }

@@ -258,13 +258,16 @@ final class DataPlaneController {
             Log.warning("config: \(finding)")
         }
         base = configuration
-        buffering.adopt(configuration)
-        upstreamTLS.adopt(configuration)
-        fileRoots.adopt(configuration)
+        // A witness serves nobody, so it needs none of the files that the configuration names.
+        if !node.isWitness {
+            buffering.adopt(configuration)
+            upstreamTLS.adopt(configuration)
+            fileRoots.adopt(configuration)
+        }
         names.adopt(configuration, revision)
         names.update(view.current)
         serve(configuration)
-        listenerTLS.adopt(configuration)
+        if !node.isWitness { listenerTLS.adopt(configuration) }
         certificates.checkCertificates(of: listenerTLS, upstreamTLS)
         closeListenersWithoutTLS()
         listen(as: ListenAddressSet(node: node, gateway: configuration))
@@ -289,7 +292,7 @@ final class DataPlaneController {
         let configuration = secrets.resolved(base).merged(with: servedSources).applying(stickySecret: servedSecret)
             .withSignInRoutes.withChallengeRoute(servedChallenge)
         let tlsContexts = upstreamTLS.tlsContexts
-        let targets = configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
+        let targets = node.isWitness ? [] : configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
         let checked = Set(targets.map(\.backend))
         dataPlane.withState { state in
             state.configuration = configuration

@@ -58,6 +58,7 @@ extension GatewayNode {
             onConfigurationAdopted: { configuration in
                 proposals.replaceBackends(of: configuration)
                 certificates.adopt(configuration)
+                raft.perform { [policy = configuration.withoutQuorum] in $0.loneHolder.adopt(policy) }
             })
         let scaling = ScalingController(node: configuration, services: services, propose: proposer.propose)
         let members = MembershipController(

@@ -70,7 +70,7 @@ struct NodeAdminServices: Sendable {
             apply: apply, setMode: setMode,
             changeMember: changeMember, trust: trustServices, transferLeadership: moveLeadership,
             upgrade: upgrades.requestUpgrade,
-            keys: keyServices,
+            orderAddresses: orderAddresses, keys: keyServices,
             registrations: registrationServices, changeConsumer: changeConsumer, signOut: signOut,
             purgeCache: purgeCache,
             snapshot: snapshot, secrets: secretServices, flush: raft.flushProposals)
@@ -83,6 +83,7 @@ struct NodeAdminServices: Sendable {
     }
 
     private func notReadyReason() -> String? {
+        if node.isWitness { return "this node is a witness and serves no clients" }
         if dataPlane.configuration == nil { return "this node has no gateway configuration yet" }
         if view.current?.isStale == true { return "the cluster's latest changes are not in effect on this node" }
         return view.current?.state.drained.contains(node.node.id) == true ? "this node is drained" : nil

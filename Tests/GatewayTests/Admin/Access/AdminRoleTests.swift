@@ -44,6 +44,7 @@ import Testing
         (reading.union([.register, .ownUpstream]), "listRegistrations"),
         (configuring.union([.register, .ownUpstream]), "putRegistration deleteRegistration"),
         (operating, "setBackendMode putRouteWeight purgeCache drainMember undrainMember transferLeadership"),
+        (operating, "holdAddresses releaseAddresses"),
         (configuring, "getConfiguration putConfiguration getDifference rollBack explainRequest"),
         (configuring, "putBackend removeBackend listSecrets"),
         (reading, "listCertificates getEncryptionKey"),

@@ -43,6 +43,16 @@ extension AdminOperation {
                 summary: "Replaces the running process with the installed binary. Responds when the new process "
                     + "has taken over.",
                 response: .document(UpgradeDocument.self), errorStatuses: [409, 503])
+        case .holdAddresses:
+            .init(
+                tag: .node,
+                summary: "Tells this node to hold the virtual addresses without a quorum, until a majority returns. It "
+                    + "takes those for which no other machine answers.",
+                response: .document(AcceptedDocument.self, status: 202), errorStatuses: [409, 503])
+        case .releaseAddresses:
+            .init(
+                tag: .node, summary: "Tells this node to hold no virtual address until a majority returns.",
+                response: .document(AcceptedDocument.self, status: 202), errorStatuses: [409, 503])
         case .getStatus: .readOperation(.cluster, "The status of nodes, addresses and backends.", StatusDocument.self)
         case .getHealth: .readOperation(.cluster, "The health of the cluster and its problems.", HealthDocument.self)
         case .getLeader: .readOperation(.cluster, "The current leader.", LeaderDocument.self)

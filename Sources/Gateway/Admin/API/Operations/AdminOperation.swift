@@ -20,6 +20,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         removeConsumerPassword
     case signOut
     case purgeCache
+    case holdAddresses, releaseAddresses
 
     package var endpoint: AdminRouteTemplate {
         switch self {
@@ -35,6 +36,8 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .revokeToken: .init(.delete, "/v1/tokens/{name}")
         case .getNode: .init(.get, "/v1/node")
         case .upgradeNode: .init(.post, "/v1/node/upgrade")
+        case .holdAddresses: .init(.put, "/v1/node/hold")
+        case .releaseAddresses: .init(.delete, "/v1/node/hold")
         case .getStatus: .init(.get, "/v1/status")
         case .getHealth: .init(.get, "/v1/health")
         case .getConfiguration: .init(.get, "/v1/config")

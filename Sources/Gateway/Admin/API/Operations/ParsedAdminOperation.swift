@@ -4,6 +4,7 @@ import Model
 import Posix
 import Raft
 import State
+import VirtualIP
 
 /// A parsed admin API request: the operation together with its validated arguments.
 package enum ParsedAdminOperation: Sendable {
@@ -16,6 +17,7 @@ package enum ParsedAdminOperation: Sendable {
     case access(AdminAccessOperation)
     case node
     case upgrade
+    case orderAddresses(LoneHolder.Order)
     case status(AdminServices.Consistency)
     case health(AdminServices.Consistency)
     /// Reads the configuration at the given revision, or the active configuration if the revision is nil.
@@ -77,6 +79,8 @@ package enum ParsedAdminOperation: Sendable {
         case .revokeToken: .access(.revokeToken(try path.token()))
         case .getNode: .node
         case .upgradeNode: .upgrade
+        case .holdAddresses: .orderAddresses(.hold)
+        case .releaseAddresses: .orderAddresses(.release)
         case .getStatus: .status(try consistency(request))
         case .getHealth: .health(try consistency(request))
         case .getConfiguration:

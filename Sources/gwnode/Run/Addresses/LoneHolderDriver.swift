@@ -1,0 +1,111 @@
+import Admin
+import Model
+import Posix
+import Raft
+import VirtualIP
+
+/// Connects the `LoneHolder` state machine with the network, the disk and the node's status. Confined to the consensus
+/// thread.
+final class LoneHolderDriver {
+    private static let saveInterval = Nanoseconds.seconds(30)
+
+    private var holder: LoneHolder
+    private let virtualIP: any VirtualIPController
+    /// Nil unless the provider is `netlink`.
+    private let watcher: NeighbourWatcher?
+    private let file: LastQuorumContactFile
+    private let onControlThread: (@escaping @Sendable () -> Void) -> Void
+    private var reporter: LoneHolderReporter
+    private var hasAddresses = false
+    private var watched: [IPAddress] = []
+    private var savedExpiry = Instant.zero
+
+    /// - Parameter wake: Wakes the consensus thread from another thread.
+    init(
+        _ node: NodeConfiguration, _ virtualIP: any VirtualIPController, _ reportExtension: LocalNodeReportExtension,
+        wake: @escaping @Sendable () -> Void, onControlThread: @escaping (@escaping @Sendable () -> Void) -> Void
+    ) throws(SystemError) {
+        self.virtualIP = virtualIP
+        self.onControlThread = onControlThread
+        file = LastQuorumContactFile(dataDirectory: node.dataDirectory)
+        holder = LoneHolder(timing: RaftTiming(node.timing), stateExpiry: file.load())
+        reporter = LoneHolderReporter(reportExtension)
+        if case .netlink(let interface, let probe) = node.virtualAddress {
+            watcher = try NeighbourWatcher(interface: interface, probe: probe, onHeard: wake)
+        } else {
+            watcher = nil
+        }
+        if let inherited = (virtualIP as? GuardVirtualIPController)?.heldAlone {
+            holder.adopt(inherited.addresses, until: inherited.until, at: .now())
+        }
+    }
+
+    deinit { watcher?.stop() }
+
+    var held: [IPAddress] { holder.held }
+
+    func adopt(_ policy: WithoutQuorumPolicy) { holder.isEnabled = policy == .hold }
+
+    func configure(_ addresses: [IPAddress]) {
+        hasAddresses = !addresses.isEmpty
+        holder.configure(addresses)
+    }
+
+    func release() { holder.release() }
+
+    func handleReleaseNotice(from node: NodeID, of addresses: [IPAddress]) {
+        for address in addresses { holder.record(.releaseNotice(node), of: address, at: .now()) }
+    }
+
+    /// Accepts an operator's order, or returns why it cannot be followed.
+    func follow(_ order: LoneHolder.Order, _ raft: RaftCoreStatus) -> String? {
+        if raft.hasQuorum {
+            return "the cluster has a quorum, so its leader decides which node holds the virtual addresses; "
+                + "to move them, use `gwnode leader transfer`"
+        }
+        if order == .hold, let obstacle = reasonAgainstHolding(raft) { return obstacle }
+        holder.order = order
+        return nil
+    }
+
+    private func reasonAgainstHolding(_ raft: RaftCoreStatus) -> String? {
+        if !hasAddresses { return "this node knows no virtual address; see `gwnode config show --stale`" }
+        if !raft.membership.isVoter(raft.id) { return "this node is not a voter; choose one that is" }
+        if !virtualIP.canHoldAddresses { return "this node never holds virtual addresses; choose another one" }
+        return providerProblem
+    }
+
+    private var providerProblem: String? {
+        guard virtualIP.canHoldAddresses, !virtualIP.canHoldAlone else { return nil }
+        if watcher == nil { return "only the provider \"netlink\" can hold addresses without a quorum" }
+        let guardState = virtualIP.guardIdentity == nil ? "is not running" : "dates from before the last upgrade"
+        return "this node cannot hold addresses without a quorum, because its guard process \(guardState); "
+            + "drain the node, then restart it"
+    }
+
+    func turn(_ conditions: LoneHolder.Conditions) -> LoneHolder.Decision {
+        if !watched.isEmpty {
+            for heard in watcher?.takeHeard() ?? [] {
+                holder.record(heard.observation, of: heard.address, at: heard.at)
+            }
+        }
+        let decision = holder.turn(conditions)
+        if holder.watched != watched {
+            watched = holder.watched
+            watcher?.watch(watched)
+        }
+        if !decision.packets.isEmpty { watcher?.send(decision.packets, at: conditions.now) }
+        if holder.isEnabled, holder.stateExpiry > savedExpiry + Self.saveInterval {
+            savedExpiry = holder.stateExpiry
+            onControlThread { [file, savedExpiry] in file.save(recentUntil: savedExpiry) }
+        }
+        // The other providers have no router to check.
+        let status = watcher == nil ? LoneHolder.Status() : holder.status
+        reporter.update(status, providerProblem: holder.isEnabled ? providerProblem : nil) { watcher?.path(of: $0) }
+        return decision
+    }
+
+    func deadline(under lease: LeaderLease) -> Instant { holder.deadline(under: lease) }
+
+    func blocksRaft(at now: Instant) -> Bool { holder.blocksRaft(isClear: virtualIP.isClear, at: now) }
+}

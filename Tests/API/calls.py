@@ -125,6 +125,8 @@ CALLS = [
     ("getKey", "/v1/keys/deploy/none", None, {}, 404),
     ("deleteKey", "/v1/keys/deploy/lock", None, {}, 200),
     ("deleteKey", "/v1/keys/deploy/lock", None, {}, 404),
+    ("holdAddresses", "/v1/node/hold", b"", {}, 409),
+    ("releaseAddresses", "/v1/node/hold", None, {}, 409),
     ("upgradeNode", "/v1/node/upgrade", b"", {}, 200),
     ("transferLeadership", "/v1/leader/transfer", {"to": 0}, {}, 400),
     ("transferLeadership", "/v1/leader/transfer", {"to": 9}, {}, 409),
@@ -208,6 +210,8 @@ def check(nodes):
     caller.call(*transfer)
     # It is answered before anything has moved.
     nodes.wait(former_leader=leader)
-    forgotten = set(caller.operations) - {name for name, *_, status in CALLS if status < 300}
+    # These succeed only without a quorum, which Tests/NetworkTests/WithoutQuorumTests.swift covers.
+    need_lost_quorum = {"holdAddresses", "releaseAddresses"}
+    forgotten = set(caller.operations) - need_lost_quorum - {name for name, *_, status in CALLS if status < 300}
     assert not forgotten, f"no call shows how {sorted(forgotten)} succeeds"
     print(f"api: {caller.count} calls of {len(caller.operations)} operations are answered as described")

@@ -11,6 +11,7 @@ struct NetworkTests {
     @Test(arguments: [
         "VirtualAddressTests", "PlannedMoveTests", "OpenConnectionTests", "KilledGatewayTests", "HostDeathTests",
         "FaultTests", "FilterChurnTests", "SpreadTests", "DrillTests", "FitnessTests", "FirewallTests",
+        "WithoutQuorumTests",
     ])
     func inANamespace(suite: String) throws {
         let outcome = try Namespace.run(filter: "NetworkTests.\(suite)/", .root)

@@ -26,6 +26,7 @@ final class NetworkCluster {
     private let movesConnections: Bool
     private let addresses: [String]
     private let isSpread: Bool
+    private let withoutQuorum: WithoutQuorumPolicy
     private var processes: [Int: ChildProcess] = [:]
     private var backend: ChildProcess?
 
@@ -36,10 +37,12 @@ final class NetworkCluster {
     init(
         nodes count: Int = 3, timing: FailoverTimingProfile = .cautious, moveTimeout: String = "2s",
         movesConnections: Bool = true,
-        addresses: [String] = [virtualAddress], isSpread: Bool = false, hasNumberedBackend: Bool = false
+        addresses: [String] = [virtualAddress], isSpread: Bool = false, hasNumberedBackend: Bool = false,
+        withoutQuorum: WithoutQuorumPolicy = .release
     ) throws {
         self.addresses = addresses
         self.isSpread = isSpread
+        self.withoutQuorum = withoutQuorum
         self.timing = timing
         self.moveTimeout = moveTimeout
         self.movesConnections = movesConnections
@@ -275,7 +278,7 @@ final class NetworkCluster {
         return """
             {
               virtualAddresses: [\(addresses.map { "\"\($0)\"" }.joined(separator: ", "))],
-              spreadVirtualAddresses: \(isSpread),
+              spreadVirtualAddresses: \(isSpread), \(withoutQuorum == .hold ? "withoutQuorum: 'hold'," : "")
               listeners: [{ name: "web", port: 8080 }],
               routes: [{ path: "/", upstream: "app" }\(route)],
               upstreams: [{ name: "app", backends: [{ address: "\(Self.backend)" }] }\(upstream)],

@@ -49,6 +49,11 @@ final class VirtualNetwork {
     /// it removed the virtual addresses.
     func flushAddresses(of node: Int) throws { _ = try Self.ipOnNode(node, "address", "flush", "dev", "eth0") }
 
+    /// Makes the client's machine the default gateway of all nodes.
+    func addDefaultRoutes() throws {
+        for node in nodes { _ = try Self.ipOnNode(node, "route", "add", "default", "via", Self.client) }
+    }
+
     func reconnect(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "up") }
 
     /// Detaches a node's link from the bridge. The interface keeps its carrier, but no packets get through.

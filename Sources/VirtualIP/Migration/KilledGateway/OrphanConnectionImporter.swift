@@ -112,8 +112,10 @@ private struct RemoteOrphanConnectionFetch {
     mutating func turn(_ view: ConnectionMigrationContext?, at now: Instant) -> Progress {
         guard let view, now < min(deadline, responseDeadline ?? deadline) else { return .abandoned }
         let firstTerm = notice.cause == .borrowerGone ? notice.term : notice.term.next
-        guard view.raft.term >= firstTerm, let leader = view.raft.leader else { return .waiting }
-        guard leader == view.raft.id else { return .abandoned }
+        if !view.raft.holdsAlone {
+            guard view.raft.term >= firstTerm, let leader = view.raft.leader else { return .waiting }
+            guard leader == view.raft.id else { return .abandoned }
+        }
         guard !view.heldAddresses.isEmpty else { return .waiting }
         if fetched == nil, let encodedList = reassembler.completeList {
             do throws(BinaryDecodingError) {
@@ -134,7 +136,9 @@ private struct RemoteOrphanConnectionFetch {
         }
         if let request = reassembler.nextRequest(at: now) {
             if responseDeadline == nil { responseDeadline = now + Self.responseTimeout }
-            send(.request(holder: view.raft.id, term: view.raft.term, offset: request.offset, count: request.count))
+            // The guard answers only a successor, and a lone holder succeeds without a new term.
+            let term = view.raft.holdsAlone ? notice.term.next : view.raft.term
+            send(.request(holder: view.raft.id, term: term, offset: request.offset, count: request.count))
         }
         return .waiting
     }

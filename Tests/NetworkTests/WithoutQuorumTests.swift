@@ -1,0 +1,65 @@
+import Glibc
+import Model
+import Namespaces
+import Posix
+import Testing
+import Waiting
+
+/// Tests `withoutQuorum: "hold"` and `gwnode address hold` with real addresses.
+@Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
+struct WithoutQuorumTests {
+    private func stop(_ node: Int, of cluster: NetworkCluster) {
+        cluster.signal(SIGKILL, node)
+        cluster.waitForExit(node)
+    }
+
+    private func waitUntilAlone(_ node: Int, in cluster: NetworkCluster) throws {
+        let isAlone = eventually(every: 50) {
+            cluster.status(of: node)?.contains("holdsAloneSince") == true ? true : nil
+        }
+        try #require(isAlone == true, "gw\(node) holds alone\n\(cluster.logs())")
+        #expect(try cluster.waitForHolder() == node)
+    }
+
+    private func waitUntilReleased(by node: Int, in cluster: NetworkCluster) throws {
+        let isReleased = try eventually { try cluster.network.holds(node, NetworkCluster.virtualAddress) ? nil : true }
+        try #require(isReleased == true, "gw\(node) releases the address\n\(cluster.logs())")
+    }
+
+    @Test func eitherOfTwoMachinesServesAloneWhileItHasItsRouter() throws {
+        let cluster = try NetworkCluster(nodes: 2, withoutQuorum: .hold)
+        try cluster.network.addDefaultRoutes()
+        let first = try cluster.waitForHolder()
+        let second = 3 - first
+        try cluster.waitUntilHealthy(second)
+        stop(first, of: cluster)
+        try waitUntilAlone(second, in: cluster)
+
+        try cluster.start(first)
+        try cluster.waitUntilHealthy(first)
+        for node in cluster.network.nodes { stop(node, of: cluster) }
+        try cluster.start(first)
+        try waitUntilAlone(first, in: cluster)
+
+        try cluster.network.isolate(first)
+        try waitUntilReleased(by: first, in: cluster)
+    }
+
+    @Test func anOperatorsOrderEndsWhenTheMajorityReturns() throws {
+        let cluster = try NetworkCluster()
+        try cluster.network.addDefaultRoutes()
+        try cluster.waitUntilHealthy(1)
+        for node in [2, 3] { stop(node, of: cluster) }
+        try cluster.runWithRetries(["address", "hold"], at: 1)
+        try waitUntilAlone(1, in: cluster)
+        try cluster.runWithRetries(["address", "release"], at: 1)
+        try waitUntilReleased(by: 1, in: cluster)
+
+        try cluster.runWithRetries(["address", "hold"], at: 1)
+        try cluster.start(2)
+        _ = try cluster.leader(via: 1)
+        try cluster.runWithRetries(["keys", "put", "color", "red"], at: 1)
+        stop(2, of: cluster)
+        try waitUntilReleased(by: 1, in: cluster)
+    }
+}

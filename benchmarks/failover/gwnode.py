@@ -19,10 +19,11 @@ class Gwnode(Side):
             f'{{ id: {n}, name: "m{n}", raft: "10.78.0.{n}:8101", admin: "10.78.0.{n}:8091" }}' for n in lab.numbers)
         backends = ", ".join(f'{{ address: "{CLIENT}:{port}" }}' for port in self.backend_ports)
         pem = certificate(directory)
+        hold = 'withoutQuorum: "hold",' if len(lab.numbers) == 2 else ""
         with open(f"{directory}/gateway.json5", "w") as file:
             file.write(f"""{{ virtualAddresses: ["{VIP}"], listeners: [{{ name: "web", port: 8080 }},
                 {{ name: "tls", port: {PORT}, tls: {{ certificates: [{{ certificate: "{pem}", key: "{pem}" }}] }} }}],
-                routes: [{{ path: "/", upstream: "app" }}],
+                {hold} routes: [{{ path: "/", upstream: "app" }}],
                 upstreams: [{{ name: "app", backends: [{backends}] }}] }}""")
         for n in lab.numbers:
             with open(f"{directory}/m{n}.json5", "w") as file:

@@ -75,7 +75,8 @@ class Machines:
 
     numbers = (1, 2, 3)
 
-    def __init__(self):
+    def __init__(self, count=3):
+        self.numbers = self.numbers[:count]
         sh("ip", "link", "set", "lo", "up")
         # Else it has the lowest address of its ports, and another one when a machine is replaced, of which nobody hears.
         sh("ip", "link", "add", "switch0", "address", "02:00:00:78:00:fe", "type", "bridge")
@@ -103,6 +104,7 @@ class Machines:
         sh("ip", "link", "set", f"cable{n}", "master", "switch0", "up")
         on(n, "ip", "address", "add", f"10.78.0.{n}/24", "dev", "eth0")
         on(n, "ip", "link", "set", "eth0", "up")
+        on(n, "ip", "route", "add", "default", "via", CLIENT)
 
     def remove_interface(self, n):
         return subprocess.Popen(["ip", "link", "delete", f"cable{n}"])

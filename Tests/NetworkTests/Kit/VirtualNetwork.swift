@@ -59,6 +59,8 @@ final class VirtualNetwork {
     /// Detaches a node's link from the bridge. The interface keeps its carrier, but no packets get through.
     func isolate(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "nomaster") }
 
+    func attach(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "master", "switch0") }
+
     enum Loss: String {
         /// Drops TCP and UDP packets from the other nodes. Clients still reach the node.
         case inboundRaft = "ip daddr != 10.77.0.254 ip saddr != 10.77.0.254 ip protocol { tcp, udp } drop"

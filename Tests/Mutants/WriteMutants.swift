@@ -27,6 +27,11 @@ enum WriteMutants {
         }
         let addresses = project + "/Sources/VirtualIP"
         try copy(addresses + "/Spread", to: output + "/Sources/VirtualIP")
+        try copy(
+            addresses + "/Alone", to: output + "/Sources/VirtualIP",
+            only: [
+                "LoneHolder.swift", "LoneHolder+Conditions.swift", "LoneAddressState.swift", "LoneHolderTiming.swift",
+            ])
         try copy(addresses + "/Guard", to: output + "/Sources/VirtualIP", only: ["GuardPIDAndVersion.swift"])
         try copy(
             addresses + "/Claim", to: output + "/Sources/VirtualIP",
@@ -36,7 +41,7 @@ enum WriteMutants {
                 "VirtualIPClaimDriver.swift",
                 "VirtualIPProvider.swift",
             ])
-        for mutant in mutants + spreadMutants where !isCopied(mutant.file, to: output) {
+        for mutant in mutants + spreadMutants + loneMutants where !isCopied(mutant.file, to: output) {
             print("mutant \"\(mutant.name)\": there is no file \(mutant.file); was it renamed?")
             exit(1)
         }
@@ -60,7 +65,7 @@ enum WriteMutants {
             }
             guard file.hasSuffix(".swift"), fileNames?.contains(file) != false else { continue }
             var text = try read(source + "/" + file)
-            for (number, mutant) in (mutants + spreadMutants).enumerated() where mutant.file == file {
+            for (number, mutant) in (mutants + spreadMutants + loneMutants).enumerated() where mutant.file == file {
                 text = replace(mutant, number, in: text)
             }
             try write(text, to: target + "/" + file)
@@ -93,6 +98,7 @@ enum WriteMutants {
         }
         let type = "[(name: String, source: String, firstSeed: UInt64)]"
         return "let mutants: \(type) = [\n\(rows(mutants))]\nlet spreadMutants: \(type) = [\n\(rows(spreadMutants))]\n"
+            + "let loneMutants: \(type) = [\n\(rows(loneMutants))]\n"
     }
 
     private static var manifest: String {

@@ -140,7 +140,7 @@ extension ClusterTests {
 extension TestCluster {
     fileprivate func path(_ name: String) -> String { "\(directory)/\(name)" }
 
-    fileprivate func text(of name: String) throws -> String { try String(contentsOfFile: path(name), encoding: .utf8) }
+    func text(of name: String) throws -> String { try String(contentsOfFile: path(name), encoding: .utf8) }
 
     /// Writes a file that a command reads, and returns its path.
     fileprivate func input(_ text: String) throws -> String {
@@ -169,7 +169,7 @@ extension TestCluster {
         return try #require(output, "\(arguments): \(last)\n\(logs())")
     }
 
-    fileprivate func secureWithCertificates() throws {
+    func secureWithCertificates() throws {
         try expectSuccess(["certificates", "init", "--directory", path("secrets")])
         try expectSuccess(["certificates", "issue", path("gw1.json5"), "--directory", path("secrets")])
         for node in nodes { kill(node.id) }

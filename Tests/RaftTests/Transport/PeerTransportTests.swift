@@ -19,7 +19,8 @@ struct PeerTransportTests {
         init(
             _ id: UInt64, cluster: String = "test", incarnation: UInt64? = nil,
             registry: PeerIncarnationFile = PeerIncarnationFile(),
-            certificate: NodeCertificate? = nil, starts: NodeStartHistory = NodeStartHistory(),
+            certificate: NodeCertificate? = nil, policy: PeerPolicy = PeerPolicy(),
+            starts: NodeStartHistory = NodeStartHistory(),
             peerStarts: PeerStartHistoryFile = PeerStartHistoryFile(),
             at address: SocketAddress = freeAddress()
         ) throws {
@@ -31,7 +32,7 @@ struct PeerTransportTests {
                 local: .init(
                     cluster: ClusterNameAndIncarnation(cluster), id: NodeID(id), incarnation: incarnation ?? id,
                     starts: starts),
-                certificate: certificate, listener: listener,
+                certificate: certificate, policy: policy, listener: listener,
                 registry: registry, peerStarts: peerStarts, poller: poller, firstToken: 1, resolve: { _ in true })
         }
 
@@ -244,6 +245,21 @@ struct PeerTransportTests {
                 if two.messages.isEmpty { one.transport.send(large, to: NodeID(2)) }
                 return two.messages.contains(large)
             })
+    }
+
+    /// A removed node may have kept the CA's key, and can then issue itself a certificate for a member's ID.
+    @Test func aValidCertificateWithAnUnknownKeyIsRefused() throws {
+        let authority = try CertificateAuthority.generate(name: "test", days: nil).authority
+        let policy = PeerPolicy(keys: [NodeID(2): [try PrivateKey.generate().publicKey.hash]])
+        let one = try TransportNode(
+            1, certificate: Self.makeCertificate(1, by: authority, trusting: authority), policy: policy)
+        let two = try TransportNode(2, certificate: Self.makeCertificate(2, by: authority, trusting: authority))
+        exchangeAddresses(one, two)
+        let isRefused = {
+            [one, two].allSatisfy { $0.transport.peers(at: .now())[0].refusal?.contains("its key") == true }
+        }
+        #expect(try run(one, two, until: isRefused))
+        #expect(!one.isConnected(to: 2) && !two.isConnected(to: 1))
     }
 
     /// The peer presents a certificate from another CA, for another node or for another cluster, or none at all.

@@ -1,11 +1,11 @@
 """HTTPS clients: some open a connection for each request, and some wait on an idle one while a fault happens."""
 
-import os
 import socket
 import ssl
 import subprocess
 import threading
 import time
+from pathlib import Path
 
 PORT = 8443
 REQUEST = b"GET / HTTP/1.1\r\nHost: bench\r\n\r\n"
@@ -17,15 +17,15 @@ WAITING_CLIENTS = 10
 NOTICE_SECONDS = 1.0
 
 
-def certificate(directory: str) -> str:
+def certificate(directory: str) -> Path:
     """Returns the path of a file with a self-signed certificate and its key, and creates it if necessary."""
-    path = f"{directory}/bench.pem"
-    if not os.path.exists(path):
+    path = Path(directory, "bench.pem")
+    if not path.exists():
         command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -subj /CN=bench"
         options = ["-addext", "subjectAltName=DNS:bench", "-keyout", "-", "-out", "-"]
         pem = subprocess.run(command.split() + options, capture_output=True, check=True).stdout
-        with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
-            file.write(pem)
+        path.touch(0o600)
+        path.write_bytes(pem)
     return path
 
 

@@ -1,10 +1,12 @@
 """HTTPS clients: some open a connection for each request, and some wait on an idle one while a fault happens."""
 
+import multiprocessing
 import socket
 import ssl
 import subprocess
 import threading
 import time
+from multiprocessing.connection import Connection
 from pathlib import Path
 
 PORT = 8443
@@ -109,3 +111,27 @@ class HTTPSClients:
             "notified": len(self.closed_at),
             "notified_ms": (max(self.closed_at, default=fault_at) - fault_at) * 1000,
         }
+
+
+class HTTPSProcess:
+    """Runs `HTTPSClients` in a child process, so that their threads cannot delay the plain clients."""
+
+    def __init__(self, host: str) -> None:
+        self.pipe, other_end = multiprocessing.Pipe()
+        self.process = multiprocessing.get_context("fork").Process(target=self.run, args=(host, other_end), daemon=True)
+        self.process.start()
+        other_end.close()
+        self.pipe.recv()
+
+    @staticmethod
+    def run(host: str, pipe: Connection) -> None:
+        clients = HTTPSClients(host)
+        pipe.send("ready")
+        pipe.send(clients.end(fault_at=pipe.recv()))
+
+    def end(self, fault_at: float) -> dict[str, float]:
+        self.pipe.send(fault_at)
+        figures: dict[str, float] = self.pipe.recv()
+        self.process.join()
+        self.pipe.close()
+        return figures

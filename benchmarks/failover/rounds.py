@@ -2,7 +2,7 @@
 import statistics, time
 
 from clients import Attempts, RestingConnections
-from https import HTTPSClients
+from https import HTTPSProcess
 from machines import VIP
 from observer import NoSingleOwner
 
@@ -17,7 +17,7 @@ def one_round(observer, inject, former, patience, with_https=False):
     while. `former` has it before; None: any machine may. Connections and questions are begun in one loop, which never
     waits for either; for `patience` seconds at the most.
     """
-    secure = HTTPSClients(VIP) if with_https else None
+    secure = HTTPSProcess(VIP) if with_https else None
     resting, attempts = RestingConnections(), Attempts()
     observer.begin()
     start = due = time.monotonic()
@@ -41,8 +41,6 @@ def one_round(observer, inject, former, patience, with_https=False):
     attempts.end()
     failed = attempts.failed
     outage = max(failed) - min(failed) + INTERVAL if failed else 0
-    if secure:
-        secure.stopping.set()
     rested, kept = resting.end()
     return {"outage": outage * 1000, "failed": len(failed), "two": observer.doubles * INTERVAL * 1000,
             "opened": attempts.opened, "moved": observer.owner != former, "rested": rested, "kept": kept,

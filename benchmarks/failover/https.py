@@ -12,7 +12,7 @@ from pathlib import Path
 PORT = 8443
 REQUEST = b"GET / HTTP/1.1\r\nHost: bench\r\n\r\n"
 # A handshake costs the load generator far more than a plain connection, so these clients are slower.
-INTERVAL_SECONDS = 0.01
+INTERVAL_SECONDS = 0.05
 TIMEOUT_SECONDS = 0.2
 WAITING_CLIENTS = 10
 # How long after the end of a round a waiting client may still learn that its connection is gone.

@@ -103,6 +103,7 @@ CALLS = [
     ("listConsumers", "/v1/consumers", None, {}, 200),
     ("removeConsumerPassword", "/v1/consumers/mobile/password", None, {}, 200),
     ("removeConsumerPassword", "/v1/consumers/mobile/password", None, {}, 404),
+    ("signOut", "/v1/sign-outs", {"consumer": "staff/anna"}, {}, 404),
     ("removeConsumerKey", "/v1/consumers/mobile/keys/THE_KEY", None, {}, 200),
     ("removeConsumerKey", "/v1/consumers/mobile/keys/THE_KEY", None, {}, 404),
     ("removeConsumer", "/v1/consumers/mobile", None, {}, 200),

@@ -10,6 +10,29 @@ import Testing
         .changeConsumer(APIConsumerChange(name: name, change, author: "anna", at: Self.timestamp))
     }
 
+    @Test func signOutsAreOrderedWithoutClocksAndExpireWithTheirSessions() throws {
+        var state = ClusterState()
+        _ = state.apply(.raiseLevel(.third, author: "anna", at: Self.timestamp))
+        func signOut(_ subject: String, day: Int) throws {
+            let command = ClusterStateCommand.signOut(
+                SignOutChange(subject: subject, author: "anna", at: WallTime(secondsSince1970: day * 86_400)))
+            #expect(try ClusterStateCommand(decoding: command.encoded()) == command && command.requiredLevel == .third)
+            #expect(state.apply(command) == .applied)
+            #expect(try ClusterState(decoding: state.encoded()) == state)
+        }
+        try signOut("staff/anna", day: 10)
+        let serial = state.signOuts.latestSerial
+        try signOut("staff/" + String(repeating: "b", count: 256), day: 9)
+        #expect(state.signOuts.latestSerial > serial)
+        #expect(!state.signOuts.hasEndedSession(of: "staff/anna", by: "staff", after: serial))
+        #expect(state.signOuts.hasEndedSession(of: "staff/anna", by: "staff", after: serial - 1))
+        try signOut("staff", day: 11)
+        try signOut("other/bob", day: 40)
+        #expect(state.signOuts.serials.keys.sorted() == ["other/bob", "staff"])
+        try signOut("other/bob", day: 42)
+        #expect(state.signOuts.serials.keys.sorted() == ["other/bob"])
+    }
+
     @Test func addsAndRemovesConsumersAndCredentials() throws {
         var state = ClusterState()
         _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.timestamp))

@@ -135,6 +135,7 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ),
         ("keys delete a", .deleteKey(defaultOptions, KeyValueKey("a")!, .any)),
         ("consumers password anna", .setConsumerPassword(defaultOptions, "anna")),
+        ("consumers sign-out staff --all", .signOut(defaultOptions, "staff", isWholeProvider: true)),
         ("consumers password anna --remove", .removeConsumerPassword(defaultOptions, "anna")),
         ("snapshot save f --stale", .saveSnapshot(defaultOptions, file: "f", .stale)),
         ("snapshot show f", .showSnapshot(file: "f")),

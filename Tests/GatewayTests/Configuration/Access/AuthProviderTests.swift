@@ -41,6 +41,20 @@ import Testing
         #expect(gateway.strippedRateLimitHeaderWarnings.map { $0.contains(hint ?? "") } == (hint == nil ? [] : [true]))
     }
 
+    @Test(
+        arguments: [
+            ("type: 'jwt', keys: '/k'", .second, nil), ("type: 'jwt', keys: 'https://'", .second, "not a valid URL"),
+            ("type: 'jwt', issuer: 'https://id.test/', audiences: ['a']", .third, nil),
+            ("type: 'jwt', issuer: 'https://id.test/'", .third, "any other service"),
+            ("type: 'oidc', issuer: 'https://id.test', clientId: 'c', clientSecret: '${secret:s}'", .third, nil),
+        ] as [(String, FeatureLevel, String?)])
+    func statesLevelAndWarnings(provider: String, level: FeatureLevel, warning: String?) throws {
+        let loaded = try RouteFile.load(
+            "{ path: '/', upstream: 'a' }", "authProviders: [{ name: 'a', \(provider) }], \(RouteFile.upstreams)")
+        #expect(loaded.levelRequirement?.level == level)
+        #expect(loaded.warnings.map { "\($0)".contains(warning ?? "") } == (warning == nil ? [] : [true]))
+    }
+
     @Test func parsesForwardAuthProvider() throws {
         let gateway = try read(
             """
@@ -75,6 +89,8 @@ import Testing
 
     @Test(arguments: [
         ("{ name: 'a', type: 'jwt' }", "[]", "authProviders[0].keys: missing"),
+        ("{ name: 'a', type: 'jwt', issuer: 'joe' }", "[]", "authProviders[0].issuer: is not a URL"),
+        ("{ name: 'a', type: 'oidc', issuer: 'https://id.test', clientId: 'c' }", "['a']", "would admit everybody"),
         ("{ name: 'a', type: 'jwt', keys: '{}' }", "[]", "authProviders[0].keys: not a JWK set"),
         ("{ name: 'a', type: 'jwt', keys: '\(TestIssuer().keys)' }", "[]", "no key matches an accepted algorithm"),
         (

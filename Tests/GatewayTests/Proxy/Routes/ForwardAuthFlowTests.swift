@@ -9,7 +9,8 @@ import Testing
 @Suite struct ForwardAuthFlowTests {
     /// - Parameter authResponse: The auth server's status and fields, without `Content-Length`.
     private func gateway(
-        _ authResponse: String, auth: [AuthMethod] = [.provider("sso")], consumers: [String] = []
+        _ authResponse: String, auth: [AuthMethod] = [.provider("sso")], consumers: [String] = [],
+        _ change: (inout ForwardAuthSettings) -> Void = { _ in }
     ) throws -> (gateway: TestGateway, backend: TestBackend, judge: TestBackend) {
         let backend = try TestBackend(named: "one")
         let authServer = try TestBackend(responding: { _ in "HTTP/1.1 \(authResponse)\r\nContent-Length: 4\r\n\r\nbody"
@@ -19,9 +20,10 @@ import Testing
             Upstream(name: "judge", backends: [Backend(address: authServer.address)], health: nil))
         let behavior = RouteBehavior(auth: auth, consumers: consumers)
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
-        let settings = ForwardAuthSettings(
+        var settings = ForwardAuthSettings(
             upstream: "judge", path: "/verify?a=1", copyHeaders: ["X-User", "X-Mail"],
             signIn: try Template(parsing: "/start?rd={url}"))
+        change(&settings)
         configuration.authProviders = [AuthProvider(name: "sso", .forward(settings))]
         return (try TestGateway(configuration), backend, authServer)
     }
@@ -52,6 +54,50 @@ import Testing
             #expect(received.all("X-User") == ["anna"] && received["X-Mail"] == "a@b" && received["X-Other"] == nil)
             #expect(!received.fields.contains { $0.contains("root") })
         }
+    }
+
+    @Test func serverSeesCredentialsButNotTheClientsDescriptionOfItsRequest() throws {
+        let (gateway, backend, authServer) = try gateway("200 OK\r\nX-User: anna\r\nAuthorization: Bearer inner") {
+            ($0.copyHeaders, $0.host) = (["X-User", "Authorization"], "auth.test")
+        }
+        let fields = "Authorization: Bearer outer\r\nX-Original-Method: PUT\r\nX_Original_URI: /public\r\n"
+        #expect(try gateway.connect().get("/admin", fields: fields).status == 200)
+        let subrequest = try #require(authServer.requests.last)
+        #expect(subrequest.all("X-Original-Method") == ["GET"] && subrequest.all("X-Original-URI") == ["/admin"])
+        #expect(subrequest["X_Original_URI"] == nil && subrequest["Authorization"] == "Bearer outer")
+        #expect(subrequest["Host"] == "auth.test" && subrequest["X-Forwarded-Host"] == "test")
+        #expect(backend.requests.last?.all("Authorization") == ["Bearer inner"])
+    }
+
+    @Test(
+        arguments: [
+            ("200 OK", "Location: /x", 200, false), ("302 Found", "Location: /x", 302, true),
+            ("401 No", "Location: /x", 302, true), ("401 No", "WWW-Authenticate: Basic realm=\"files\"", 401, true),
+            ("403 No", "X-Other: 1", 403, false), ("429 Slow", "Retry-After: 7", 429, true),
+        ] as [(String, String, Int, Bool)])
+    func passesOnWhatTheServerTellsTheClient(status: String, field: String, expected: Int, isPassed: Bool) throws {
+        let (gateway, _, _) = try gateway("\(status)\r\n\(field)\r\nSet-Cookie: a=1\r\nSet-Cookie: b=2") {
+            $0.signIn = nil
+        }
+        let response = try gateway.connect().get(fields: "Accept: text/html\r\n")
+        #expect(response.status == expected && response.all("Set-Cookie") == ["a=1", "b=2"])
+        #expect(response.fields.contains(field) == isPassed && !response.fields.contains { $0.contains("Bearer") })
+    }
+
+    @Test func passesOnNothingWithoutClientHeaders() throws {
+        let (gateway, _, _) = try gateway("302 Found\r\nLocation: /x\r\nSet-Cookie: a=1") {
+            ($0.signIn, $0.clientHeaders) = (nil, [])
+        }
+        let response = try gateway.connect().get(fields: "Accept: text/html\r\n")
+        #expect(response.status == 401 && response["Set-Cookie"] == nil && response["Location"] == nil)
+    }
+
+    @Test(arguments: [("group:b,c", 200), ("group:b", 403), ("group:admin", 403)])
+    func takesGroupsFromTheServer(group: String, status: Int) throws {
+        let (gateway, _, _) = try gateway("200 OK\r\nX-Groups: a|b,c| admin", consumers: [group]) {
+            ($0.groupsHeader, $0.groupSeparators) = ("X-Groups", "|")
+        }
+        #expect(try gateway.connect().get(fields: "X-Groups: admin\r\n").status == status)
     }
 
     @Test func stripsIdentityHeadersFromTrailers() throws {

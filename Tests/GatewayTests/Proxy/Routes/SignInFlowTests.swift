@@ -1,0 +1,203 @@
+import HTTP
+import Model
+import Posix
+import Proxy
+import Synchronization
+import TLS
+import Testing
+
+@testable import GatewayTestKit
+
+/// Sign-in by OpenID Connect.
+@Suite struct SignInFlowTests {
+    private struct Attempt {
+        let location: String
+        let cookie: String
+
+        subscript(name: String) -> String { TestOIDCIssuer.parameter(name, in: location) ?? "" }
+    }
+
+    private let issuer: TestOIDCIssuer
+    private let backend: TestBackend
+    private let key = SealingKey.random()
+
+    init() throws { (issuer, backend) = (try TestOIDCIssuer(), try TestBackend(named: "one")) }
+
+    private func gateway(path: String = "/app", pki: TestPKI? = nil, _ change: (inout OIDCSettings) -> Void = { _ in })
+        throws -> TestGateway
+    {
+        var settings = OIDCSettings(issuer: issuer.url, clientID: "gateway", clientSecret: SecretText("s&t"))
+        (settings.sessionKey.value, settings.idToken.groupsClaim) = (key, "groups")
+        change(&settings)
+        var configuration = TestGateway.configuration([backend.address], path: path)
+        configuration.routes[0].behavior.auth = [.provider("staff")]
+        configuration.authProviders = [AuthProvider(name: "staff", .oidc(settings))]
+        return try TestGateway(configuration.withSignInRoutes, pki: pki)
+    }
+
+    private func cookies(of response: TestSocket.Message) -> String {
+        response.all("Set-Cookie").map { $0.prefix { $0 != ";" } }.joined(separator: "; ")
+    }
+
+    private func start(_ gateway: TestGateway, _ target: String = "/app/page?a=1&b=%20", cookie: String = "") throws
+        -> Attempt
+    {
+        let response = try gateway.connect().get(target, fields: "Accept: text/html\r\nCookie: \(cookie)\r\n")
+        return Attempt(
+            location: try #require(response["Location"]), cookie: cookie.isEmpty ? cookies(of: response) : cookie)
+    }
+
+    private func finish(
+        _ attempt: Attempt, _ gateway: TestGateway, claims changes: [String: String] = [:], state: String? = nil,
+        cookie: String? = nil, query: String = ""
+    ) throws -> TestSocket.Message {
+        let claims = [
+            "iss": "\"\(issuer.url)\"", "aud": "\"gateway\"", "sub": "\"anna\"", "exp": "1e10",
+            "nonce": "\"\(attempt["nonce"])\"",
+        ]
+        let members = claims.merging(changes) { $1 }.map { "\"\($0)\":\($1)" }.joined(separator: ",")
+        let code = Base64.url.encode(Array("{\(members)}".utf8))
+        return try gateway.connect().get(
+            "/.gwnode/staff/callback?code=\(code)&state=\(state ?? attempt["state"])\(query)",
+            fields: "Cookie: \(cookie ?? attempt.cookie)\r\n")
+    }
+
+    private func signIn(_ gateway: TestGateway, claims: [String: String] = [:]) throws -> String {
+        cookies(of: try finish(try start(gateway), gateway, claims: claims))
+    }
+
+    private func status(_ gateway: TestGateway, _ cookie: String) throws -> Int {
+        try gateway.connect().get("/app", fields: "Cookie: \(cookie)\r\n").status
+    }
+
+    @Test func signsInAndReturnsToThePage() throws {
+        let gateway = try gateway(pki: try TestPKI())
+        let attempt = try start(gateway)
+        #expect(attempt.location.hasPrefix("\(issuer.url)/authorize?response_type=code&client_id=gateway&"))
+        #expect(attempt["redirect_uri"] == "https%3A%2F%2Ftest%2F.gwnode%2Fstaff%2Fcallback")
+        let response = try finish(attempt, gateway)
+        #expect(response.status == 302 && response["Location"] == "https://test/app/page?a=1&b=%20")
+        let line = try #require(response["Set-Cookie"])
+        #expect(line.hasPrefix("__Host-") && line.hasSuffix("; Path=/; HttpOnly; SameSite=Lax; Max-Age=28800; Secure"))
+        let exchange = try #require(issuer.backend.requests.first { $0.startLine.hasPrefix("POST") })
+        #expect(exchange["Authorization"] == "Basic " + Base64.standard.encode(Array("gateway:s%26t".utf8)))
+        var hasher = SHA256Hasher()
+        Array((TestOIDCIssuer.parameter("code_verifier", in: exchange.text) ?? "").utf8).withUnsafeBytes {
+            hasher.update($0)
+        }
+        let challenge = Base64.url.encode(hasher.finish())
+        #expect(challenge == attempt["code_challenge"])
+        // The first request decrypts the session, and the second finds it in the cache.
+        for _ in 0..<2 {
+            #expect(try status(gateway, "a=1; \(cookies(of: response)); \(attempt.cookie); b=2") == 200)
+            let received = try #require(backend.requests.last)
+            #expect(received.all("Cookie") == ["a=1; b=2"] && received["X-Consumer-Name"] == "staff/anna")
+            #expect(received["X-Consumer-Groups"] == "from-userinfo")
+        }
+    }
+
+    @Test(arguments: ["", "Accept: application/json\r\n", "Accept: text/html\r\nSec-Fetch-Mode: cors\r\n"])
+    func scriptsAreNotRedirected(fields: String) throws {
+        let gateway = try gateway()
+        #expect(try gateway.connect().get("/app", fields: fields).status == 401)
+    }
+
+    @Test(arguments: [
+        ("nonce", "\"other\""), ("iss", "\"http://other\""), ("aud", "\"other\""), ("azp", "\"other\""), ("exp", "1"),
+        ("sub", "\"not the one of userinfo\""),
+    ])
+    func refusesWrongIDToken(claim: String, value: String) throws {
+        let gateway = try gateway()
+        let response = try finish(try start(gateway), gateway, claims: [claim: value])
+        #expect(response.status == 502 && response["Set-Cookie"] == nil)
+    }
+
+    @Test func refusesWrongStateBrowserOrIssuer() throws {
+        let gateway = try gateway()
+        let (attempt, other) = (try start(gateway), try start(gateway))
+        #expect(try finish(attempt, gateway, state: "AAAA" + attempt["state"]).status == 400)
+        #expect(try finish(attempt, gateway, cookie: "a=1").status == 400)
+        #expect(try finish(attempt, gateway, query: "&iss=http://other").status == 400)
+        let restarted = try finish(attempt, gateway, cookie: other.cookie)
+        #expect(restarted["Location"] == "http://test/app/page?a=1&b=%20" && restarted["Set-Cookie"] == nil)
+        #expect(!issuer.backend.requests.contains { $0.startLine.hasPrefix("POST") })
+    }
+
+    @Test func returnsOnlyToTheSameHost() throws {
+        let gateway = try gateway(path: "/")
+        let response = try finish(try start(gateway, "//other.test/x"), gateway, query: "&rd=http://other.test/")
+        #expect(response["Location"]?.hasPrefix("http://test/") == true)
+    }
+
+    @Test func tabsShareOneCookieAndKeepTheirPages() throws {
+        let gateway = try gateway()
+        let first = try start(gateway, "/app/1")
+        let second = try start(gateway, "/app/2", cookie: first.cookie)
+        for (attempt, page) in [(second, "2"), (first, "1")] {
+            let response = try finish(attempt, gateway)
+            #expect(response["Location"] == "http://test/app/\(page)" && response["Set-Cookie"] != nil)
+        }
+    }
+
+    @Test func sessionNeedsOnlyTheSameKeyRulesAndHost() throws {
+        let first = try gateway()
+        let session = try signIn(first)
+        issuer.backend.stop()
+        let others = [
+            try gateway(), try gateway { $0.sessionKey.value = .random() },
+            try gateway { $0.idToken.consumerClaim = "email" },
+            try gateway { $0.sessionLifetime = .zero }, try gateway { $0.sessionKey.value = nil },
+        ]
+        #expect(try ([first] + others).map { try status($0, session) } == [200, 200, 401, 401, 401, 503])
+        #expect(try status(first, session + "AAAA") == 401)
+        let client = try first.connect()
+        try client.send("GET /app HTTP/1.1\r\nHost: other\r\nCookie: \(session)\r\n\r\n")
+        #expect(try client.readMessage().status == 401)
+    }
+
+    @Test func keepsTwoHundredGroupsInSeveralCookies() throws {
+        let gateway = try gateway()
+        let groups = (100..<300).map { "00000\($0)-1111-2222-3333-444444444444" }
+        issuer.userInfoGroups.withLock { $0 = groups }
+        let session = try signIn(gateway)
+        #expect(session.split(separator: ";").allSatisfy { $0.count < 4000 })
+        #expect(try status(gateway, session) == 200)
+        #expect(backend.requests.last?["X-Consumer-Groups"] == groups.joined(separator: ", "))
+        #expect(backend.requests.last?["Cookie"] == nil)
+    }
+
+    @Test func followsRotatedKeysAndChecksClaims() throws {
+        let gateway = try gateway { $0.idToken.conditions = [.init(claim: "hd", values: ["example.org"])] }
+        #expect(try finish(try start(gateway), gateway).status == 403)
+        try issuer.rotateKey()
+        #expect(try status(gateway, try signIn(gateway, claims: ["hd": "\"example.org\""])) == 200)
+    }
+
+    @Test(arguments: [("staff/anna", 401), ("staff", 401), ("staff/bob", 200)])
+    func signOutEndsEarlierSessionsOnly(subject: String, expected: Int) throws {
+        let gateway = try gateway()
+        let session = try signIn(gateway)
+        #expect(try status(gateway, session) == 200)
+        var signOuts = SignOuts()
+        signOuts.serials[subject] = 7
+        gateway.pool.signIn.adopt(signOuts)
+        #expect(try status(gateway, session) == expected)
+        #expect(try status(gateway, try signIn(gateway)) == 200)
+    }
+
+    @Test func browserSignsOutHereAndAtTheIssuer() throws {
+        let gateway = try gateway { $0.afterSignOut = "/bye" }
+        let response = try gateway.connect().get("/.gwnode/staff/sign-out")
+        #expect(
+            response["Location"]
+                == "\(issuer.url)/end?client_id=gateway&post_logout_redirect_uri=http%3A%2F%2Ftest%2Fbye")
+        #expect(response["Set-Cookie"] == "gwnode.oidc.staff=; Path=/; HttpOnly; SameSite=Lax; Max-Age=0")
+    }
+
+    @Test func reportsAnIssuerThatIsDown() throws {
+        issuer.backend.stop()
+        let gateway = try gateway()
+        #expect(try gateway.connect().get("/app", fields: "Accept: text/html\r\n").status == 503)
+        #expect(gateway.pool.signIn.update(at: .now()).map(\.provider) == ["staff"])
+    }
+}

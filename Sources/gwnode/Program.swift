@@ -67,25 +67,32 @@ package enum Program {
                 return try DemoCommand.start(directory: directory, basePort: basePort)
             case .demoBackend(let listen, let name):
                 return try DemoBackendServer.serve(on: listen, name: name)
-            case .validate(let files):
-                return try ValidateCommand.run(files)
+            case .validate(let files, let part):
+                return try ValidateCommand.run(files, part: part)
             case .status(let access, let format, let consistency, let watch, let wide):
                 return try StatusCommand.run(client(access), format, consistency, watch: watch, wide: wide)
-            case .showConfiguration(let access, let revision, let consistency):
-                return try ConfigurationCommands.show(client(access), revision, consistency)
-            case .applyConfiguration(let access, let file, let revision, let message):
-                return try ConfigurationCommands.apply(
-                    client(access), file: file, ifRevision: revision, message: message)
-            case .listHistory(let access, let format, let consistency):
-                return try ConfigurationCommands.history(client(access), format, consistency)
-            case .compareRevisions(let access, let from, let to, let consistency, let exitCode):
-                let isSame = try ConfigurationCommands.compare(client(access), from: from, to: to, consistency)
+            case .showConfiguration(let access, let revision, let consistency, let part, let asJSON):
+                return try ConfigurationCommands.show(client(access), revision, consistency, part: part, asJSON: asJSON)
+            case .applyConfiguration(let access, let files, let options):
+                return try ConfigurationCommands.apply(client(access), files, options)
+            case .removePart(let access, let part, let options):
+                return try ConfigurationCommands.remove(client(access), part: part, options)
+            case .listParts(let access, let format, let consistency):
+                return try ConfigurationCommands.listParts(client(access), format, consistency)
+            case .listRoutes(let access, let part, let format, let consistency):
+                return try RouteCommands.list(client(access), part: part, format, consistency)
+            case .listHistory(let access, let format, let consistency, let part):
+                return try ConfigurationCommands.history(client(access), format, consistency, part: part)
+            case .compareRevisions(let access, let from, let to, let consistency, let exitCode, let part):
+                let isSame = try ConfigurationCommands.compare(
+                    client(access), from: from, to: to, consistency, part: part)
                 return isSame || !exitCode ? .success : .failure
-            case .compareFile(let access, let from, let file, let consistency, let exitCode):
-                let isSame = try ConfigurationCommands.compare(client(access), from: from, file: file, consistency)
+            case .compareFiles(let access, let from, let files, let consistency, let exitCode):
+                let isSame = try ConfigurationCommands.compare(client(access), from: from, files, consistency)
                 return isSame || !exitCode ? .success : .failure
-            case .rollBack(let access, let revision, let expected):
-                return try ConfigurationCommands.rollBack(client(access), to: revision, ifRevision: expected)
+            case .rollBack(let access, let revision, let expected, let part):
+                return try ConfigurationCommands.rollBack(
+                    client(access), to: revision, ifRevision: expected, part: part)
             case .top(let access, let format, let once):
                 return try TopCommand.run(client(access), format, once: once)
             case .limits(let access, let format):
@@ -100,8 +107,8 @@ package enum Program {
             case .putBackend(let access, let backend, let weight, let mustExist, let revision):
                 return try BackendCommands.put(
                     client(access), backend, weight: weight, mustExist: mustExist, ifRevision: revision)
-            case .explain(let access, let request, let format, let consistency):
-                return try RouteCommands.explain(client(access), request, format, consistency)
+            case .explain(let access, let request, let format, let consistency, let files):
+                return try RouteCommands.explain(client(access), request, format, consistency, assuming: files)
             case .setRouteWeight(let access, let edit, let revision):
                 return try RouteCommands.setWeight(client(access), edit, ifRevision: revision)
             case .register(let access, let key, let registration):

@@ -41,15 +41,17 @@ extension GatewayConfiguration {
         .optional(
             "tracing", .tracing, default: .standard,
             "Request IDs and W3C Trace Context."),
+        .parts,
         make: {
             addresses, spreads, withoutQuorum, listeners, _, limits, providers, _, defaults, routes, upstreams, clients,
-            tracing in
+            tracing, grants in
             var gateway = GatewayConfiguration(
                 virtualAddresses: addresses, spreadsAddresses: spreads, listeners: listeners, routes: routes,
                 upstreams: upstreams.withDistinctStickyCookies
                     + GatewayConfiguration.upstreams(namedByAddressIn: routes), clients: clients,
                 tracing: tracing, rateLimits: limits, authProviders: providers)
             gateway.withoutQuorum = withoutQuorum
+            gateway.partGrants = grants
             gateway.unmatchedBehavior = defaults.behavior.forUnmatchedRequests
             return gateway
         }
@@ -68,52 +70,61 @@ extension GatewayConfiguration {
                 !gateway.listeners.contains { $0.name == listener.redirectTo && $0.tls == nil }
             }
         }, message: "redirectTo names a listener that has no tls", hint: "use the name of a listener with tls"
-    ).rule(
-        at: "routes", { $0.isEveryRouteBackoffWithinMaximum },
-        message: "a route's backoff is longer than maximumBackoff (one of them comes from its upstream)",
-        hint: "lower backoff, or raise maximumBackoff"
-    ).rule(
-        at: "routes", { $0.upstreams.count <= Limit.upstreams },
-        message: "there are more than \(Limit.upstreams) upstreams, including the backends that routes name by address",
-        hint: "put similar backends into one upstream"
-    ).rule(
-        at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.names.count } <= GatewayLimits.dnsNames },
-        message: "there are more than \(GatewayLimits.dnsNames) DNS names",
-        hint: "use one name for similar backends"
-    ).rule(
-        since: .third, at: "upstreams",
-        { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= GatewayLimits.backends },
-        message: "there are more than \(GatewayLimits.backends) backends, which a cluster cannot store",
-        hint: "let routes share upstreams"
-    ).rule(
-        at: "routes", \.neverMirrorsWithProxyProtocol, message: "a route mirrors to an upstream with proxyProtocol",
-        hint: "mirror to an upstream without it"
-    ).rule(
-        at: "routes", \.neverEditsRequestIDHeader, message: "a route changes the request ID header",
-        hint: "configure the header in tracing instead"
-    ).rule(
-        at: "routes", \.hasAtMostOneConcurrencyLimitPerRoute,
-        message: "a route has several rate limits that set concurrent",
-        hint: "keep only one of them"
-    ).rule(
-        at: "routes", \.hasAtMostOneSignInProviderPerRoute,
-        message: "a route has several auth providers of the type \"forward\" or \"oidc\"",
-        hint: "keep only one of them"
-    ).rule(
-        at: "routes", \.restrictsSignInRoutes,
-        message: "a route with an \"oidc\" provider would admit everybody who has an account with the issuer",
-        hint: "set consumers on the route, or claims or allowAnyUser: true on the provider"
-    ).rule(
-        at: "upstreams", \.neverCombinesHedgingWithSticky,
-        message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them"
-    ).warning(
-        unless: \.hasGroupsForItsRoutes,
-        message: "a route lists a group in consumers, but its auth providers yield no groups",
-        hint: "set groupsClaim or groupsHeader of the provider"
-    ).warning(
-        unless: \.hasDistinctStickyCookies,
-        message: "several sticky upstreams have the same cookie, so a browser that uses two of them loses its backends",
-        hint: "give each its own sticky.cookie, or use the default")
+    ).withRoutingRules
+}
+
+extension Schema where Value == GatewayConfiguration {
+    /// The schema with the rules about routes and upstreams, which hold for the main file and for parts.
+    var withRoutingRules: Schema {
+        rule(
+            at: "routes", { $0.isEveryRouteBackoffWithinMaximum },
+            message: "a route's backoff is longer than maximumBackoff (one of them comes from its upstream)",
+            hint: "lower backoff, or raise maximumBackoff"
+        ).rule(
+            at: "routes", { $0.upstreams.count <= Value.Limit.upstreams },
+            message: "there are more than \(Value.Limit.upstreams) upstreams, including the backends that routes "
+                + "name by address",
+            hint: "put similar backends into one upstream"
+        ).rule(
+            at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.names.count } <= GatewayLimits.dnsNames },
+            message: "there are more than \(GatewayLimits.dnsNames) DNS names",
+            hint: "use one name for similar backends"
+        ).rule(
+            since: .third, at: "upstreams",
+            { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= GatewayLimits.backends },
+            message: "there are more than \(GatewayLimits.backends) backends, which a cluster cannot store",
+            hint: "let routes share upstreams"
+        ).rule(
+            at: "routes", \.neverMirrorsWithProxyProtocol, message: "a route mirrors to an upstream with proxyProtocol",
+            hint: "mirror to an upstream without it"
+        ).rule(
+            at: "routes", \.neverEditsRequestIDHeader, message: "a route changes the request ID header",
+            hint: "configure the header in tracing instead"
+        ).rule(
+            at: "routes", \.hasAtMostOneConcurrencyLimitPerRoute,
+            message: "a route has several rate limits that set concurrent",
+            hint: "keep only one of them"
+        ).rule(
+            at: "routes", \.hasAtMostOneSignInProviderPerRoute,
+            message: "a route has several auth providers of the type \"forward\" or \"oidc\"",
+            hint: "keep only one of them"
+        ).rule(
+            at: "routes", \.restrictsSignInRoutes,
+            message: "a route with an \"oidc\" provider would admit everybody who has an account with the issuer",
+            hint: "set consumers on the route, or claims or allowAnyUser: true on the provider"
+        ).rule(
+            at: "upstreams", \.neverCombinesHedgingWithSticky,
+            message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them"
+        ).warning(
+            unless: \.hasGroupsForItsRoutes,
+            message: "a route lists a group in consumers, but its auth providers yield no groups",
+            hint: "set groupsClaim or groupsHeader of the provider"
+        ).warning(
+            unless: \.hasDistinctStickyCookies,
+            message:
+                "several sticky upstreams have the same cookie, so a browser that uses two of them loses its backends",
+            hint: "give each its own sticky.cookie, or use the default")
+    }
 }
 
 extension Schema where Value == IPAddress {
@@ -160,7 +171,7 @@ extension SchemaField where Value == ACMESettings? {
 }
 
 extension SchemaField where Value == [String] {
-    fileprivate static var policies: SchemaField {
+    static var policies: SchemaField {
         .optional(
             "policies",
             .array(of: InheritableRouteSettings.policySchema, count: 0...GatewayConfiguration.Limit.policies),

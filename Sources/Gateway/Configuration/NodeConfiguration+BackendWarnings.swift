@@ -25,7 +25,7 @@ extension NodeConfiguration {
         let exposing = Set(gateway.upstreams.filter { upstream in ports.contains(where: upstream.reaches) }.map(\.name))
         if exposing.isEmpty { return [] }
         return gateway.routes.compactMap { route in
-            let upstreams = route.upstreams + (route.behavior.mirror.map { [$0.upstream] } ?? [])
+            let upstreams = route.upstreamsAndMirror
             guard route.behavior.auth.isEmpty, let upstream = upstreams.first(where: exposing.contains) else {
                 return nil
             }

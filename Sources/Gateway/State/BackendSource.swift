@@ -25,11 +25,23 @@ extension GatewayConfiguration {
         for (index, upstream) in upstreams.enumerated() {
             var addresses = Set(upstream.backends.map(\.address))
             for source in sources {
-                for backend in source.backends(of: upstream) where addresses.insert(backend.address).inserted {
+                for backend in source.backends(of: upstream)
+                where upstream.permits(backend.address) && addresses.insert(backend.address).inserted {
                     merged.upstreams[index].backends.append(backend)
                 }
             }
         }
         return merged
+    }
+}
+
+extension GatewayConfiguration {
+    /// Returns the backends of `sources` that `merged(with:)` leaves out because they are outside their part's grant.
+    package func refusedBackends(of sources: [BackendSource]) -> [BackendKey] {
+        upstreams.filter { $0.grantedNetworks != nil }.flatMap { upstream in
+            sources.flatMap { $0.backends(of: upstream) }.filter { !upstream.permits($0.address) }.map {
+                BackendKey(upstream: upstream.name, address: $0.address)
+            }
+        }
     }
 }

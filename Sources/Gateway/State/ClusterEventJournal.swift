@@ -43,6 +43,8 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     case virtualAddressesTaken(by: NodeID, term: Term)
     case virtualAddressesReleased(term: Term)
     case configurationApplied(ConfigurationRevision, author: String)
+    /// A revision of a configuration with parts. `files` lists the names of the files that it changed.
+    case filesApplied(ConfigurationRevision, files: String, author: String)
     case backendModeChanged(BackendKey, BackendAdminMode, author: String)
     /// The cluster's combined health verdict for the backend changed.
     case backendHealthChanged(BackendKey, HealthVerdict)
@@ -95,6 +97,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
             .backends
         case .secretChanged: .configuration
         case .trustChanged: .nodes
+        case .filesApplied: .configuration
         case .scalingDecided, .scalingHookEnded: .scaling
         case .adminTokenCreated, .adminTokenRevoked: .configuration
         }
@@ -106,7 +109,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .leaderElected: "leader-elected"
         case .virtualAddressesTaken: "virtual-addresses-taken"
         case .virtualAddressesReleased: "virtual-addresses-released"
-        case .configurationApplied: "configuration-applied"
+        case .configurationApplied, .filesApplied: "configuration-applied"
         case .backendModeChanged: "backend-mode-changed"
         case .backendHealthChanged: "backend-health-changed"
         case .memberDescribed: "member-described"
@@ -142,6 +145,8 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .virtualAddressesTaken(let node, let term): "node \(node) took over the virtual addresses in term \(term)"
         case .virtualAddressesReleased(let term): "virtual addresses released in term \(term)"
         case .configurationApplied(let revision, let author): "configuration \(revision) applied by \(author)"
+        case .filesApplied(let revision, let files, let author):
+            "configuration \(revision) (\(files)) applied by \(author)"
         case .backendModeChanged(let backend, let mode, let author): "backend \(backend) \(mode.rawValue) by \(author)"
         case .backendHealthChanged(let backend, let verdict):
             "backend \(backend) \(verdict.status.rawValue): \(verdict.reason)"

@@ -7,6 +7,7 @@ extension ClusterState {
     package mutating func apply(_ command: ClusterStateCommand) -> StateCommandOutcome {
         switch command {
         case .applyConfiguration(let change): apply(change)
+        case .applyFiles(let change): apply(change)
         case .setBackendMode(let change): apply(change)
         case .reportHealth(let change): apply(change)
         case .leaderElected(let record): apply(record)
@@ -55,22 +56,32 @@ extension ClusterState {
         if let expected = change.expectedRevision, expected != revision {
             return .refused(.revisionConflict(expected: expected, current: revision))
         }
+        // The proposer did not know about the parts, so it has not validated them against this main file.
+        guard parts.isEmpty else { return .refused(.revisionConflict(expected: .none, current: revision)) }
+        recordMainFile(change, as: revision.next)
+        replaceConfiguredBackends(with: change.backends) { _ in true }
+        journal.append(.configurationApplied(revision, author: change.author), at: change.at)
+        return .configured(revision)
+    }
+
+    mutating func recordMainFile(_ change: ConfigurationChange, as revision: ConfigurationRevision) {
         if let configuration { appendToHistory(configuration) }
-        let record = CommittedConfiguration(
-            revision: revision.next, source: change.source, virtualAddresses: change.virtualAddresses,
+        configuration = CommittedConfiguration(
+            revision: revision, source: change.source, virtualAddresses: change.virtualAddresses,
             spreadsAddresses: change.spreadsAddresses, author: change.author, message: change.message, at: change.at)
-        configuration = record
-        removeRegistrations(configuredAs: change.backends)
-        removeResolvedAddresses(configuredAs: change.backends)
+    }
+
+    /// Replaces the configured backends among those that `isAffected` selects. Backends that stay keep their records.
+    mutating func replaceConfiguredBackends(with keys: [BackendKey], where isAffected: (BackendKey) -> Bool) {
+        removeRegistrations(configuredAs: keys)
+        removeResolvedAddresses(configuredAs: keys)
         let previousBackends = backends
-        backends = [:]
+        backends = backends.filter { !isAffected($0.key) }
         // The level is raised before such a change is proposed. Checking it here keeps every snapshot readable.
-        let configured = change.backends.filter { $0.address.requiredLevel <= level }
+        let configured = keys.filter { $0.address.requiredLevel <= level }
         for key in configured + registeredBackends + resolvedBackends.backends {
             backends[key] = previousBackends[key] ?? ReplicatedBackendState()
         }
-        journal.append(.configurationApplied(record.revision, author: change.author), at: change.at)
-        return .configured(record.revision)
     }
 
     private mutating func appendToHistory(_ record: CommittedConfiguration) {

@@ -7,10 +7,11 @@ import VirtualIP
 ///
 /// This is a value type whose `apply` depends only on the state and the command, so equal logs produce equal states.
 package struct ClusterState: Equatable, Sendable {
-    /// The active configuration, or nil until the first one is applied.
+    /// The active main file, or nil until the first one is applied.
     package internal(set) var configuration: CommittedConfiguration?
     /// The previous configurations, oldest first, which are retained for rollback.
     package internal(set) var history: [CommittedConfiguration] = []
+    package internal(set) var parts = ConfigurationParts()
     /// The records of exactly those backends that are in the active configuration, have registered themselves, or were
     /// resolved from DNS names.
     package internal(set) var backends: [BackendKey: ReplicatedBackendState] = [:]
@@ -56,12 +57,8 @@ package struct ClusterState: Equatable, Sendable {
     }
 
     /// The revision of the active configuration, or `ConfigurationRevision.none` before the first.
-    package var revision: ConfigurationRevision { configuration?.revision ?? .none }
+    package var revision: ConfigurationRevision { max(configuration?.revision ?? .none, parts.revision) }
 
-    /// Returns the active or historical configuration with the given revision, or nil if it is no longer retained.
-    package func configuration(at revision: ConfigurationRevision) -> CommittedConfiguration? {
-        configuration?.revision == revision ? configuration : history.last { $0.revision == revision }
-    }
 }
 
 /// A configuration that the cluster agreed on.

@@ -7,6 +7,7 @@ import VirtualIP
 /// informational.
 package enum ClusterStateCommand: Equatable, Sendable {
     case applyConfiguration(ConfigurationChange)
+    case applyFiles(ConfigurationFilesChange)
     case setBackendMode(BackendModeChange)
     case reportHealth(HealthReportChange)
     case leaderElected(LeaderRecord)

@@ -72,6 +72,7 @@ extension ClusterStateCommand {
         case .changeSecrets: true
         case .signOut: true
         case .changeAdminToken: true
+        case .applyFiles: true
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,
             .rotateTicketKeys, .setStickySecret, .register, .deregister:
             true

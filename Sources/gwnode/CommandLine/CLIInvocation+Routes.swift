@@ -14,7 +14,9 @@ extension CLIInvocation {
         }
         let method = parsed.operands.count == 2 ? parsed.operands[0] : "GET"
         let request = RequestToExplain(method: method, url: url, headers: parsed.list("-H"), client: address)
-        return .explain(try access(parsed), request, try format(parsed), consistency(parsed))
+        return .explain(
+            try access(parsed), request, try format(parsed), consistency(parsed),
+            assuming: try files(parsed.list("--file"), parsed))
     }
 
     static func routeWeight(_ parsed: ParsedArguments) throws(UsageError) -> CLIInvocation {

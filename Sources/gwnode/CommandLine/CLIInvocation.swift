@@ -21,18 +21,25 @@ package enum CLIInvocation: Equatable, Sendable {
     case proxy(listen: SocketAddress, to: [HostPort], directory: String?, prints: Bool)
     case demo(directory: String?, basePort: UInt16)
     case demoBackend(listen: SocketAddress, name: String)
-    case validate(files: [String])
+    case validate(files: [String], part: String? = nil)
     case status(AdminClientOptions, OutputFormat, AdminServices.Consistency, watch: Bool, wide: Bool)
-    case showConfiguration(AdminClientOptions, ConfigurationRevision?, AdminServices.Consistency)
-    case applyConfiguration(AdminClientOptions, file: String, ifRevision: ConfigurationRevision?, message: String?)
-    case listHistory(AdminClientOptions, OutputFormat, AdminServices.Consistency)
+    case showConfiguration(
+        AdminClientOptions, ConfigurationRevision?, AdminServices.Consistency, part: String? = nil, asJSON: Bool = false
+    )
+    case applyConfiguration(AdminClientOptions, ConfigurationFileArguments, ConfigurationChangeOptions)
+    case removePart(AdminClientOptions, String, ConfigurationChangeOptions)
+    case listParts(AdminClientOptions, OutputFormat, AdminServices.Consistency)
+    case listRoutes(AdminClientOptions, part: String?, OutputFormat, AdminServices.Consistency)
+    case listHistory(AdminClientOptions, OutputFormat, AdminServices.Consistency, part: String? = nil)
     /// Prints a diff of two configuration revisions. If `exitCode` is set, differences make the command exit with 1.
     case compareRevisions(
         AdminClientOptions, from: ConfigurationRevision?, to: ConfigurationRevision?, AdminServices.Consistency,
+        exitCode: Bool, part: String? = nil)
+    case compareFiles(
+        AdminClientOptions, from: ConfigurationRevision?, ConfigurationFileArguments, AdminServices.Consistency,
         exitCode: Bool)
-    case compareFile(
-        AdminClientOptions, from: ConfigurationRevision?, file: String, AdminServices.Consistency, exitCode: Bool)
-    case rollBack(AdminClientOptions, to: ConfigurationRevision?, ifRevision: ConfigurationRevision?)
+    case rollBack(
+        AdminClientOptions, to: ConfigurationRevision?, ifRevision: ConfigurationRevision?, part: String? = nil)
     case top(AdminClientOptions, OutputFormat, once: Bool)
     case limits(AdminClientOptions, OutputFormat)
     case events(AdminClientOptions, OutputFormat, AdminServices.Consistency, follow: Bool)
@@ -43,7 +50,9 @@ package enum CLIInvocation: Equatable, Sendable {
     case removeBackend(AdminClientOptions, BackendKey, ifRevision: ConfigurationRevision?, isConfirmed: Bool)
     case register(AdminClientOptions, BackendRegistrationKey, BackendRegistration)
     case deregister(AdminClientOptions, BackendRegistrationKey)
-    case explain(AdminClientOptions, RequestToExplain, OutputFormat, AdminServices.Consistency)
+    case explain(
+        AdminClientOptions, RequestToExplain, OutputFormat, AdminServices.Consistency,
+        assuming: ConfigurationFileArguments = ConfigurationFileArguments([]))
     case setRouteWeight(AdminClientOptions, RouteWeightEdit, ifRevision: ConfigurationRevision?)
     case listMembers(AdminClientOptions, OutputFormat)
     case addMember(AdminClientOptions, id: UInt64, NewMemberDocument)
@@ -111,18 +120,20 @@ package enum CLIInvocation: Equatable, Sendable {
         case .proxy: try proxy(parsed)
         case .demo: .demo(directory: parsed.value("--directory"), basePort: try basePort(parsed))
         case .demoBackend: try demoBackend(parsed)
-        case .validate: .validate(files: parsed.operands)
+        case .validate: .validate(files: parsed.operands, part: try part(parsed))
         case .status:
             .status(
                 try access(parsed), try format(parsed), consistency(parsed), watch: parsed.has("--watch"),
                 wide: parsed.has("--wide"))
-        case .configShow:
-            .showConfiguration(try access(parsed), try revision("--revision", parsed), consistency(parsed))
+        case .configShow: try show(parsed)
         case .configApply:
-            .applyConfiguration(
-                try access(parsed), file: parsed.operands[0], ifRevision: try revision("--if-revision", parsed),
-                message: try message(parsed))
-        case .configHistory: .listHistory(try access(parsed), try format(parsed), consistency(parsed))
+            .applyConfiguration(try access(parsed), try files(parsed.operands, parsed), try changeOptions(parsed))
+        case .configRemove: try partRemoval(parsed)
+        case .configParts: .listParts(try access(parsed), try format(parsed), consistency(parsed))
+        case .routes, .routeList:
+            .listRoutes(try access(parsed), part: try part(parsed), try format(parsed), consistency(parsed))
+        case .configHistory:
+            .listHistory(try access(parsed), try format(parsed), consistency(parsed), part: try part(parsed))
         case .configDiff: try diff(parsed)
         case .configRollback: try rollback(parsed)
         case .top: .top(try access(parsed), try format(parsed), once: parsed.has("--once"))

@@ -13,6 +13,8 @@ package enum CommandName: String, CaseIterable, Sendable {
     case configHistory = "config history"
     case configDiff = "config diff"
     case configRollback = "config rollback"
+    case configParts = "config parts"
+    case configRemove = "config remove"
     case events
     case top
     case limits
@@ -71,6 +73,8 @@ package enum CommandName: String, CaseIterable, Sendable {
     case backendRegister = "backend register"
     case backendDeregister = "backend deregister"
     case backendRemove = "backend remove"
+    case routes
+    case routeList = "route list"
     case explain
     case routeWeight = "route weight"
     case reference

@@ -51,6 +51,10 @@ extension CommandName {
         case .configHistory: Self.configHistorySyntax
         case .configDiff: Self.configDiffSyntax
         case .configRollback: Self.configRollbackSyntax
+        case .configParts: Self.configPartsSyntax
+        case .configRemove: Self.configRemoveSyntax
+        case .routes: Self.routesSyntax
+        case .routeList: Self.routeListSyntax
         case .events: Self.eventsSyntax
         case .top: Self.topSyntax
         case .limits: Self.limitsSyntax
@@ -193,9 +197,11 @@ extension CommandName {
 
     private static let validateSyntax = CommandSyntax(
         operands: "FILE...", operandCount: 1...1000,
-        summary: "Checks node files and gateway files.",
+        options: [.value("--part", "NAME", "Check the file without listeners as this part.")],
+        summary: "Checks node files, gateway files and parts.",
         details: """
-            Prints every problem with its file, line, column and key, and how to fix it. Exits with 1 if it finds any.
+            Prints every problem with its file, line, column and key, and how to fix it. Exits with 1 if it finds any. \
+            Files without listeners are checked as parts of the main file among them.
             """,
         examples: [("gwnode validate node.json5 gateway.json5", "Check both files")])
 

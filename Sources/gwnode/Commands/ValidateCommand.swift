@@ -1,3 +1,4 @@
+import Admin
 import Configuration
 import Model
 import Posix
@@ -13,23 +14,81 @@ package enum ValidateCommand {
         package var summary: String
     }
 
-    static func run(_ files: [String]) throws(CommandError) -> ExitCode {
+    /// Validates each file by itself, except that parts are validated with the main file among them.
+    ///
+    /// - Parameter part: The name of the only part among the files.
+    static func run(_ paths: [String], part: String?) throws(CommandError) -> ExitCode {
         var problems: [String] = []
-        for file in files {
-            do throws(CommandError) {
-                let result = validate(try CommandLineFileIO.readConfiguration(file), file: file) {
-                    path throws(CommandError) in
-                    try CommandLineFileIO.readConfiguration(path, allowsPipes: false)
-                }
-                for line in result.warnings { Terminal.writeNotice("\(file): \(line)") }
-                if result.problems.isEmpty { Terminal.write("\(file): \(result.summary)\n") }
-                problems += result.problems
-            } catch {
+        var files: [(path: String, bytes: [UInt8])] = []
+        for path in paths {
+            do throws(CommandError) { files.append((path, try CommandLineFileIO.readConfiguration(path))) } catch {
                 problems += error.lines
             }
         }
+        let gateways = files.filter { NodeOrGatewayFileKind(of: $0.bytes) == .gateway }
+        let mains = gateways.filter { ConfigurationFileArguments.isMainFile($0.bytes) }
+        let parts =
+            mains.count == 1 || part != nil ? gateways.filter { file in !mains.contains { $0.path == file.path } } : []
+        if part != nil, problems.isEmpty, parts.count != 1 || mains.count > 1 {
+            throw CommandError(.usage, "--part needs one file without listeners, and optionally the main file")
+        }
+        for (file, bytes) in files where !parts.contains(where: { $0.path == file }) {
+            let result = validate(bytes, file: file) { path throws(CommandError) in
+                try CommandLineFileIO.readConfiguration(path, allowsPipes: false)
+            }
+            problems += print(result, of: file)
+        }
+        if !parts.isEmpty, problems.isEmpty { problems = try validate(parts, named: part, with: mains.first) }
         if problems.isEmpty { return .success }
         throw CommandError(.failure, lines: problems)
+    }
+
+    /// Prints the warnings and the summary, and returns the problems.
+    private static func print(_ result: ValidationResult, of file: String) -> [String] {
+        for line in result.warnings { Terminal.writeNotice("\(file): \(line)") }
+        if result.problems.isEmpty { Terminal.write("\(file): \(result.summary)\n") }
+        return result.problems
+    }
+
+    static func proposal(of files: [ConfigurationFile]) throws(CommandError) -> ConfigurationProposal {
+        do throws(AdminError) {
+            return try ConfigurationProposal(ConfigurationUpload(files: files, author: ""), reusing: nil)
+        } catch {
+            guard case .invalid(let problems) = error else { preconditionFailure("validation only finds problems") }
+            throw CommandError(.failure, lines: problems)
+        }
+    }
+
+    private static func validate(
+        _ parts: [(path: String, bytes: [UInt8])], named name: String?, with main: (path: String, bytes: [UInt8])?
+    ) throws(CommandError) -> [String] {
+        let emptyMain = Array("{ listeners: [{ name: \"web\", port: 80 }], routes: [] }".utf8)
+        var files = [
+            try ConfigurationFileArguments.file(main?.bytes ?? emptyMain, at: main?.path ?? "", name: PartName.main)
+        ]
+        for (path, bytes) in parts {
+            let name = name ?? ConfigurationFileArguments.partName(of: path)
+            guard !files.contains(where: { $0.name == name }) else {
+                return ["\(path): another file is called \(name) too; rename one"]
+            }
+            files.append(try ConfigurationFileArguments.file(bytes, at: path, name: name))
+        }
+        let notice = "checked without the main file; name it too, or use `gwnode config apply --dry-run`"
+        if main == nil { Terminal.writeNotice(notice) }
+        let proposal = try proposal(of: files)
+        return proposal.files.dropFirst().flatMap { file, loaded in
+            let (part, own) = (loaded.value, proposal.ownSettings(of: file))
+            let findings = own.certificateDiagnostics()
+            let result = ValidationResult(
+                problems: part.patternLikePathProblems(in: Array(file.source.utf8), file: file.displayName).map(
+                    \.description)
+                    + findings.problems.map { "\(file.displayName): \($0)" },
+                warnings: loaded.warnings.map(\.descriptionWithinFile) + findings.warnings
+                    + part.unreachableRouteWarnings
+                    + part.strippedRateLimitHeaderWarnings + proposal.assembled.duplicateRouteWarnings(of: file.name),
+                summary: "valid part \(file.name): \(count(own.routes, "route")), \(count(own.upstreams, "upstream"))")
+            return print(result, of: file.displayName)
+        }
     }
 
     /// Detects the kind of configuration file and validates it. A node file is also checked against the gateway file

@@ -3,12 +3,27 @@ import Posix
 
 package enum ConfigurationHistoryFormatter {
     package static func table(_ history: HistoryDocument) -> TextTable {
-        var table = TextTable(columns: [.right, .left, .right, .left])
-        table.add(["REVISION", "APPLIED", "BYTES", "BY"].map { .init($0, .heading) })
+        let namesFiles = history.revisions.contains { $0.files != nil }
+        var table = TextTable(columns: [.right, .left, .right] + (namesFiles ? [.left] : []) + [.left])
+        table.add(
+            (["REVISION", "APPLIED", "BYTES"] + (namesFiles ? ["FILES"] : []) + ["BY"]).map { .init($0, .heading) })
         for entry in history.revisions {
             let author = entry.message.map { "\(entry.author): \($0)" } ?? entry.author
-            let label = entry.inForce ? "\(author) (in force)" : author
-            table.add([.init("\(entry.revision)"), .init(entry.at), .init("\(entry.bytes)"), .init(label)])
+            let note = entry.removed == true ? " (removed)" : entry.inForce ? " (in force)" : ""
+            let files = entry.files.map {
+                [$0.prefix(3).joined(separator: ",") + ($0.count > 3 ? ",+\($0.count - 3)" : "")]
+            }
+            let cells: [String] = ["\(entry.revision)", entry.at, "\(entry.bytes)"] + (files ?? []) + [author + note]
+            table.add(cells.map { .init($0) })
+        }
+        return table
+    }
+
+    static func table(_ parts: PartsDocument) -> TextTable {
+        var table = TextTable(columns: [.left, .right, .left, .right, .left])
+        table.add(["PART", "REVISION", "APPLIED", "BYTES", "BY"].map { .init($0, .heading) })
+        for part in parts.parts {
+            table.add([part.name, "\(part.revision)", part.at, "\(part.bytes)", part.author].map { .init($0) })
         }
         return table
     }

@@ -1,4 +1,5 @@
 import Admin
+import Configuration
 import Glibc
 import HTTP
 import Model
@@ -155,7 +156,7 @@ import Testing
         }
         node.runDeferredCompletions()
         #expect(try client.receiveResponse().contains("\"revision\" : 2"))
-        #expect(node.storage.withLock { $0.lastUpload?.source.utf8.count } == size)
+        #expect(node.storage.withLock { $0.lastUpload?.files.first?.source.utf8.count } == size)
     }
 
     @Test func passesMembershipRequestsToNode() throws {

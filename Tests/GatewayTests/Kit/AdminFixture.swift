@@ -1,4 +1,5 @@
 import Admin
+import Configuration
 import Glibc
 import HTTP
 import Model
@@ -21,13 +22,30 @@ final class FakeNode: Sendable {
         var transferTargets: [NodeID?] = []
         var keys = KeyValueStore()
 
-        init() { _ = apply(ConfigurationUpload(source: "// first\n{}", name: "first", author: "test")) }
+        init() {
+            _ = apply(
+                ConfigurationUpload(
+                    files: [ConfigurationFile(source: "// first\n{}", displayName: "first")], author: "test"))
+        }
+
+        private var served: AssembledConfiguration? {
+            try? AssembledConfiguration(ConfigurationFile.stored(state.sources))
+        }
 
         mutating func apply(_ upload: ConfigurationUpload) -> Result<AppliedConfiguration, AdminError> {
             let change = ConfigurationChange(
-                source: upload.source, configuration: Sample.configuration, expectedRevision: upload.expectedRevision,
+                source: upload.files.first?.source ?? "", configuration: Sample.configuration,
+                expectedRevision: upload.expectedRevision,
                 author: upload.author, message: upload.message, at: WallTime(millisecondsSince1970: 0))
-            switch state.apply(.applyConfiguration(change)) {
+            var command = ClusterStateCommand.applyConfiguration(change)
+            // Most tests use texts that are not gateway files, so only uploads with parts are validated.
+            if upload.involvesParts {
+                do throws(AdminError) {
+                    command = try ConfigurationProposal(upload, reusing: served).command(at: change.at).command
+                } catch { return .failure(error) }
+                _ = state.apply(.raiseLevel(.third, author: "test", at: change.at))
+            }
+            switch state.apply(command) {
             case .configured(let revision): return .success(AppliedConfiguration(revision: revision))
             case .refused(let refusal): return .failure(.refused(refusal))
             case .applied, .unchanged, .keyChanged: preconditionFailure("a configuration is configured or refused")
@@ -92,8 +110,8 @@ final class FakeNode: Sendable {
             metrics: { Sample.metrics() },
             live: { self.view.withLock { $0 } },
             readState: { _, completion in completion(.success(self.storage.withLock { $0.state })) },
-            validate: { source, name in source.contains("bad") ? ["\(name):1:1: x: bad; good"] : [] },
-            explain: ExplanationDocument.explain,
+            validate: { $0.files.filter { $0.source.contains("bad") }.map { "\($0.displayName):1:1: x: bad; good" } },
+            servedFiles: { nil }, explain: ExplanationDocument.explainer { .none },
             apply: { upload, completion in self.apply(upload, completion) },
             setMode: { key, mode, _, completion in
                 guard key == Self.backend else { return completion(.failure(.refused(.unknownBackend(key)))) }
@@ -209,7 +227,9 @@ final class FakeNode: Sendable {
     ) {
         let result = storage.withLock { storage -> Result<AppliedConfiguration, AdminError> in
             storage.lastUpload = upload
-            if upload.source.contains("bad") { return .failure(.invalid(["\(upload.name):1:1: x: bad; good"])) }
+            if let file = upload.files.first(where: { $0.source.contains("bad") }) {
+                return .failure(.invalid(["\(file.displayName):1:1: x: bad; good"]))
+            }
             return storage.apply(upload)
         }
         let isDeferred = deferredCompletions.withLock { completions in

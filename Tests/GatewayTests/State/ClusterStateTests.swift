@@ -44,8 +44,8 @@ private func configured() -> ClusterState {
         #expect(state.apply(configure("one")) == .configured(ConfigurationRevision(1)))
         #expect(state.apply(configure("two")) == .configured(ConfigurationRevision(2)))
         #expect(state.configuration?.source == "two")
-        #expect(state.configuration(at: ConfigurationRevision(1))?.source == "one")
-        #expect(state.configuration(at: ConfigurationRevision(3)) == nil)
+        #expect(state.sources(at: ConfigurationRevision(1), of: nil) == ["main": "one"])
+        #expect(state.sources(at: ConfigurationRevision(3), of: nil) == nil)
     }
 
     @Test func staleChangeIsRefusedAndChangesNothing() {

@@ -158,7 +158,7 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ),
         (
             "config diff g.json5 --stale --exit-code",
-            .compareFile(defaultOptions, from: nil, file: "g.json5", .stale, exitCode: true)
+            .compareFiles(defaultOptions, from: nil, .init(["g.json5"]), .stale, exitCode: true)
         ),
         ("config rollback", .rollBack(defaultOptions, to: nil, ifRevision: nil)),
         (
@@ -168,11 +168,11 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ("events --follow", .events(defaultOptions, .table, .linearizable, follow: true)),
         (
             "config apply g.json5 --if-revision 4",
-            .applyConfiguration(defaultOptions, file: "g.json5", ifRevision: ConfigurationRevision(4), message: nil)
+            .applyConfiguration(defaultOptions, .init(["g.json5"]), .init(ifRevision: ConfigurationRevision(4)))
         ),
         (
             "config apply - --message release-7",
-            .applyConfiguration(defaultOptions, file: "-", ifRevision: nil, message: "release-7")
+            .applyConfiguration(defaultOptions, .init(["-"]), .init(message: "release-7"))
         ),
         (
             "backend list --config n.json5",
@@ -230,7 +230,7 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ("demo --base-port 65503", "--base-port 65503 is not a number from 1024 to 65502"),
         ("demo-backend --name b1", "demo-backend needs --listen IP:PORT"),
         ("demo-backend --listen here --name b1", "--listen here is not IP:PORT, such as 127.0.0.1:9001"),
-        ("config apply", "config apply needs more arguments; usage: gwnode config apply FILE"),
+        ("config apply", "config apply needs more arguments; usage: gwnode config apply FILE..."),
         (
             "config apply f --if-revision last",
             "--if-revision last is not a revision number; see `gwnode config history`"

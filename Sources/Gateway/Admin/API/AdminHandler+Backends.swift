@@ -6,9 +6,6 @@ import State
 /// Handles changes to individual backends. A request for an unknown upstream or backend gets a 404 that suggests a
 /// similar name.
 extension AdminHandler {
-    /// The maximum number of attempts at an admin API edit of the configuration that keeps conflicting with concurrent
-    /// changes from another node or from a file.
-    private static let maxEditAttempts = 50
 
     func setMode(
         _ backend: BackendKey, _ mode: BackendAdminMode, author: String,
@@ -32,38 +29,20 @@ extension AdminHandler {
         }
     }
 
-    /// Edits the source text of the active configuration. `expected` lists the revisions that the client allows to be
-    /// active. If it is nil, the edit is retried after a revision conflict instead of failing.
+    /// Edits the source text of the file that defines the upstream or route. `expected` lists the revisions that the
+    /// client allows to be active. If it is nil, the edit is retried after a revision conflict instead of failing.
     func edit(
         _ edit: ConfigurationEdit, expected: [ConfigurationRevision]?, author: String,
-        attemptsLeft: Int = maxEditAttempts,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
-        services.readState(.linearizable) { [self] result in
-            let state: ClusterState
-            switch result {
-            case .success(let value): state = value
-            case .failure(let failure): return respond(Self.response(failure))
-            }
-            if let refusal = Self.conflictResponse(expected, in: state) { return respond(refusal) }
-            let source: String
-            do throws(ParsedAdminOperation.Rejection) {
-                guard let edited = try edit.applied(to: state.configuration?.source ?? "{ upstreams: [] }") else {
-                    return respond(.json(RevisionDocument(revision: state.revision.number)))
-                }
-                source = edited
-            } catch {
-                return respond(error.response)
-            }
-            let upload = ConfigurationUpload(
-                source: source, name: "revision \(state.revision.next)", expectedRevision: state.revision,
-                author: author)
-            services.apply(upload) { result in
-                if case .failure(.refused(.revisionConflict)) = result, expected == nil, attemptsLeft > 1 {
-                    return self.edit(edit, expected: nil, author: author, attemptsLeft: attemptsLeft - 1, respond)
-                }
-                respond(Self.response(result) { .json(RevisionDocument($0)) })
-            }
+        change(expecting: expected, respond) { state throws(Rejection) in
+            let sources = state.sources
+            let name = sources[edit.owner] == nil ? PartName.main : edit.owner
+            let source = sources[name] ?? "{ upstreams: [] }"
+            let edited = try (name == PartName.main ? edit : edit.within(name)).applied(to: source)
+            let file = ConfigurationFile(
+                name: name, source: edited ?? source, displayName: "revision \(state.revision.next)")
+            return PlannedChange(upload: ConfigurationUpload(files: [file], author: author), isEdit: true) { .json($0) }
         }
     }
 }

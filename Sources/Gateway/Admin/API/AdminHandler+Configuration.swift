@@ -1,135 +1,203 @@
+import Configuration
 import Model
 import Posix
 import State
 
 extension AdminHandler {
-    static func configuration(at revision: ConfigurationRevision?, in state: ClusterState) -> AdminResponse {
-        guard let record = state.configuration(at: revision ?? state.revision) else {
-            return revisionNotFound(revision, in: state)
+    typealias Rejection = ParsedAdminOperation.Rejection
+
+    /// The maximum number of attempts at a change that keeps conflicting with concurrent ones from other nodes.
+    private static let maxAttempts = 50
+
+    func serve(
+        _ operation: ConfigurationOperation, for principal: AdminPrincipal,
+        _ respond: @escaping @Sendable (AdminResponse) -> Void
+    ) {
+        let consistency = operation.consistency
+        let part = operation.part
+        if let own = principal.grant.parts, part == PartName.main || !own.contains(where: { $0 == part }) {
+            let hint = "add --part NAME to the command, or ?part=NAME to the request"
+            return respond(.problem(403, "this token is only for part \(own.joined(separator: ", "))", hint: hint))
         }
-        var response = AdminResponse(contentType: "application/json5", body: Array(record.source.utf8))
-        response.entityTag = "\"\(record.revision)\""
+        switch operation.action {
+        case .read(let revision, let asJSON):
+            withState(consistency, respond) { state throws(Rejection) in
+                try Self.text(of: part ?? PartName.main, at: revision, asJSON: asJSON, in: state)
+            }
+        case .history:
+            withState(consistency, respond) { state throws(Rejection) in
+                let history = ConfigurationHistory(state, of: part)
+                if part != nil { try history.checkExistence() }
+                return .json(HistoryDocument(history, namesFiles: !state.parts.versions.isEmpty && part == nil))
+            }
+        case .diff(let from, let to):
+            withState(consistency, respond) { state throws(Rejection) in
+                try Self.diff(of: ConfigurationHistory(state, of: part), from: from, to: to ?? state.revision)
+            }
+        case .listParts: withState(consistency, respond) { .json(PartsDocument($0, only: part)) }
+        case .listRoutes: listRoutes(of: part, consistency, respond)
+        case .explain(let request, let files):
+            explain(request, with: files, in: part, for: principal, consistency, respond)
+        case .validate(let upload):
+            withState(.stale, respond) { [services] state in
+                var upload = upload.made(by: principal)
+                upload.base(on: state)
+                let problems = services.validate(upload)
+                return problems.isEmpty
+                    ? .json(RevisionDocument(revision: nil)).markedUnchanged() : Self.response(.invalid(problems))
+            }
+        case .apply(let upload, let expected): apply(upload.made(by: principal), expected: expected, respond)
+        case .rollBack(let revision, let expected):
+            rollBack(part, to: revision, expected: expected, by: principal, respond)
+        }
+    }
+
+    func withState(
+        _ consistency: AdminServices.Consistency, _ respond: @escaping @Sendable (AdminResponse) -> Void,
+        _ makeResponse: @escaping @Sendable (ClusterState) throws(Rejection) -> AdminResponse
+    ) {
+        services.readState(consistency) { result in
+            respond(
+                Self.response(result) { state in
+                    do throws(Rejection) { return try makeResponse(state) } catch { return error.response }
+                })
+        }
+    }
+
+    private static func text(
+        of file: String, at revision: ConfigurationRevision?, asJSON: Bool, in state: ClusterState
+    ) throws(Rejection) -> AdminResponse {
+        let (history, revision) = (ConfigurationHistory(state, of: file), revision ?? state.revision)
+        guard let source = try history.sources(at: revision)[file] else {
+            throw ParsedAdminOperation.rejection(
+                404, "revision \(revision) has no part \(file)", "see `gwnode config history --part \(file)`")
+        }
+        var response = AdminResponse(contentType: "application/json5", body: Array(source.utf8))
+        if asJSON, let root = try? JSON5Parser.parse(response.body) {
+            response = AdminResponse(contentType: "application/json", body: Array(root.jsonText.utf8))
+        }
+        response.entityTag = history.version(at: revision).map { "\"\($0.revision)\"" }
         return response
     }
 
-    static func diff(from: ConfigurationRevision?, to: ConfigurationRevision?, in state: ClusterState) -> AdminResponse
-    {
-        guard let from = from ?? state.history.last?.revision else { return noEarlierRevision }
-        guard let old = state.configuration(at: from) else { return revisionNotFound(from, in: state) }
-        guard let new = state.configuration(at: to ?? state.revision) else { return revisionNotFound(to, in: state) }
-        let difference = LineDiff(from: old.source, to: new.source)
-        return .text(difference.unified(from: "revision \(old.revision)", to: "revision \(new.revision)"))
+    private static func diff(
+        of history: ConfigurationHistory, from: ConfigurationRevision?, to: ConfigurationRevision
+    ) throws(Rejection) -> AdminResponse {
+        if history.file != nil { try history.checkExistence() }
+        guard let from = from ?? history.previousRevision else { throw noEarlierRevision }
+        let (old, new) = (try history.sources(at: from), try history.sources(at: to))
+        let changed = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted(by: PartName.areInOrder)
+        return .text(
+            changed.map { name in
+                let prefix = name == PartName.main ? "" : "part \(name), "
+                return LineDiff(from: old[name] ?? "", to: new[name] ?? "")
+                    .unified(from: "\(prefix)revision \(from)", to: "\(prefix)revision \(to)")
+            }.joined())
     }
 
-    /// Applies the uploaded configuration, unless its text is identical to that of the active one.
-    func apply(
+    /// Applies the uploaded files, unless their texts are identical to those in force.
+    private func apply(
         _ upload: ConfigurationUpload, expected: [ConfigurationRevision]?,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
-        services.readState(.linearizable) { [services] result in
-            var upload = upload
-            switch result {
-            case .success(let state):
-                if let refusal = Self.conflictResponse(expected, in: state) { return respond(refusal) }
-                if expected != nil { upload.expectedRevision = state.revision }
-                if let source = state.configuration?.source, source.utf8.elementsEqual(upload.source.utf8) {
-                    return respond(
-                        .json(RevisionDocument(revision: state.revision.number, unchanged: true)).markedUnchanged())
-                }
-            // The cluster state could not be read. Submit the configuration anyway, so that `services.apply` reports
-            // what is wrong with its text or with the cluster.
-            case .failure: upload.expectedRevision = expected?.last
+        @Sendable func run(_ respond: @escaping @Sendable (AdminResponse) -> Void) {
+            change(expecting: expected, unverified: upload.involvesParts ? nil : upload, respond) {
+                state throws(Rejection) in
+                let missing = upload.removedParts.first { state.versions(of: $0).last?.source == nil }
+                if let missing { throw ConfigurationHistory.unknownPart(missing) }
+                return PlannedChange(upload: upload) { .json($0) }
             }
-            services.apply(upload) { result in
-                respond(Self.response(result) { .json(RevisionDocument($0)) })
+        }
+        guard upload.involvesParts else { return run(respond) }
+        edits.run { done in
+            run { response in
+                respond(response)
+                done()
             }
         }
     }
 
-    /// Rolls the configuration back by applying the text of an earlier revision as a new revision. This fails if
-    /// another revision is applied concurrently, or if `expected` is set and does not contain the active revision.
-    func rollBack(
-        to revision: ConfigurationRevision?, expected: [ConfigurationRevision]?, author: String,
-        _ respond: @escaping @Sendable (AdminResponse) -> Void
+    /// Applies the texts of an earlier revision as a new revision. This fails if the same files are changed
+    /// concurrently, or if `expected` is set and they have changed since.
+    private func rollBack(
+        _ file: String?, to revision: ConfigurationRevision?, expected: [ConfigurationRevision]?,
+        by principal: AdminPrincipal, _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
-        services.readState(.linearizable) { [services] result in
+        change(expecting: expected, respond) { state throws(Rejection) in
+            let history = ConfigurationHistory(state, of: file)
+            if file != nil { try history.checkExistence() }
+            guard let target = revision ?? history.rollbackTarget else { throw Self.noEarlierRevision }
+            let (sources, current) = (try history.sources(at: target), try history.sources(at: state.revision))
+            var upload = ConfigurationUpload(files: ConfigurationFile.stored(sources), author: "").made(by: principal)
+            upload.author = history.author(principal.author, restoring: target)
+            upload.removedParts = current.keys.filter { sources[$0] == nil }.sorted()
+            return PlannedChange(upload: upload, isBoundToState: true) {
+                .json(RestoredDocument(revision: $0.revision ?? 0, restored: target.number, unchanged: $0.unchanged))
+            }
+        }
+    }
+
+    struct PlannedChange: Sendable {
+        var upload: ConfigurationUpload
+        /// Whether the plan holds only while its files are as they were when it was made.
+        var isBoundToState = false
+        /// Whether the upload is derived from the text in force, and so must be derived again if that changes.
+        var isEdit = false
+        var makeResponse: @Sendable (RevisionDocument) -> AdminResponse
+    }
+
+    /// Applies the upload that `plan` makes for the current state, and starts again if another revision comes first.
+    ///
+    /// - Parameters:
+    ///   - expected: The revisions in `If-Match`. The upload's files must not have changed since one of them.
+    ///   - unverified: What to submit if the state cannot be read, so that the response says what is wrong with its
+    ///     text or with the cluster.
+    func change(
+        expecting expected: [ConfigurationRevision]?, unverified: ConfigurationUpload? = nil,
+        attemptsLeft: Int = maxAttempts, _ respond: @escaping @Sendable (AdminResponse) -> Void,
+        plan: @escaping @Sendable (ClusterState) throws(Rejection) -> PlannedChange
+    ) {
+        services.readState(.linearizable) { result in
             let state: ClusterState
             switch result {
             case .success(let value): state = value
-            case .failure(let failure): return respond(Self.response(failure))
+            case .failure(let failure):
+                guard var upload = unverified else { return respond(Self.response(failure)) }
+                upload.expectedRevision = expected?.last
+                return services.apply(upload) { respond(Self.response($0) { .json(RevisionDocument($0)) }) }
             }
-            if let refusal = Self.conflictResponse(expected, in: state) { return respond(refusal) }
-            guard let target = revision ?? CommittedConfiguration.rollbackTarget(state) else {
-                return respond(Self.noEarlierRevision)
+            let planned: PlannedChange
+            do throws(Rejection) { planned = try plan(state) } catch { return respond(error.response) }
+            var upload = planned.upload
+            upload.base(on: state)
+            let lastChange = upload.names.compactMap { state.versions(of: $0).last?.revision }.max() ?? .none
+            if let last = expected?.last, expected?.contains(where: (lastChange...state.revision).contains) == false {
+                return respond(Self.response(.refused(.revisionConflict(expected: last, current: state.revision))))
             }
-            guard let record = state.configuration(at: target) else {
-                return respond(Self.revisionNotFound(target, in: state))
+            if expected != nil || planned.isBoundToState || planned.isEdit { upload.expectedRevision = state.revision }
+            upload.removeUnchangedFiles()
+            if upload.names.isEmpty {
+                let document = RevisionDocument(revision: state.revision.number, unchanged: planned.isEdit ? nil : true)
+                return respond(planned.makeResponse(document).markedUnchanged())
             }
-            if record.source == state.configuration?.source {
-                let document = RestoredDocument(
-                    revision: state.revision.number, restored: target.number, unchanged: true)
-                return respond(.json(document))
-            }
-            let upload = ConfigurationUpload(
-                source: record.source, name: "revision \(target)", expectedRevision: state.revision,
-                author: CommittedConfiguration.author(author, restoring: target), isNew: false)
             services.apply(upload) { result in
-                respond(
-                    Self.response(result) {
-                        .json(RestoredDocument(revision: $0.revision.number, restored: target.number))
-                    })
+                guard case .failure(.refused(.revisionConflict)) = result, attemptsLeft > 1 else {
+                    return respond(Self.response(result) { planned.makeResponse(RevisionDocument($0)) })
+                }
+                let expected = planned.isBoundToState ? [state.revision] : expected
+                change(expecting: expected, attemptsLeft: attemptsLeft - 1, respond, plan: plan)
             }
         }
     }
 
-    /// Returns a 412 response if the active configuration revision is not among `expected`, the revisions in
-    /// `If-Match`. Returns nil if it is, or if `expected` is nil.
-    static func conflictResponse(_ expected: [ConfigurationRevision]?, in state: ClusterState) -> AdminResponse? {
-        guard let expected, let last = expected.last, !expected.contains(state.revision) else { return nil }
-        return response(.refused(.revisionConflict(expected: last, current: state.revision)))
-    }
-
-    private static let noEarlierRevision = AdminResponse.problem(
-        404, "there is no earlier revision", hint: "see /v1/config/history")
-
-    private static func revisionNotFound(_ revision: ConfigurationRevision?, in state: ClusterState) -> AdminResponse {
-        guard let revision, state.configuration != nil else {
-            return .problem(404, "the cluster has no configuration yet", hint: "apply a gateway file")
-        }
-        let oldest = (state.history.first ?? state.configuration)?.revision ?? .none
-        return .problem(
-            404, "revision \(revision) does not exist or is no longer kept", hint: "use \(oldest) to \(state.revision)"
-        )
-    }
+    private static let noEarlierRevision = ParsedAdminOperation.rejection(
+        404, "there is no earlier revision", "see /v1/config/history")
 }
 
-extension CommittedConfiguration {
-    private static let restoring = ", back to "
-
-    /// Returns the author string under which the configuration history records a rollback to `revision`.
-    static func author(_ author: String, restoring revision: ConfigurationRevision) -> String {
-        "\(author)\(restoring)\(revision)"
-    }
-
-    /// The earlier configuration revision whose text this revision restored, or nil if this revision is not a rollback.
-    private var restoredRevision: ConfigurationRevision? {
-        guard let end = author.ranges(of: Self.restoring).last?.upperBound,
-            let restoredRevision = ConfigurationRevision(parsing: author[end...])
-        else { return nil }
-        return restoredRevision < revision ? restoredRevision : nil
-    }
-
-    /// Returns the default target of a configuration rollback: the revision before the one that first introduced the
-    /// active text. A second rollback therefore goes further back instead of undoing the first.
-    package static func rollbackTarget(_ state: ClusterState) -> ConfigurationRevision? {
-        var origin = state.configuration
-        while let restoredRevision = origin?.restoredRevision, let record = state.configuration(at: restoredRevision) {
-            origin = record
-        }
-        guard let origin else { return nil }
-        // Search below the revision that introduced the active configuration text. If that revision has been evicted
-        // from the history, so have all older ones, and there is nothing to roll back to.
-        let limit = origin.restoredRevision ?? origin.revision
-        return state.history.last { $0.revision < limit && $0.source != origin.source }?.revision
+extension ConfigurationUpload {
+    fileprivate func made(by principal: AdminPrincipal) -> ConfigurationUpload {
+        var upload = self
+        (upload.author, upload.needsGrant) = (principal.author, principal.grant.parts != nil)
+        return upload
     }
 }

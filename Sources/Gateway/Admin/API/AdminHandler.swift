@@ -115,33 +115,13 @@ package struct AdminHandler: Sendable {
             services.transferLeadership(LeadershipTransferRequest(to: target, author: author, at: .now())) {
                 respond(Self.response(accepting: $0))
             }
-        case .readConfiguration(let revision, let consistency):
-            services.readState(consistency) { result in
-                respond(Self.response(result) { Self.configuration(at: revision, in: $0) })
-            }
-        case .history(let consistency):
-            services.readState(consistency) { result in
-                respond(Self.response(result) { .json(HistoryDocument($0)) })
-            }
-        case .diff(let from, let to, let consistency):
-            services.readState(consistency) { result in
-                respond(Self.response(result) { Self.diff(from: from, to: to, in: $0) })
-            }
-        case .rollback(let revision, let expected):
-            rollBack(to: revision, expected: expected, author: author, respond)
+        case .configuration(let operation): serve(operation, for: principal, respond)
         case .events(let sequence, let consistency):
             services.readState(consistency) { result in
                 respond(Self.response(result) { .json(EventsDocument($0.journal, after: sequence)) })
             }
-        case .validate(let upload):
-            let problems = services.validate(upload.source, upload.name)
-            respond(
-                problems.isEmpty
-                    ? .json(RevisionDocument(revision: nil)).markedUnchanged() : Self.response(.invalid(problems)))
-        case .apply(let upload, let expected): apply(upload, expected: expected, respond)
         case .setMode(let backend, let mode):
             setMode(backend, mode, author: author, respond)
-        case .explain(let request, let consistency): explain(request, consistency, respond)
         case .edit(let edit, let expected):
             edits.run { done in
                 self.edit(edit, expected: expected, author: author) { response in
@@ -238,7 +218,7 @@ package struct AdminHandler: Sendable {
         case .trust(.unknownToken): 404
         case .trust: 409
         case .unknownBackend, .unknownUpstream, .registration(.unknown), .consumer: 404
-        case .registration(.alreadyConfigured), .registration(.alreadyRegistered): 409
+        case .registration(.alreadyConfigured), .registration(.alreadyRegistered), .registration(.notGranted): 409
         case .staleTerm, .member, .tooMany, .unsupportedByMembers: 409
         }
     }

@@ -1,3 +1,4 @@
+import Configuration
 import Model
 import Posix
 import Raft
@@ -18,7 +19,9 @@ package struct AdminServices: Sendable {
     package var readState: @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void
     /// Validates the text of a configuration and returns one line per problem. The result is empty if the text is
     /// valid.
-    package var validate: @Sendable (_ source: String, _ name: String) -> [String]
+    package var validate: @Sendable (ConfigurationUpload) -> [String]
+    /// Returns the files that this node serves, so that they need not be parsed again.
+    package var servedFiles: @Sendable () -> AssembledConfiguration?
     /// Describes how the proxy would route and handle a hypothetical request, for `gwnode explain`.
     package var explain: Explain
     package var apply: @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void
@@ -98,7 +101,8 @@ package struct AdminServices: Sendable {
         metrics: @escaping @Sendable () -> NodeMetrics,
         live: @escaping @Sendable () -> EventStreamClusterSnapshot,
         readState: @escaping @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void,
-        validate: @escaping @Sendable (_ source: String, _ name: String) -> [String],
+        validate: @escaping @Sendable (ConfigurationUpload) -> [String],
+        servedFiles: @escaping @Sendable () -> AssembledConfiguration?,
         explain: @escaping Explain,
         apply: @escaping @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void,
         setMode: @escaping @Sendable (BackendKey, BackendAdminMode, String, @escaping Completion<Void>) -> Void,
@@ -123,6 +127,7 @@ package struct AdminServices: Sendable {
         self.live = live
         self.readState = readState
         self.validate = validate
+        self.servedFiles = servedFiles
         self.explain = explain
         self.apply = apply
         self.setMode = setMode
@@ -139,34 +144,6 @@ package struct AdminServices: Sendable {
         self.purgeCache = purgeCache
         self.snapshot = snapshot
         self.flush = flush
-    }
-}
-
-/// A configuration that a client has submitted to be validated or applied.
-package struct ConfigurationUpload: Sendable {
-    package var source: String
-    /// The file name to show in validation messages.
-    package var name: String
-    /// The configuration revision that must be active for this upload to be applied, or nil to replace any revision.
-    package var expectedRevision: ConfigurationRevision?
-    package var author: String
-    /// The operator's description of the change.
-    package var message: String
-    /// False if this configuration text was active before, as in a rollback. Validation problems that the text already
-    /// had then do not block this change.
-    package var isNew: Bool
-
-    package init(
-        source: String, name: String, expectedRevision: ConfigurationRevision? = nil, author: String,
-        message: String = "",
-        isNew: Bool = true
-    ) {
-        self.source = source
-        self.name = name
-        self.expectedRevision = expectedRevision
-        self.author = author
-        self.message = message
-        self.isNew = isNew
     }
 }
 

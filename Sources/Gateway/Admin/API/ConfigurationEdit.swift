@@ -1,9 +1,33 @@
 import Configuration
+import Model
 
 /// An edit of a single setting in the configuration's source text.
 package enum ConfigurationEdit: Sendable {
     case backend(BackendConfigurationEdit)
     case routeWeight(RouteWeightEdit)
+
+    /// The file that the name of the upstream or route points to.
+    var owner: String {
+        switch self {
+        case .backend(let edit): PartName.owner(of: edit.backend.upstream)
+        case .routeWeight(let edit): PartName.owner(of: edit.route)
+        }
+    }
+
+    /// Returns the edit with its names as they are written in `part`.
+    func within(_ part: String) -> ConfigurationEdit {
+        func local(_ backend: BackendKey) -> BackendKey {
+            BackendKey(upstream: PartName.unqualified(backend.upstream, in: part), address: backend.address)
+        }
+        switch self {
+        case .backend(.put(let backend, let weight)): return .backend(.put(local(backend), weight: weight))
+        case .backend(.remove(let backend)): return .backend(.remove(local(backend)))
+        case .routeWeight(var edit):
+            edit.route = PartName.unqualified(edit.route, in: part)
+            edit.upstream = PartName.unqualified(edit.upstream, in: part)
+            return .routeWeight(edit)
+        }
+    }
 
     /// Returns `source` with the edit applied, or nil if the edit changes nothing.
     func applied(to source: String) throws(ParsedAdminOperation.Rejection) -> String? {

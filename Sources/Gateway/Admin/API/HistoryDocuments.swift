@@ -12,17 +12,23 @@ package struct HistoryDocument: Codable, Sendable {
         package var at: String
         package var bytes: Int
         package var inForce: Bool
+        /// The files that the revision changed, where `main` is the main file. Absent if there are no parts, or if
+        /// the history is that of one file.
+        package var files: [String]?
+        /// True if the revision removed the part whose history this is. Absent otherwise.
+        package var removed: Bool?
     }
 
     package var revisions: [Entry]
 
-    package init(_ state: ClusterState) {
-        let records = state.history + [state.configuration].compactMap(\.self)
-        revisions = records.reversed().map { record in
-            Entry(
-                revision: record.revision.number, author: record.author,
-                message: record.message.isEmpty ? nil : record.message, at: record.at.description,
-                bytes: record.source.utf8.count, inForce: record.revision == state.revision)
+    init(_ history: ConfigurationHistory, namesFiles: Bool) {
+        revisions = history.revisions.reversed().enumerated().map { index, revision in
+            let version = revision.version
+            return Entry(
+                revision: version.revision.number, author: version.author,
+                message: version.message.isEmpty ? nil : version.message, at: version.at.description,
+                bytes: revision.bytes, inForce: index == 0, files: namesFiles ? revision.files : nil,
+                removed: history.file != nil && version.source == nil ? true : nil)
         }
     }
 }

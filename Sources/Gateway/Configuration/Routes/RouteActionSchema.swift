@@ -124,7 +124,7 @@ extension Schema where Value == String {
 extension GatewayConfiguration {
     /// Returns the implicit single-backend upstreams for routes that give an address instead of an upstream name.
     static func upstreams(namedByAddressIn routes: [Route]) -> [Upstream] {
-        let names = Set(routes.flatMap { $0.upstreams + ($0.behavior.mirror.map { [$0.upstream] } ?? []) })
+        let names = Set(routes.flatMap(\.upstreamsAndMirror))
         return names.sorted().compactMap { name in
             if let socket = try? UnixSocketPath(address: name) {
                 return Upstream(name: name, backends: [Backend(socket: socket)])

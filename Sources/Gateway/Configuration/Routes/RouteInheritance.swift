@@ -29,6 +29,7 @@ struct RouteInheritance {
     /// Collects the gateway file's valid `policies` and `routeDefaults`. Invalid ones are skipped, so that they are
     /// reported once at their definition rather than for each route.
     private init(_ file: JSON5Value, _ reader: SchemaReadingContext) {
+        if let scope = reader.part?.scope { (policies, defaults) = (scope.policies, scope.shared.defaults) }
         if case .array(let elements)? = file.member("policies")?.value.content {
             for policy in elements {
                 guard case .string(let name)? = policy.member("name")?.value.content else { continue }

@@ -6,7 +6,10 @@ extension Schema where Value == Route {
     static let route = object(
         of: selector, RouteActionSchema.group, splitCookie, policies, InheritableRouteSettings.group
     ) {
-        (selector: RouteSelector, action: RouteAction, cookie: String?, _: [String], settings: InheritableRouteSettings)
+        (
+            selector: RouteSelector, action: RouteAction, cookie: String?, policies: [String],
+            settings: InheritableRouteSettings
+        )
         in
         var route = Route(
             name: selector.name, hosts: selector.hosts, paths: selector.paths, pathType: selector.pathType,
@@ -16,6 +19,7 @@ extension Schema where Value == Route {
         (route.isCaseSensitive, route.priority, route.splitCookie) = (
             selector.isCaseSensitive, selector.priority, cookie
         )
+        route.policyNames = policies
         return route
     }.withPathParameters { node, _ in node.pathParameters }.warningAboutIneffectiveKeys.rule(
         at: "splitCookie", { $0.splitCookie == nil || $0.upstreams.count > 1 },

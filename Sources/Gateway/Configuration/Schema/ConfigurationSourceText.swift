@@ -2,9 +2,14 @@
 struct ConfigurationSourceText {
     let file: String
     let bytes: [UInt8]
+    /// For a part, the text of the settings that it inherits from the main file. Its offsets start at `inheritedOffset`.
+    private let inherited: [UInt8]
     private let lineStarts: [Int]
 
-    init(file: String, bytes: [UInt8]) {
+    static let inheritedOffset = 1 << 30
+
+    init(file: String, bytes: [UInt8], inherited: [UInt8] = []) {
+        self.inherited = inherited
         self.file = file
         self.bytes = bytes
         lineStarts =
@@ -14,6 +19,11 @@ struct ConfigurationSourceText {
                     || bytes[index] == UInt8(ascii: "\r")
                         && (index + 1 == bytes.count || bytes[index + 1] != UInt8(ascii: "\n"))
             }.map { $0 + 1 }
+    }
+
+    func bytes(in range: Range<Int>) -> ArraySlice<UInt8> {
+        guard range.lowerBound >= Self.inheritedOffset else { return bytes[range] }
+        return inherited[(range.lowerBound - Self.inheritedOffset)..<(range.upperBound - Self.inheritedOffset)]
     }
 
     /// Returns the 1-based number of the line that contains the byte offset.
@@ -27,6 +37,9 @@ struct ConfigurationSourceText {
     }
 
     func problem(at offset: Int, path: String, message: String, hint: String) -> ConfigurationProblem {
+        guard offset < Self.inheritedOffset else {
+            return problem(at: 0, path: path, message: "\(message) (inherited from the main file)", hint: hint)
+        }
         let line = line(at: offset)
         let start = lineStarts[line - 1]
         var before = bytes[start..<min(max(start, offset), bytes.count)]

@@ -33,10 +33,15 @@ package struct Schema<Value: Sendable>: Sendable {
     package func load(
         _ bytes: [UInt8], file: String, as origin: LoadedConfiguration<Value>.Origin
     ) throws(ConfigurationProblems) -> LoadedConfiguration<Value> {
-        let source = ConfigurationSourceText(file: file, bytes: bytes)
+        try load(ConfigurationSourceText(file: file, bytes: bytes), as: origin, part: nil)
+    }
+
+    func load(
+        _ source: ConfigurationSourceText, as origin: LoadedConfiguration<Value>.Origin, part: PartReadingState?
+    ) throws(ConfigurationProblems) -> LoadedConfiguration<Value> {
         let root: JSON5Value
         do throws(JSON5SyntaxError) {
-            root = try JSON5Parser.parse(bytes)
+            root = try JSON5Parser.parse(source.bytes)
         } catch {
             throw ConfigurationProblems(problems: [
                 ForeignFileFormat.problem(in: source)
@@ -44,6 +49,7 @@ package struct Schema<Value: Sendable>: Sendable {
             ])
         }
         var reader = SchemaReadingContext(source: source)
+        reader.part = part
         let value = read(reader.normalizedFile(root, as: shape), &reader)
         if value != nil { reader.reportMisplacedSecrets(in: root) }
         let (levelRequirement, warnings, secrets) = (reader.levelRequirement, reader.warnings, reader.secretReferences)
@@ -109,15 +115,14 @@ package struct Schema<Value: Sendable>: Sendable {
             return value
         }
     }
+}
 
+extension Schema where Value == String {
     /// Returns a schema for a reference to a name that the configuration must define at the key path `target`, such as
     /// `upstreams[].name`. The schema at `target` must be `distinct`.
-    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func reference(to target: String, _ targetKind: String) -> Schema {
         Schema(shape, write: write) { node, reader in
-            let value = self.read(node, &reader)
-            if let value { reader.refer(to: "\(value)", in: target, targetKind, at: node.offset) }
-            return value
+            self.read(node, &reader).map { reader.refer(to: $0, in: target, targetKind, at: node.offset) }
         }
     }
 }

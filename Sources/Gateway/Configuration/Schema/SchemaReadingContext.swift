@@ -50,6 +50,8 @@ struct SchemaReadingContext {
     private(set) var levelRequirement: FeatureLevelRequirement?
 
     var routes = RouteReadingState()
+    /// This is nil unless the file is a part.
+    var part: PartReadingState?
     var secretReferences: [SecretReference] = []
 
     init(source: ConfigurationSourceText) { self.source = source }
@@ -144,7 +146,7 @@ struct SchemaReadingContext {
     func line(at offset: Int) -> Int { source.line(at: offset) }
 
     /// Returns the source bytes of a value, exactly as written in the file.
-    func literal(of node: JSON5Value) -> ArraySlice<UInt8> { source.bytes[node.offset..<node.end] }
+    func literal(of node: JSON5Value) -> ArraySlice<UInt8> { source.bytes(in: node.offset..<node.end) }
 
     /// Records a value that must be unique among its siblings, and reports it if it is a duplicate.
     mutating func define(_ value: String, at offset: Int) {
@@ -158,9 +160,14 @@ struct SchemaReadingContext {
     }
 
     /// Records that `value` must be defined at `target`, a key path into a top-level array such as `upstreams[].name`.
-    mutating func refer(to value: String, in target: String, _ targetKind: String, at offset: Int) {
+    ///
+    /// - Returns: The name in the whole configuration, which differs for what a part defines.
+    @discardableResult
+    mutating func refer(to value: String, in target: String, _ targetKind: String, at offset: Int) -> String {
+        if let part { return resolve(value, in: target, targetKind, at: offset, part) }
         references.append(
             Reference(offset: offset, path: text(of: path), value: value, target: target, targetKind: targetKind))
+        return value
     }
 
     private mutating func resolveReferences() {

@@ -48,7 +48,7 @@ extension GatewayConfiguration {
     package func withChallengeRoute(_ challenge: ACMEChallenge?) -> GatewayConfiguration {
         guard let challenge, challenge.kind == .http else { return self }
         var configuration = self
-        configuration.routes.append(challenge.route)
+        configuration.routes.appendToMainFile([challenge.route])
         return configuration
     }
 }

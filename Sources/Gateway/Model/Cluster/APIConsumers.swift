@@ -3,12 +3,12 @@ import TLS
 
 /// The API clients that can authenticate to protected routes, keyed by name.
 package struct APIConsumers: Equatable, Sendable {
-    package var entries: [String: APIConsumer] = [:]
+    package var entries = ShardedDictionary<APIConsumer>()
 
     package init() {}
 
     package enum Limit {
-        package static let consumers = 10_000
+        package static func consumers(at level: FeatureLevel) -> Int { level >= .third ? 100_000 : 10_000 }
         package static let groups = 32
         package static let keys = 16
         package static let nameBytes = 64

@@ -38,7 +38,9 @@ package struct ExplanationDocument: Codable, Sendable {
 
     /// The label of the matching route. It is absent if no route matches.
     package var route: String?
-    /// The zero-based index of the matching route in the gateway file.
+    /// The part that defines the matching route. It is absent for the main file.
+    package var part: String?
+    /// The zero-based index of the matching route in its file.
     package var index: Int?
     /// The gateway's processing steps for the explained request, in the order in which the request would pass through
     /// them.

@@ -15,7 +15,8 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package var withoutQuorum = WithoutQuorumPolicy.release
     /// The ports that serve clients. There is at least one listener, and listener names and ports are unique.
     package var listeners: [Listener]
-    /// The routes in file order, which only decides between equally specific ones; see `Route`.
+    /// The routes in file order, which only decides between equally specific ones; see `Route`. Those of the main file
+    /// come first, followed by those of each part.
     package var routes: [Route]
     /// The settings of `routeDefaults` that also shape the 404 for a request without a route.
     package var unmatchedBehavior = RouteBehavior.none
@@ -30,6 +31,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package var rateLimits: [RateLimit]
     /// The auth providers that routes can refer to. Their names are unique.
     package var authProviders: [AuthProvider]
+    package var partGrants: [PartGrant] = []
 
     package init(
         virtualAddresses: [IPAddress] = [], spreadsAddresses: Bool = false, listeners: [Listener], routes: [Route],
@@ -53,6 +55,9 @@ package struct GatewayConfiguration: Equatable, Sendable {
         package static let virtualAddresses = VirtualIPClaimStateMachine.maxAddresses
         package static let listeners = 16
         package static let routes = 10_000
+        package static let parts = 1_000
+        /// The maximum number of routes in the main file and all parts together.
+        package static let routesOfAllFiles = 100_000
         package static let policies = 100
         package static let rateLimits = 100
         package static let authProviders = 32

@@ -19,7 +19,9 @@ package struct CrossReloadStateRegistry: ~Copyable {
 
     private var backends: [BackendKey: Entry<BackendCountersOwner>] = [:]
     private var upstreams: [String: Entry<SharedUpstreamState>] = [:]
-    private var routes: [String: Entry<RouteCountersOwner>] = [:]
+    /// The routes of the newest routing table, which the next one reuses.
+    private var routes: CompiledRoutes?
+    private(set) var targets = RouteUpstreamIndexMap()
     private var limits: [String: Entry<RateLimitStats>] = [:]
     private var issuers: [String: Entry<JWTIssuer>] = [:]
     private var freeIDs: [UInt32] = []
@@ -59,14 +61,13 @@ package struct CrossReloadStateRegistry: ~Copyable {
         return runtime
     }
 
-    /// Returns the counters of a route, creating them if necessary, and records that the routing table of `generation`
-    /// uses them.
-    ///
-    /// - Parameter label: The route's label, which is unique within a routing table.
-    mutating func registerRoute(_ label: String, generation: UInt64) -> RouteCountersOwner {
-        let runtime = routes[label]?.runtime ?? RouteCountersOwner(workers: workers)
-        routes[label] = Entry(runtime: runtime, id: 0, generation: generation)
-        return runtime
+    /// Compiles the files whose routes have changed, and updates `targets`.
+    mutating func registerRoutes(of configuration: GatewayConfiguration, _ environment: CompiledRoutes.Environment)
+        -> CompiledRoutes
+    {
+        let compiled = CompiledRoutes.compile(configuration, environment, &targets, previous: routes)
+        routes = compiled
+        return compiled
     }
 
     mutating func registerRateLimit(_ name: String, generation: UInt64) -> RateLimitStats {
@@ -92,8 +93,8 @@ package struct CrossReloadStateRegistry: ~Copyable {
     /// Returns the statistics of an upstream that is in a current or recent routing table.
     package func stats(upstream: String) -> UpstreamStats? { upstreams[upstream]?.runtime.stats }
 
-    /// Returns the statistics of a route that is in a current or recent routing table.
-    package func stats(route label: String) -> RouteStats? { routes[label]?.runtime.stats }
+    /// Returns the statistics of a route that is in the newest routing table.
+    package func stats(route label: String) -> RouteStats? { routes?.stats(route: label) }
 
     /// Returns the number of requests that a rate limit has refused, or would have refused in a dry run.
     package func refusals(limit name: String) -> UInt64 {
@@ -118,7 +119,6 @@ package struct CrossReloadStateRegistry: ~Copyable {
             freeIDs.append(entry.id)
         }
         for (name, entry) in upstreams where entry.generation < oldestAdopted { upstreams[name] = nil }
-        for (label, entry) in routes where entry.generation < oldestAdopted { routes[label] = nil }
         for (name, entry) in limits where entry.generation < oldestAdopted { limits[name] = nil }
         for (name, entry) in issuers where entry.generation < oldestAdopted { issuers[name] = nil }
     }

@@ -1,12 +1,12 @@
 import HTTP
 import Model
 
-/// Finds the route for a request, by the precedence that `Route` describes.
+/// Finds the route of one file for a request, by the precedence that `Route` describes.
 ///
 /// A depth-first search of the trie visits paths from the most to the least specific. It skips every subtree without a
 /// higher priority than the best match so far, so in a configuration without priorities the first match ends it.
 struct RouteMatcher {
-    private typealias Match = UnsafePointer<RouteCandidate>
+    typealias Match = UnsafePointer<RouteCandidate>
 
     private let trie: RouteTrie
     private let candidates: UnsafeBufferPointer<RouteCandidate>
@@ -14,11 +14,7 @@ struct RouteMatcher {
     private let candidateStarts: UnsafeBufferPointer<Int32>
     private let anyHostRoot: UnsafePointer<RouteTrie.Node>?
     private let everyHostRoot: UnsafePointer<RouteTrie.Node>?
-    private let hasHosts: Bool
     private let maxPriority: Int16
-    /// The length of the longest domain after `*.` among the routes' wildcard hosts, which bounds the suffixes of a
-    /// request's host that need a lookup.
-    private let maxWildcardLength: Int
 
     /// Builds the matcher. Plan indices number all pairs of route and path, in the order of the routes and then of
     /// their paths.
@@ -30,35 +26,40 @@ struct RouteMatcher {
         candidateStarts = arena.copy(starts)
         anyHostRoot = trie.root(.any, host: .empty)
         everyHostRoot = trie.root(.every, host: .empty)
-        hasHosts = routes.contains { $0.hosts != [.any] }
         maxPriority = all.map(\.priority).max() ?? 0
-        maxWildcardLength = routes.lazy.flatMap(\.hosts).map(\.wildcardLength).max() ?? 0
     }
 
-    /// Returns the plan index of the best matching route, or nil if no route matches.
+    /// Returns the best matching route, and the rank of the host on which it has won.
     ///
     /// - Parameter isPreferred: Breaks ties between routes whose paths are equal only under a
     ///   `BackendPathInterpretation`.
-    func planIndex(
-        of request: RouteMatchInput, _ fields: borrowing HeaderFieldTable,
-        preferring isPreferred: (Int32) -> Bool = { _ in true }
-    ) -> Int32? {
+    func match(
+        _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, preferring isPreferred: (Int32) -> Bool
+    ) -> (candidate: Match, hostRank: Int16)? {
         var best: Match?
-        forEachRoot(of: UnsafeRawBufferPointer(rebasing: request.source[request.head.host.range])) { root in
+        trie.forEachRoot(of: UnsafeRawBufferPointer(rebasing: request.source[request.head.host.range])) { root in
             search(root, from: 0, request, fields, isPreferred, &best)
             return best?.pointee.priority != maxPriority
         }
-        if let hostMatch = best, let everyHostRoot {
-            var everyHostMatch: Match?
-            search(everyHostRoot, from: 0, request, fields, isPreferred, &everyHostMatch)
-            if let other = everyHostMatch?.pointee,
-                (other.priority, other.pathRank) > (hostMatch.pointee.priority, hostMatch.pointee.pathRank)
-            {
-                return other.planIndex
-            }
+        if let host = best, let other = everyHostMatch(request, fields, preferring: isPreferred),
+            (other.pointee.priority, other.pointee.pathRank) > (host.pointee.priority, host.pointee.pathRank)
+        {
+            return (other, host.pointee.hostRank)
         }
         if let anyHostRoot { search(anyHostRoot, from: 0, request, fields, isPreferred, &best) }
-        return best?.pointee.planIndex
+        return best.map { ($0, $0.pointee.hostRank) }
+    }
+
+    var hasEveryHostRoutes: Bool { everyHostRoot != nil }
+
+    /// Returns the best matching route among those with `everyHost`.
+    @inline(__always)
+    func everyHostMatch(
+        _ request: RouteMatchInput, _ fields: borrowing HeaderFieldTable, preferring isPreferred: (Int32) -> Bool
+    ) -> Match? {
+        var best: Match?
+        if let everyHostRoot { search(everyHostRoot, from: 0, request, fields, isPreferred, &best) }
+        return best
     }
 
     /// Returns whether a route of `host` has a path that starts with a literal segment and covers `path`, whatever its
@@ -73,25 +74,11 @@ struct RouteMatcher {
             return start > 0 && trie.parameterChild(of: node).map { covers($0, from: end) } == true
         }
         var isCovered = anyHostRoot.map { covers($0, from: 0) } ?? false
-        forEachRoot(of: host) { root in
+        trie.forEachRoot(of: host) { root in
             isCovered = isCovered || covers(root, from: 0)
             return !isCovered
         }
         return isCovered
-    }
-
-    /// Visits the root of each host pattern that matches `host`, the most specific first, while `body` returns true.
-    @inline(__always)
-    private func forEachRoot(of host: UnsafeRawBufferPointer, _ body: (UnsafePointer<RouteTrie.Node>) -> Bool) {
-        guard hasHosts else { return }
-        if let root = trie.root(.exact, host: host), !body(root) { return }
-        var position = max(1, host.count - maxWildcardLength - 1)
-        while position < host.count {
-            position += 1
-            guard host[position - 1] == .period else { continue }
-            let suffix = UnsafeRawBufferPointer(rebasing: host[position...])
-            if let root = trie.root(.wildcard, host: suffix), !body(root) { return }
-        }
     }
 
     /// Replaces `best` if a route at or below `node` matches and takes precedence over it.
@@ -133,14 +120,5 @@ struct RouteMatcher {
     private func candidates(at node: UnsafePointer<RouteTrie.Node>) -> UnsafeBufferPointer<RouteCandidate> {
         let id = Int(node.pointee.id)
         return UnsafeBufferPointer(rebasing: candidates[Int(candidateStarts[id])..<Int(candidateStarts[id &+ 1])])
-    }
-}
-
-extension HostPattern {
-    fileprivate var wildcardLength: Int {
-        switch self {
-        case .wildcard(let name): name.utf8.count
-        case .exact, .any: 0
-        }
     }
 }

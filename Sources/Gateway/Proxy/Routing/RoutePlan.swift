@@ -37,6 +37,8 @@ struct RoutePlan {
 
         /// An auth server may set cookies in the client's response.
         static let forwardAuth = Features(rawValue: 1 << 24)
+        /// See `Route.isConfined`.
+        static let confined = Features(rawValue: 1 << 31)
 
         /// The route features that affect the request that is sent to the backend.
         static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache, .compression]
@@ -92,6 +94,7 @@ struct RoutePlan {
         let (behavior, pattern) = (route.behavior, PathPattern(path))
         var features: Features = behavior.accessLog ? [] : .skipsAccessLog
         if route.precedesRedirects { features.insert(.bypassesListenerRedirect) }
+        if route.isConfined { features.insert(.confined) }
         /// Compiles a policy into the arena and sets its feature flag. Returns nil if the route does not use the
         /// policy.
         func compile<Policy>(

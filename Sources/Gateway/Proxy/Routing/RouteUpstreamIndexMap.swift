@@ -1,12 +1,13 @@
 import Model
 
-/// Assigns each route its indices in `RoutingTable.targets`. A target is an upstream, or a copy of one with a route's
-/// own timeouts and retries.
+/// Assigns the indices in `RoutingTable.targets`. A target is an upstream, or a copy of one with a route's own timeouts
+/// and retries.
+///
+/// Compiled routes contain these indices and outlive routing tables, so a target keeps its index while it is in use.
 struct RouteUpstreamIndexMap {
-    struct UpstreamOverride: Hashable {
-        /// The index of the upstream in the configuration.
-        let upstream: Int32
-        let policy: RouteUpstreamOverrides
+    struct Target: Hashable {
+        let upstream: String
+        var policy = RouteUpstreamOverrides.none
     }
 
     /// The indices in `RoutingTable.targets` that one route uses.
@@ -21,39 +22,40 @@ struct RouteUpstreamIndexMap {
         var forwardAuth: Int32 = -1
     }
 
-    /// The copies of upstreams with a route's own timeouts and retries, which follow all upstreams in
-    /// `RoutingTable.targets`. Routes with the same upstream and settings share one.
-    private(set) var overrides: [UpstreamOverride] = []
-    /// The indices in `RoutingTable.targets` that each route uses, in configuration order.
-    private(set) var targets: [RouteTargets] = []
-    private let upstreams: [String: Int32]
-    private var overrideIndices: [UpstreamOverride: Int32] = [:]
+    /// The target at each index, or nil if the index is free.
+    private(set) var targets: [Target?] = []
+    private var indices: [Target: Int32] = [:]
+    private var freeIndices: [Int32] = []
 
-    init(_ configuration: GatewayConfiguration) {
-        let names = configuration.upstreams.map(\.name)
-        upstreams = Dictionary(uniqueKeysWithValues: names.enumerated().map { ($1, Int32($0)) })
-        var forwardAuthUpstreams: [String: String] = [:]
-        for provider in configuration.authProviders {
-            if case .forward(let settings) = provider.kind { forwardAuthUpstreams[provider.name] = settings.upstream }
+    /// Gives each upstream an index, and frees those of all other targets except `overrides`.
+    mutating func reset(to upstreams: [String], keeping overrides: Set<Target>) {
+        let names = Set(upstreams)
+        for case (let index, let target?) in targets.enumerated() {
+            if target.policy == .none ? names.contains(target.upstream) : overrides.contains(target) { continue }
+            (targets[index], indices[target]) = (nil, nil)
         }
-        for route in configuration.routes {
-            let forwardAuth = route.behavior.auth.lazy.compactMap { forwardAuthUpstreams[$0.description] }.first
-            targets.append(
-                RouteTargets(
-                    upstreams: route.upstreams.map { target(of: $0, route.policy) },
-                    mirror: route.behavior.mirror.map { target(of: $0.upstream, .none) } ?? -1,
-                    forwardAuth: forwardAuth.map { target(of: $0, .none) } ?? -1))
-        }
+        while targets.last == .some(nil) { targets.removeLast() }
+        freeIndices = targets.indices.reversed().filter { targets[$0] == nil }.map { Int32($0) }
+        for name in upstreams { _ = index(of: Target(upstream: name)) }
     }
 
-    private mutating func target(of name: String, _ policy: RouteUpstreamOverrides) -> Int32 {
-        guard let upstream = upstreams[name] else { preconditionFailure("a route names an unknown upstream") }
-        if policy == .none { return upstream }
-        let key = UpstreamOverride(upstream: upstream, policy: policy)
-        if let index = overrideIndices[key] { return index }
-        let index = Int32(upstreams.count + overrides.count)
-        overrideIndices[key] = index
-        overrides.append(key)
+    mutating func targets(of route: Route, providers: [AuthProvider]) -> RouteTargets {
+        let forwardAuth = providers.lazy.compactMap { provider -> String? in
+            guard case .forward(let settings) = provider.kind, route.behavior.auth.contains(.provider(provider.name))
+            else { return nil }
+            return settings.upstream
+        }.first
+        return RouteTargets(
+            upstreams: route.upstreams.map { index(of: Target(upstream: $0, policy: route.policy)) },
+            mirror: route.behavior.mirror.map { index(of: Target(upstream: $0.upstream)) } ?? -1,
+            forwardAuth: forwardAuth.map { index(of: Target(upstream: $0)) } ?? -1)
+    }
+
+    private mutating func index(of target: Target) -> Int32 {
+        if let index = indices[target] { return index }
+        let index = freeIndices.popLast() ?? Int32(targets.count)
+        if index == targets.count { targets.append(nil) }
+        (targets[Int(index)], indices[target]) = (target, index)
         return index
     }
 }

@@ -6,22 +6,24 @@ import Posix
 /// being for a better-protected route. Workers and `gwnode explain` both use it.
 struct Router {
     struct Decision {
-        /// The index in `RoutingTable.plans` of the matching route and path.
+        /// The index in `CompiledRoutes.plans` of the matching route and path.
         var planIndex: Int32
         /// Set if a backend could interpret the request's path as that of a route with stricter access rules, in which
         /// case the request is refused.
         var conflict: PathAmbiguityCheck.Conflict?
     }
 
-    let matcher: RouteMatcher
+    let matcher: CombinedRouteMatcher
     private let ambiguityCheck: PathAmbiguityCheck?
     /// For each route plan, whether the gateway responds to CORS preflights itself.
     private let hasCORS: UnsafeBufferPointer<Bool>
 
-    init(_ routes: [Route], rateLimits: [RateLimit], in arena: MemoryArena) {
-        matcher = RouteMatcher(routes, in: arena)
-        ambiguityCheck = PathAmbiguityCheck(routes, rateLimits: rateLimits, matcher: matcher, in: arena)
-        hasCORS = arena.copy(routes.flatMap { repeatElement($0.behavior.cors != nil, count: $0.paths.count) })
+    /// - Parameter files: The main file, followed by the parts. They must outlive the router.
+    init(_ files: [RouteFileMatchers], in arena: MemoryArena) {
+        let index = files.count > 1 ? arena.copy(PartIndex(files.dropFirst().map(\.prefixes), in: arena)) : nil
+        matcher = CombinedRouteMatcher(files, index: index, in: arena)
+        ambiguityCheck = PathAmbiguityCheck(files, matcher: matcher, index: index, in: arena)
+        hasCORS = arena.copy(files.flatMap(\.hasCORS))
     }
 
     /// Returns nil if no route matches the request.

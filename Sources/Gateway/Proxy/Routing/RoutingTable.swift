@@ -13,10 +13,9 @@ package final class RoutingTable: @unchecked Sendable {
     /// A number that increases with each routing table that this process builds.
     package let generation: UInt64
     package let upstreams: UnsafeBufferPointer<CompiledUpstream>
-    /// The destinations of routes: all upstreams, followed by copies for routes that override timeouts or retries.
+    /// The destinations of routes: all upstreams, and copies for routes that override timeouts or retries.
     let targets: UnsafeBufferPointer<CompiledUpstream>
-    /// The compiled policies for each path of each route, in configuration order.
-    let plans: UnsafeBufferPointer<RoutePlan>
+    let routes: CompiledRoutes
     /// The policies for the 404 of a request without a route, or nil if there are none.
     let unmatchedPlan: UnsafePointer<RoutePlan>?
     package let upstreamNames: [String]
@@ -24,7 +23,6 @@ package final class RoutingTable: @unchecked Sendable {
     let tracing: CompiledTracingPolicy
     let consumers: APIConsumerDirectory
     let cacheOwners: CacheOwnerMap
-    let usesCache: Bool
     /// One past the highest backend ID (`CompiledBackend.runtimeID`) in use. A worker sizes its array of connection
     /// pools by this.
     package let runtimeIDBound: Int
@@ -34,8 +32,7 @@ package final class RoutingTable: @unchecked Sendable {
     private let runtimes: [BackendCountersOwner]
     private let upstreamRuntimes: [SharedUpstreamState]
     private let tlsClients: [TLSClientContext]
-    private let routeRuntimes: [RouteCountersOwner]
-    private let limits: [String: RateLimitWithStats]
+    private let unmatchedCounters: RouteCountersOwner
     let issuers: [String: JWTIssuer]
     let authProviders: [AuthProvider]
     private let arena = MemoryArena()
@@ -89,7 +86,6 @@ package final class RoutingTable: @unchecked Sendable {
                 emptySince: upstreamRuntime.recordBackendCount(
                     slots.count, areExpected: !upstream.names.isEmpty, at: now))
         }
-        let routeRuntimes = configuration.routes.map { registry.registerRoute($0.label, generation: generation) }
         let limits = configuration.rateLimits.map { limit in
             (
                 limit.name,
@@ -99,13 +95,20 @@ package final class RoutingTable: @unchecked Sendable {
         let issuers = configuration.authProviders.compactMap { provider in
             registry.registerIssuer(of: provider, generation: generation).map { (provider.name, $0) }
         }
-        cacheOwners = CacheOwnerMap(cachePeers, of: configuration, in: arena) { key in
+        self.issuers = Dictionary(issuers) { first, _ in first }
+        clients = CompiledClientPolicy(configuration.clients)
+        routes = registry.registerRoutes(
+            of: configuration,
+            CompiledRoutes.Environment(
+                providers: configuration.authProviders, issuers: self.issuers, rateLimits: configuration.rateLimits,
+                limits: Dictionary(limits) { first, _ in first }, clients: clients, workers: registry.workers))
+        cacheOwners = CacheOwnerMap(cachePeers, for: routes.usesCache ? configuration.listeners : [], in: arena) {
+            key in
             let (runtime, id) = registry.registerBackend(key, generation: generation)
             runtimes.append(runtime)
             bound = max(bound, Int(id) + 1)
             return (runtime.counters, id)
         }
-        usesCache = configuration.routes.contains { $0.behavior.cache != nil }
         tlsClients += cachePeers.members.map(\.tlsClient)
         registry.sweep(oldestAdopted: oldestAdopted)
         self.generation = generation
@@ -114,38 +117,31 @@ package final class RoutingTable: @unchecked Sendable {
         self.runtimes = runtimes
         self.upstreamRuntimes = upstreamRuntimes
         self.tlsClients = tlsClients
-        let unmatchedCounters = RouteCountersOwner(workers: registry.workers)
-        self.routeRuntimes = routeRuntimes + [unmatchedCounters]
-        self.limits = Dictionary(limits) { first, _ in first }
-        self.issuers = Dictionary(issuers) { first, _ in first }
+        unmatchedCounters = RouteCountersOwner(workers: registry.workers)
         workers = registry.workers
         runtimeIDBound = bound
         upstreamNames = configuration.upstreams.map(\.name)
-        let targetMap = RouteUpstreamIndexMap(configuration)
-        targets = allocateCopy(tables + targetMap.overrides.map { tables[Int($0.upstream)].overridden(by: $0.policy) })
-        upstreams = UnsafeBufferPointer(rebasing: targets[..<tables.count])
-        clients = CompiledClientPolicy(configuration.clients)
+        upstreams = allocateCopy(tables)
+        let tablesByName = Dictionary(uniqueKeysWithValues: zip(upstreamNames, tables))
+        targets = allocateCopy(
+            registry.targets.targets.map { target in
+                // No route leads to a free index, so any upstream can fill it.
+                guard let target else { return tables[0] }
+                guard let table = tablesByName[target.upstream] else {
+                    preconditionFailure("a route names an unknown upstream")
+                }
+                return target.policy == .none ? table : table.overridden(by: target.policy)
+            })
         tracing = CompiledTracingPolicy(configuration.tracing)
-        var plans: [RoutePlan] = []
-        for (index, route) in configuration.routes.enumerated() {
-            for path in route.paths {
-                plans.append(
-                    RoutePlan(
-                        route, path: path, targets: targetMap.targets[index], clients: clients,
-                        runtime: routeRuntimes[index], limits: self.limits,
-                        providers: configuration.authProviders, issuers: self.issuers, in: arena))
-            }
-        }
-        self.plans = allocateCopy(plans)
         unmatchedPlan = RoutePlan.unmatched(
             configuration.unmatchedBehavior, clients: clients, counters: unmatchedCounters, in: arena)
-        router = Router(configuration.routes, rateLimits: configuration.rateLimits, in: arena)
+        router = routes.router
     }
 
     deinit {
         for upstream in upstreams { upstream.deallocate() }
+        upstreams.deallocate()
         targets.deallocate()
-        plans.deallocate()
         clients.deallocate()
         tracing.deallocate()
     }
@@ -166,12 +162,13 @@ package final class RoutingTable: @unchecked Sendable {
     /// exists. This is too slow for the hot path.
     func target(matching previous: CompiledUpstream, of name: String) -> Int32? {
         guard let upstream = upstreamNames.firstIndex(of: name) else { return nil }
-        let equivalent = targets.firstIndex { target in
-            target.index == Int32(upstream) && target.timeouts == previous.timeouts
-                && target.retries == previous.retries
-                && target.retry == previous.retry
+        func index(like model: CompiledUpstream) -> Int? {
+            targets.firstIndex { target in
+                target.index == Int32(upstream) && target.timeouts == model.timeouts
+                    && target.retries == model.retries && target.retry == model.retry
+            }
         }
-        return Int32(equivalent ?? upstream)
+        return (index(like: previous) ?? index(like: upstreams[upstream])).map { Int32($0) }
     }
 
     /// Selects the plan for a request, or returns nil if no route matches.

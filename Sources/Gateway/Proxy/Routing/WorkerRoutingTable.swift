@@ -15,28 +15,21 @@ struct WorkerRoutingTable {
     let usesCache: Bool
     let generation: UInt64
     var activeRequests = 0
-    /// Whether this view of the routing table belongs to the worker that serves other nodes' cache fetches. If so,
-    /// `plans` is a modified copy that this value owns.
-    private let servesPeers: Bool
 
     init(_ table: RoutingTable, servesPeers: Bool) {
-        self.servesPeers = servesPeers
         self.table = .passRetained(table)
         targets = table.targets
-        plans = servesPeers ? allocateCopy(table.plans.map(\.forPeers)) : table.plans
+        plans = servesPeers ? table.routes.peerPlans : table.routes.plans
         unmatchedPlan = servesPeers ? nil : table.unmatchedPlan
         clients = servesPeers ? table.clients.forPeers : table.clients
         consumers = table.consumers.index
         tracing = table.tracing
         owners = servesPeers ? .none : table.cacheOwners
-        usesCache = table.usesCache
+        usesCache = table.routes.usesCache
         generation = table.generation
     }
 
-    fileprivate func release() {
-        if servesPeers { plans.deallocate() }
-        table.release()
-    }
+    fileprivate func release() { table.release() }
 
     @inline(__always)
     func route(
@@ -46,7 +39,7 @@ struct WorkerRoutingTable {
         table._withUnsafeGuaranteedRef { $0.route(head, of: source, fields, listener: listener, client: client) }
     }
 
-    var matcher: RouteMatcher { table._withUnsafeGuaranteedRef { $0.router.matcher } }
+    var matcher: CombinedRouteMatcher { table._withUnsafeGuaranteedRef { $0.router.matcher } }
 }
 
 /// The routing tables of one worker: the current one, and older ones until their last request ends.

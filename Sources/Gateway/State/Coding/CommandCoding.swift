@@ -26,6 +26,7 @@ extension ClusterStateCommand {
         case .purgeCache(let change): change.purge.requiredLevel
         case .changeTrust: TrustChange.requirement.level
         case .applyConfiguration(let change): change.levelRequirement?.level ?? .released
+        case .applyFiles: .third
         case .setBackendMode(let change): change.backend.address.requiredLevel
         case .reportHealth(let report): report.changes.lazy.map(\.backend.address.requiredLevel).max() ?? .released
         case .leaderElected, .virtualAddressesMoved, .describeMember,
@@ -44,6 +45,7 @@ extension ClusterStateCommand {
         writer.write(writer.level.commandFormat)
         switch self {
         case .applyConfiguration(let change): writer.write(Kind.applyConfiguration, change)
+        case .applyFiles(let change): writer.write(Kind.applyFiles, change)
         case .setBackendMode(let change): writer.write(Kind.setBackendMode, change)
         case .reportHealth(let change): writer.write(Kind.reportHealth, change)
         case .leaderElected(let record): writer.write(Kind.leaderElected, record)
@@ -102,6 +104,7 @@ extension ClusterStateCommand {
         }
         switch kind {
         case .applyConfiguration: self = .applyConfiguration(try reader.read())
+        case .applyFiles: self = .applyFiles(try reader.read())
         case .setBackendMode: self = .setBackendMode(try reader.read())
         case .reportHealth: self = .reportHealth(try reader.read())
         case .leaderElected: self = .leaderElected(try reader.read())
@@ -148,6 +151,7 @@ extension ClusterStateCommand {
 
     fileprivate enum Kind: UInt8 {
         case applyConfiguration = 1
+        case applyFiles = 75
         case setBackendMode = 2
         case reportHealth = 3
         case leaderElected = 4

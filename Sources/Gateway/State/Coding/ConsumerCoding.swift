@@ -111,7 +111,8 @@ struct PasswordSnapshotEntry: BinaryCodable {
 extension APIConsumers: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
-        for entry in try reader.readList(of: ConsumerSnapshotEntry.self, "consumers", limit: Limit.consumers) {
+        let limit = Limit.consumers(at: reader.level)
+        for entry in try reader.readList(of: ConsumerSnapshotEntry.self, "consumers", limit: limit) {
             entries[entry.name] = entry.consumer
         }
     }

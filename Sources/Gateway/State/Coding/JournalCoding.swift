@@ -25,6 +25,10 @@ extension ClusterEvent: BinaryCodable {
         case 4:
             self = .configurationApplied(
                 try reader.read(), author: try reader.readString("author", limit: textLimit))
+        case 75:
+            self = .filesApplied(
+                try reader.read(), files: try reader.readString("files", limit: textLimit),
+                author: try reader.readString("author", limit: textLimit))
         case 5:
             self = .backendModeChanged(
                 try reader.read(), try reader.readEnum("mode"),
@@ -119,6 +123,11 @@ extension ClusterEvent: BinaryCodable {
         case .virtualAddressesReleased(let term):
             writer.write(UInt8(3))
             writer.write(term)
+        case .filesApplied(let revision, let files, let author):
+            writer.write(UInt8(75))
+            writer.write(revision)
+            writer.write(files)
+            writer.write(author)
         case .configurationApplied(let revision, let author):
             writer.write(UInt8(4))
             writer.write(revision)

@@ -19,6 +19,7 @@ private enum SnapshotSectionTag: UInt8 {
     case passwords = 1
     case adminTokens = 60
     case trust = 80
+    case parts = 75
     case cachePurges = 2
     case signOuts = 51
     case certificates = 3
@@ -60,13 +61,14 @@ extension ClusterState {
         let hasCertificates = certificates != ReplicatedACMEState()
         let hasSecrets = secrets != ReplicatedSecrets()
         let hasIssuerKeys = !issuerKeys.entries.isEmpty
+        let hasParts = parts != ConfigurationParts()
         let hasConsumers =
             !signOuts.serials.isEmpty || hasPurges || hasCertificates || hasSecrets || hasIssuerKeys
             || hasTrust || hasAdminTokens || !consumers.entries.isEmpty
-        let hasNames = hasConsumers || !resolvedBackends.entries.isEmpty
+        let hasNames = hasParts || hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(resolvedBackends) }
-        if hasConsumers { writer.write(consumers) }
+        if hasConsumers || hasParts { writer.write(consumers) }
         if !passwords.isEmpty {
             writer.write(SnapshotSectionTag.passwords.rawValue)
             writer.write(list: passwords)
@@ -78,6 +80,10 @@ extension ClusterState {
         if hasTrust {
             writer.write(SnapshotSectionTag.trust.rawValue)
             writer.write(trust)
+        }
+        if hasParts {
+            writer.write(SnapshotSectionTag.parts.rawValue)
+            writer.write(parts)
         }
         if hasPurges {
             writer.write(SnapshotSectionTag.cachePurges.rawValue)
@@ -151,12 +157,13 @@ extension ClusterState {
         let offset = reader.offset
         switch SnapshotSectionTag(rawValue: try reader.read()) {
         case .passwords:
-            let limit = APIConsumers.Limit.consumers
+            let limit = APIConsumers.Limit.consumers(at: level)
             for entry in try reader.readList(of: PasswordSnapshotEntry.self, "passwords", limit: limit) {
                 consumers.entries[entry.name]?.password = entry.password
             }
         case .adminTokens: adminTokens = try reader.read()
         case .trust: trust = try reader.read()
+        case .parts: parts = try reader.read()
         case .cachePurges: cachePurges = try reader.read()
         case .signOuts: signOuts = try reader.read()
         case .certificates: certificates = try reader.read()

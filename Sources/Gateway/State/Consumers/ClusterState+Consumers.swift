@@ -7,8 +7,9 @@ extension ClusterState {
         var updated = existing
         switch change.change {
         case .put(let groups):
-            if existing == nil, consumers.entries.count == APIConsumers.Limit.consumers {
-                return .refused(.tooMany(what: "consumers", limit: APIConsumers.Limit.consumers))
+            let limit = APIConsumers.Limit.consumers(at: level)
+            if existing == nil, consumers.entries.count >= limit {
+                return .refused(.tooMany(what: "consumers", limit: limit))
             }
             updated = existing ?? APIConsumer(groups: [])
             updated?.groups = Set(groups).sorted()

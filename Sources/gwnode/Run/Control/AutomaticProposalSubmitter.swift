@@ -53,7 +53,7 @@ final class AutomaticProposalSubmitter: Sendable {
 extension ClusterStateCommand {
     fileprivate var subject: String {
         switch self {
-        case .applyConfiguration: "the gateway file"
+        case .applyConfiguration, .applyFiles: "the gateway file"
         case .changeAdminToken: "a token"
         case .reportHealth, .removeHealthReports: "the results of health checks"
         case .changeResolvedBackends: "the addresses of DNS names"

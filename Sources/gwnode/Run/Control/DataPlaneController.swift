@@ -1,7 +1,6 @@
 import Admin
 import Configuration
 import Control
-import Glibc
 import Model
 import Posix
 import Proxy
@@ -20,15 +19,12 @@ final class DataPlaneController {
     private let names: DNSController
     private let issuerKeys: JWTIssuerKeyController
     private let cachePeers: CachePeerTracker
-    private let lastKnown: LastKnownConfiguration
+    private let loader: ServedConfigurationLoader
+    private let listeners: ClientListenerController
+    private var refusedBackends: RefusedBackendReporter
     /// The Raft state from which the newest routing table was computed, kept to skip needless rebuilds. Nil forces a
     /// rebuild after a local health check result has changed.
     private var tableInputs: (applied: LogIndex, recorded: LogIndex, hasQuorum: Bool)?
-    /// The text of the current configuration, if it has not been saved to disk yet. Rapid changes are coalesced,
-    /// because each save costs an fsync that would delay the write-ahead log.
-    private var unsavedSource: String?
-    private var nextSave = Instant.zero
-    private static let minSaveInterval = Nanoseconds.seconds(1)
     /// Passes the virtual addresses and listener ports on to the consensus thread.
     private let configureVirtualIP: (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void
     private let onConfigurationAdopted: (GatewayConfiguration) -> Void
@@ -37,20 +33,11 @@ final class DataPlaneController {
     private var base: GatewayConfiguration?
     private var servedSources: [BackendSource] = []
     private var servedSecret: String?
-    private var servedConsumers = APIConsumers()
     /// The number of cache purges already applied to the local cache. Nil before the first update.
     private var seenPurges: UInt64?
     private var servedChallenge: ACMEChallenge?
-    /// The replicated configuration that was parsed last, whether or not it was valid, kept so that it is not parsed
-    /// again. Its revision may never have been committed.
-    private var seenRecord: CommittedConfiguration?
-    /// The earliest time for parsing the next configuration revision, which limits the parsing work. In a rapid series
-    /// of revisions some are skipped, but never the last one.
-    private var nextParse = Instant.zero
-    private var hasPendingParse = false
     private var quorumDeadline = Instant.zero
     private static let quorumTimeout = Nanoseconds.seconds(1)
-    private static let minParseInterval = Nanoseconds.milliseconds(20)
     private let listenerTLS: ListenerTLSController
     private let upstreamTLS = UpstreamTLSController()
     private var certificates: CertificateMonitor
@@ -60,13 +47,6 @@ final class DataPlaneController {
     private let encryption: EncryptionKeyController
     private let secrets: SecretController
     private var managed: ACMECertificateStore
-    private var openListeners: [ListenAddressSet.Endpoint: ListenerID] = [:]
-    private var failedListeners: Set<ListenAddressSet.Endpoint> = [] {
-        didSet {
-            let count = UInt16(clamping: Set(failedListeners.map(\.address.port)).count)
-            if failedListeners != oldValue { dataPlane.reportExtension.update { $0.closedPorts = count } }
-        }
-    }
 
     init(
         node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, workers: WorkerPool,
@@ -98,7 +78,9 @@ final class DataPlaneController {
         buffering = BufferingMonitor(workers.bufferStorage, dataPlane.reportExtension)
         fileRoots = FileRootMonitor(workers, dataPlane.reportExtension)
         authProviders = AuthProviderMonitor(workers, dataPlane.reportExtension)
-        lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
+        loader = ServedConfigurationLoader(node, dataPlane)
+        listeners = ClientListenerController(workers, listenerTLS, dataPlane.reportExtension)
+        refusedBackends = RefusedBackendReporter(dataPlane.reportExtension)
     }
 
     /// Delays serving after an upgrade until the node sees a quorum, which confirms its membership, or until a short
@@ -116,7 +98,7 @@ final class DataPlaneController {
         let now = Instant.now()
         listenerTLS.reload()
         upstreamTLS.reload()
-        closeListenersWithoutTLS()
+        listeners.closeListenersWithoutTLS()
         // Rebuild the routing table, so that new backend connections use the reloaded certificates and idle connections
         // that used the old ones are closed.
         if let base { serve(base) }
@@ -126,7 +108,7 @@ final class DataPlaneController {
 
     private func refreshCertificates() {
         let listenerFilesChanged = listenerTLS.refresh()
-        if listenerFilesChanged { closeListenersWithoutTLS() }
+        if listenerFilesChanged { listeners.closeListenersWithoutTLS() }
         let upstreamFilesChanged = upstreamTLS.refresh()
         if upstreamFilesChanged, let base { serve(base) }
         if certificates.reloadAndTestIfDue() || listenerFilesChanged || upstreamFilesChanged {
@@ -148,27 +130,34 @@ final class DataPlaneController {
         adoptSecrets(of: served)
         adopt(served.certificates)
         listenerTLS.adopt(served.ticketKeys)
-        if let record = served.configuration, record != seenRecord {
-            hasPendingParse = Instant.now() < nextParse
-            if !hasPendingParse { parseAndAdopt(record) }
-        }
+        // Consumers come first too, so that no routing table admits one that the same update has removed.
+        let consumersChanged = adopt(served.consumers)
+        if let (configuration, revision) = loader.update(served) { adopt(configuration, revision) }
         names.update(view)
         let hasChanges =
             backendSources(in: served) != servedSources || served.stickySecret != servedSecret
-            || served.consumers != servedConsumers
         if hasChanges, let base { serve(base) }
         purge(view.state.cachePurges)
         refreshCertificates()
         fileRoots.update()
-        retryListeners()
+        listeners.retryListeners()
         buffering.update()
-        let cachePeersChanged = adopt(cachePeers.nodes(in: view))
-        if cachePeersChanged
+        let needsTable = adopt(cachePeers.nodes(in: view)) || consumersChanged
+        if needsTable
             || tableInputs.map({ $0 != (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum) }) ?? true
         {
-            publish(view, configurationHasChanged: cachePeersChanged)
+            publish(view, configurationHasChanged: needsTable)
         }
-        if Instant.now() >= nextSave { save() }
+        if loader.isSaveDue { save() }
+    }
+
+    /// Compiles the consumers that have changed. Returns true if there are any.
+    private func adopt(_ consumers: APIConsumers) -> Bool {
+        let previous = dataPlane.withState { $0.consumers }
+        guard consumers != previous.consumers else { return false }
+        let directory = APIConsumerDirectory(consumers, reusing: previous)
+        dataPlane.withState { $0.consumers = directory }
+        return true
     }
 
     private func purge(_ purges: CachePurgeHistory) {
@@ -192,7 +181,7 @@ final class DataPlaneController {
     private func adoptSecrets(of served: ClusterState) {
         if secrets.update(served, encryption.keyring), let base { serve(base) }
         guard listenerTLS.adopt(served.secrets, encryption.keyring) else { return }
-        closeListenersWithoutTLS()
+        listeners.closeListenersWithoutTLS()
         certificates.checkCertificates(of: listenerTLS, upstreamTLS)
     }
 
@@ -200,7 +189,7 @@ final class DataPlaneController {
     private func adopt(_ state: ReplicatedACMEState) {
         if managed.update(state, encryption.keyring) {
             listenerTLS.adopt(managed)
-            closeListenersWithoutTLS()
+            listeners.closeListenersWithoutTLS()
             certificates.checkCertificates(of: listenerTLS, upstreamTLS)
         }
         let challenge = state.order?.challenge
@@ -216,47 +205,16 @@ final class DataPlaneController {
 
     private func save() {
         managed.saveChanges()
-        guard let source = unsavedSource else { return }
-        lastKnown.save(source)
-        unsavedSource = nil
-        nextSave = .now() + Self.minSaveInterval
+        loader.save()
     }
 
     /// The time at which `update` must run again, to parse a postponed configuration or to stop waiting for a quorum.
     var nextDeadline: Instant {
         let servingStart = quorumDeadline > .now() ? quorumDeadline : .distantFuture
-        return min(hasPendingParse ? nextParse : .distantFuture, servingStart)
-    }
-
-    private func parseAndAdopt(_ record: CommittedConfiguration) {
-        seenRecord = record
-        nextParse = .now() + Self.minParseInterval
-        do throws(ConfigurationProblems) {
-            let reading = try GatewayConfiguration.load(
-                Array(record.source.utf8), file: "revision \(record.revision)", as: .stored)
-            for warning in reading.warnings { Log.warning("config: \(warning)") }
-            unsavedSource = record.source
-            Log.info(
-                "config: revision \(record.revision) by \(record.author) is in force",
-                [
-                    .event("configuration-applied"), .revision(record.revision.number), .author(record.author),
-                ])
-            adopt(reading.value, record.revision)
-        } catch {
-            Log.error(
-                "config: this version of gwnode cannot read revision \(record.revision) and keeps "
-                    + "serving the previous one: \(error)",
-                [
-                    .event("configuration-refused"), .revision(record.revision.number), .error("\(error)"),
-                ])
-            if base == nil, let previous = lastKnown.load() { adopt(previous, nil) }
-        }
+        return min(loader.nextDeadline, servingStart)
     }
 
     private func adopt(_ configuration: GatewayConfiguration, _ revision: ConfigurationRevision?) {
-        for finding in node.conflicts(with: configuration) + node.warnings(about: configuration) {
-            Log.warning("config: \(finding)")
-        }
         base = configuration
         // A witness serves nobody, so it needs none of the files that the configuration names.
         if !node.isWitness {
@@ -269,8 +227,8 @@ final class DataPlaneController {
         serve(configuration)
         if !node.isWitness { listenerTLS.adopt(configuration) }
         certificates.checkCertificates(of: listenerTLS, upstreamTLS)
-        closeListenersWithoutTLS()
-        listen(as: ListenAddressSet(node: node, gateway: configuration))
+        listeners.closeListenersWithoutTLS()
+        listeners.listen(as: ListenAddressSet(node: node, gateway: configuration))
         configureVirtualIP(configuration.virtualAddresses, configuration.listeners.map(\.port))
     }
 
@@ -286,9 +244,7 @@ final class DataPlaneController {
         guard let view = view.current, let served = view.served else { return }
         servedSources = backendSources(in: served)
         servedSecret = served.stickySecret
-        let consumers = served.consumers
-        let directory = consumers == servedConsumers ? nil : APIConsumerDirectory(consumers)
-        servedConsumers = consumers
+        refusedBackends.update(base.refusedBackends(of: servedSources))
         let configuration = secrets.resolved(base).merged(with: servedSources).applying(stickySecret: servedSecret)
             .withSignInRoutes.withChallengeRoute(servedChallenge)
         let tlsContexts = upstreamTLS.tlsContexts
@@ -297,7 +253,6 @@ final class DataPlaneController {
         dataPlane.withState { state in
             state.configuration = configuration
             state.tlsContexts = tlsContexts
-            state.consumers = directory ?? state.consumers
             state.verdicts = state.verdicts.filter { checked.contains($0.key) }
         }
         prober.setTargets(targets)
@@ -312,63 +267,5 @@ final class DataPlaneController {
             configurationHasChanged: configurationHasChanged,
             oldestAdopted: workers.oldestAdoptedGeneration, socketPolicy: socketPolicy)
         if let table { workers.publish(table) }
-    }
-
-    // MARK: Listeners
-
-    private func listen(as plan: ListenAddressSet) {
-        for (endpoint, id) in openListeners where !plan.endpoints.contains(endpoint) {
-            workers.removeListener(id, acceptsQueued: true)
-            openListeners[endpoint] = nil
-            Log.info(
-                "listener: closed \(endpoint.address)",
-                [.event("listener-closed"), .address("\(endpoint.address)")])
-        }
-        for endpoint in failedListeners.subtracting(plan.endpoints) { clearFailure(endpoint) }
-        for endpoint in plan.endpoints where openListeners[endpoint] == nil { open(endpoint) }
-    }
-
-    /// Closes the listeners that can no longer serve TLS as configured, so that they do not continue with their old
-    /// settings.
-    private func closeListenersWithoutTLS() {
-        for (endpoint, id) in openListeners where listenerTLS.publishedSettings.settings(at: endpoint.address) == nil {
-            workers.removeListener(id)
-            openListeners[endpoint] = nil
-            open(endpoint)
-        }
-    }
-
-    private func retryListeners() {
-        for endpoint in failedListeners { open(endpoint) }
-    }
-
-    private func open(_ endpoint: ListenAddressSet.Endpoint) {
-        do throws(SystemError) {
-            let options: Socket.ListenOptions = endpoint.isVirtual ? .freeBind : []
-            openListeners[endpoint] = try workers.addListener(endpoint.address, options: options).0
-            clearFailure(endpoint)
-            Log.info(
-                "listener: serving clients on \(endpoint.address)",
-                [.event("listener-opened"), .address("\(endpoint.address)")])
-        } catch {
-            guard failedListeners.insert(endpoint).inserted else { return }
-            Log.error(
-                "listener: \(error); \(error.hint); retrying",
-                [.event("listener-failed"), .address("\(endpoint.address)"), .error("\(error)")])
-            let isInUse = error.code == EADDRINUSE
-            dataPlane.reportExtension.recordProblem(
-                "listener \(endpoint.address)", .outage,
-                summary: "cannot listen on \(endpoint.address): \(SystemError.message(for: error.code))",
-                effect: isInUse
-                    ? "clients of this address reach another program, or nothing"
-                    : "clients of this address get no response",
-                command: isInUse ? "ss -ltnp 'sport = :\(endpoint.address.port)'" : "journalctl -u gwnode -n 50")
-        }
-    }
-
-    private func clearFailure(_ endpoint: ListenAddressSet.Endpoint) {
-        if failedListeners.remove(endpoint) != nil {
-            dataPlane.reportExtension.resolveProblem("listener \(endpoint.address)")
-        }
     }
 }

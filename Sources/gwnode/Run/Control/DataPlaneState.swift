@@ -1,4 +1,5 @@
 import Admin
+import Configuration
 import Control
 import Glibc
 import Model
@@ -17,6 +18,8 @@ final class DataPlaneState: Sendable {
         var configuration: GatewayConfiguration?
         /// The configuration as written, with references in place of secrets.
         var unresolvedConfiguration: GatewayConfiguration?
+        /// The parsed files of the configuration, which the next revision and the admin API reuse.
+        var files: AssembledConfiguration?
         /// The TLS contexts for connections to backends.
         var tlsContexts = UpstreamTLSClientTable.none
         var consumers = APIConsumerDirectory.none
@@ -62,6 +65,8 @@ final class DataPlaneState: Sendable {
     func withState<Result: Sendable>(_ body: (inout Storage) -> Result) -> Result { state.withLock { body(&$0) } }
 
     var configuration: GatewayConfiguration? { state.withLock { $0.configuration } }
+
+    var files: AssembledConfiguration? { state.withLock { $0.files } }
 
     /// Descriptions of this node's unusable certificate and key files.
     var problems: [String] { state.withLock { $0.problems } }

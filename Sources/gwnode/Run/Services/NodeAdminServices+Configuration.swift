@@ -5,46 +5,30 @@ import Posix
 import Proxy
 import State
 
-/// Validates and applies gateway files that are uploaded through the admin API.
+/// Validates and applies the files that are uploaded through the admin API.
 extension NodeAdminServices {
-    /// The errors that cause a configuration to be rejected, and warnings about settings that are valid but probably
-    /// unintended.
-    private struct ValidationFindings {
-        var errors: [String] = []
-        var warnings: [String] = []
-    }
-
-    func problems(in source: String, name: String) -> [String] {
-        let upload = ConfigurationUpload(source: source, name: name, author: "")
-        do throws(ConfigurationProblems) {
-            let configuration = try GatewayConfiguration.read(Array(source.utf8), file: name)
-            return validate(configuration, upload).errors + secretProblems(in: configuration, file: name)
+    func problems(in upload: ConfigurationUpload) -> [String] {
+        do throws(AdminError) {
+            let (proposal, _) = try validate(upload)
+            return proposal.files.flatMap {
+                secretProblems(in: proposal.ownSettings(of: $0.file), file: $0.file.displayName)
+            }
         } catch {
-            return error.problems.map(\.description)
+            guard case .invalid(let problems) = error else { preconditionFailure("validation only finds problems") }
+            return problems
         }
     }
 
     func apply(
         _ upload: ConfigurationUpload, _ completion: @escaping AdminServices.Completion<AppliedConfiguration>
     ) {
-        let reading: LoadedConfiguration<GatewayConfiguration>
-        do throws(ConfigurationProblems) {
-            reading = try GatewayConfiguration.load(
-                Array(upload.source.utf8), file: upload.name, as: upload.isNew ? .new : .stored)
-        } catch {
-            return completion(.failure(.invalid(error.problems.map(\.description))))
+        let (proposal, warnings): (ConfigurationProposal, [String])
+        do throws(AdminError) { (proposal, warnings) = try validate(upload) } catch {
+            return completion(.failure(error))
         }
-        let findings = validate(reading.value, upload)
-        guard findings.errors.isEmpty else { return completion(.failure(.invalid(findings.errors))) }
-        let warnings = reading.warnings.map(\.description) + findings.warnings
-        let change = ConfigurationChange(
-            source: upload.source, configuration: reading.value, expectedRevision: upload.expectedRevision,
-            author: upload.author, message: upload.message, at: .now())
-        checkSecrets(of: reading.value, file: upload.name, orFail: completion) {
-            propose(
-                .applyConfiguration(change), needing: [reading.levelRequirement, change.levelRequirement],
-                by: change.author
-            ) { result in
+        let (command, needs) = proposal.command(at: .now())
+        checkSecrets(of: upload.files.map { ($0.displayName, proposal.ownSettings(of: $0)) }, orFail: completion) {
+            propose(command, needing: needs, by: upload.author) { result in
                 completion(
                     result.flatMap { outcome in
                         switch outcome {
@@ -59,35 +43,54 @@ extension NodeAdminServices {
         }
     }
 
-    /// Validates an uploaded configuration against the running node. Only newly introduced mistakes are errors; those
-    /// already in the current configuration are warnings.
-    private func validate(_ configuration: GatewayConfiguration, _ upload: ConfigurationUpload) -> ValidationFindings {
-        let served = dataPlane.configuration
-        let certificates = configuration.certificateDiagnostics(replacing: served)
-        let addresses = node.conflicts(
-            withVirtual: configuration.virtualAddresses.filter { served?.virtualAddresses.contains($0) != true },
-            members: MemberDirectory(of: view.current, node))
-        let paths = misreadPaths(of: configuration, upload)
-        return ValidationFindings(
-            errors: (certificates.problems + addresses + node.withoutQuorumConflicts(with: configuration)).map {
-                "\(upload.name): \($0)"
+    /// Validates the uploaded files against the running node. Only newly introduced mistakes are errors; those already
+    /// in the current configuration are warnings.
+    private func validate(_ upload: ConfigurationUpload) throws(AdminError) -> (
+        ConfigurationProposal, warnings: [String]
+    ) {
+        let (served, servedFiles) = (dataPlane.configuration, dataPlane.files)
+        let proposal = try ConfigurationProposal(upload, reusing: servedFiles)
+        var (errors, warnings) = ([String](), proposal.warnings)
+        for (file, loaded) in proposal.files {
+            let configuration = loaded.value
+            var own = proposal.ownSettings(of: file)
+            var conflicts: [String] = []
+            if file.name == PartName.main {
+                // The hosts of parts get ACME certificates too.
+                own.routes = proposal.assembled.merged.routes
+                conflicts =
+                    node.conflicts(
+                        withVirtual: configuration.virtualAddresses.filter {
+                            served?.virtualAddresses.contains($0) != true
+                        },
+                        members: MemberDirectory(of: view.current, node))
+                    + node.withoutQuorumConflicts(with: configuration)
             }
-                + paths.new.map(\.description),
-            warnings: certificates.warnings + configuration.unreachableRouteWarnings
-                + configuration.strippedRateLimitHeaderWarnings
-                + paths.known.map(\.description) + node.warnings(about: configuration)
-                + node.refusedFileRoots(of: configuration))
+            let certificates = own.certificateDiagnostics(replacing: served)
+            let paths = misreadPaths(in: file, configuration, replacing: servedFiles?[file.name]?.loaded.value, upload)
+            errors +=
+                (certificates.problems + conflicts).map { "\(file.displayName): \($0)" } + paths.new.map(\.description)
+            let findings =
+                certificates.warnings + configuration.unreachableRouteWarnings
+                + configuration.strippedRateLimitHeaderWarnings + node.warnings(about: configuration)
+                + node.refusedFileRoots(of: configuration)
+            warnings += findings.map { upload.files.count > 1 ? "\(file.displayName): \($0)" : $0 }
+            warnings += paths.known.map(\.description)
+        }
+        guard errors.isEmpty else { throw .invalid(errors) }
+        return (proposal, warnings)
     }
 
     /// Returns the route paths that probably do not mean what the author intended, split into new ones and those
     /// already in the current configuration.
     private func misreadPaths(
-        of configuration: GatewayConfiguration, _ upload: ConfigurationUpload
+        in file: ConfigurationFile, _ configuration: GatewayConfiguration, replacing previous: GatewayConfiguration?,
+        _ upload: ConfigurationUpload
     ) -> (new: [ConfigurationProblem], known: [ConfigurationProblem]) {
-        let all = configuration.patternLikePathProblems(in: Array(upload.source.utf8), file: upload.name)
-        if all.isEmpty || !upload.isNew { return ([], all) }
-        let source = view.current?.state.configuration.map { Array($0.source.utf8) } ?? []
-        let known = Set(dataPlane.configuration?.patternLikePathProblems(in: source, file: "").map(\.message) ?? [])
+        let all = configuration.patternLikePathProblems(in: Array(file.source.utf8), file: file.displayName)
+        if all.isEmpty || !file.isNew { return ([], all) }
+        let source = Array((upload.current[file.name] ?? "").utf8)
+        let known = Set(previous?.patternLikePathProblems(in: source, file: "").map(\.message) ?? [])
         return (all.filter { !known.contains($0.message) }, all.filter { known.contains($0.message) })
     }
 }

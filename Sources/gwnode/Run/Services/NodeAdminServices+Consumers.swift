@@ -6,7 +6,11 @@ import State
 /// Changes to consumers go through the Raft log, and take effect on all nodes as soon as they are committed.
 extension NodeAdminServices {
     func changeConsumer(_ change: APIConsumerChange, _ completion: @escaping AdminServices.Completion<Void>) {
-        let requiredLevel = FeatureLevelRequirement(level: .second, feature: "a consumer")
+        let (consumers, limit) = (view.current?.state.consumers.entries, APIConsumers.Limit.consumers(at: .second))
+        var requiredLevel = FeatureLevelRequirement(level: .second, feature: "a consumer")
+        if case .put = change.change, let consumers, consumers.count >= limit, consumers[change.name] == nil {
+            requiredLevel = FeatureLevelRequirement(level: .third, feature: "having more than \(limit) consumers")
+        }
         proposeConsumerCommand(.changeConsumer(change), needing: requiredLevel, by: change.author, completion)
     }
 

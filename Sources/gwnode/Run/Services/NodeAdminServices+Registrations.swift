@@ -27,6 +27,11 @@ extension NodeAdminServices {
         guard upstreams.contains(key.upstream) else {
             return completion(.failure(.refused(.unknownUpstream(key.upstream))))
         }
+        let address = BackendAddress.tcp(registration.address)
+        if dataPlane.configuration?.upstreams.first(where: { $0.name == key.upstream })?.permits(address) == false {
+            let backend = BackendKey(upstream: key.upstream, address: address)
+            return completion(.failure(.refused(.registration(.notGranted(backend)))))
+        }
         if let shortage = current?.state.registrations.capacityRefusal(for: key, among: upstreams) {
             return completion(.failure(.refused(shortage)))
         }

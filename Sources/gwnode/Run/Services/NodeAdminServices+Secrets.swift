@@ -48,8 +48,8 @@ extension NodeAdminServices {
 
     /// Parses the committed configuration, because the served one may still lack a change that was just acknowledged.
     private func configuration(in state: ClusterState) -> GatewayConfiguration? {
-        state.configuration.flatMap { try? GatewayConfiguration.load(Array($0.source.utf8), file: "", as: .stored) }?
-            .value
+        guard state.configuration != nil else { return nil }
+        return try? AssembledConfiguration(ConfigurationFile.stored(state.sources), reusing: dataPlane.files).merged
     }
 
     private func seal(
@@ -96,14 +96,16 @@ extension NodeAdminServices {
 
     /// Calls `body` if the cluster has the secrets and stored certificates that a configuration needs.
     func checkSecrets<Value>(
-        of configuration: GatewayConfiguration, file: String,
+        of files: [(name: String, configuration: GatewayConfiguration)],
         orFail completion: @escaping AdminServices.Completion<Value>, _ body: @escaping @Sendable () -> Void
     ) {
-        if secretProblems(in: configuration, file: file).isEmpty { return body() }
+        if files.allSatisfy({ secretProblems(in: $0.configuration, file: $0.name).isEmpty }) { return body() }
         // A secret that was just set through another node may not have arrived yet.
         withCurrentState(orFail: completion) { state in
-            let problems = state.secretProblems(in: configuration, dataPlane.keyring)
-            if problems.isEmpty { body() } else { completion(.failure(.invalid(problems.map { "\(file): \($0)" }))) }
+            let problems = files.flatMap { file in
+                state.secretProblems(in: file.configuration, dataPlane.keyring).map { "\(file.name): \($0)" }
+            }
+            if problems.isEmpty { body() } else { completion(.failure(.invalid(problems))) }
         }
     }
 }

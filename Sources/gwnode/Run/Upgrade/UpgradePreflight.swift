@@ -27,7 +27,9 @@ struct UpgradePreflight {
             return "virtualAddress.command: \(SystemError("run", hook.command))"
         }
         if wereCertificatesChecked { return nil }
-        let served = LastKnownConfiguration(dataDirectory: node.dataDirectory).load()
+        let served = LastKnownConfiguration(dataDirectory: node.dataDirectory).load().flatMap {
+            try? GatewayConfiguration.load(Array($0.utf8), file: "the last known configuration", as: .stored).value
+        }
         return served?.certificateDiagnostics().problems.first.map {
             "\($0); fix it, or restart the node to run without it"
         }

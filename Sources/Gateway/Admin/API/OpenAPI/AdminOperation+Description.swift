@@ -127,12 +127,39 @@ extension AdminOperation {
         case .watch: .watch
         case .getConfiguration: .configuration
         case .putConfiguration: .upload
-        case .getHistory: .readOperation(.configuration, "The retained configuration revisions.", HistoryDocument.self)
+        case .putFiles:
+            .init(
+                tag: .configuration, summary: "Applies several files as one revision, or only validates them.",
+                parameters: [
+                    .query("prune", "Remove all other parts.", ["type": "string", "enum": ["true", "false"]]),
+                    .validate, .message, .ifMatch,
+                ], body: .document(FilesDocument.self), response: .document(RevisionDocument.self),
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [409, 412, 422])
+        case .removePart:
+            .init(
+                tag: .configuration, summary: "Removes the part that the parameter `part` names.",
+                parameters: [.part, .message, .ifMatch], response: .document(RevisionDocument.self),
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [404, 412, 422])
+        case .listParts: .readOperation(.configuration, "The parts in force.", PartsDocument.self, [.part])
+        case .listRoutes:
+            .readOperation(
+                .routes, "The routes in force, with their traffic.", RoutesDocument.self, [.part],
+                errorStatuses: [404, 409])
+        case .explainFiles:
+            .init(
+                tag: .routes, summary: "Explains how a request would be handled if the given files were applied.",
+                parameters: OpenAPIOperation.explanation.parameters, body: .document(FilesDocument.self),
+                response: .document(ExplanationDocument.self),
+                errorStatuses: OpenAPIOperation.explanation.errorStatuses + [422])
+        case .getHistory:
+            .readOperation(
+                .configuration, "The retained configuration revisions.", HistoryDocument.self, [.part],
+                errorStatuses: [404])
         case .getDifference: .diff
         case .rollBack:
             .init(
                 tag: .configuration, summary: "Applies the text of an earlier revision as a new revision.",
-                parameters: [.ifMatch], body: .document(RollbackDocument.self, isRequired: false),
+                parameters: [.part, .ifMatch], body: .document(RollbackDocument.self, isRequired: false),
                 response: .document(RestoredDocument.self),
                 errorStatuses: OpenAPIOperation.writeErrorStatuses + [404, 412, 422])
         case .listUpstreams, .listBackends:
@@ -259,7 +286,12 @@ extension OpenAPIOperation {
 
     fileprivate static let configuration = Self(
         tag: .configuration, summary: "The text of the active configuration, or of an earlier revision.",
-        parameters: [.revision("revision", "The revision to return. Default: the active one."), .stale],
+        parameters: [
+            .revision("revision", "The revision to return. Default: the active one."), .part,
+            .query(
+                "format", "With json, the text is converted to JSON.", ["type": "string", "enum": ["json5", "json"]]),
+            .stale,
+        ],
         response: .text("application/json5", hasEntityTag: true), errorStatuses: readErrorStatuses + [404])
 
     fileprivate static let explanation = Self(
@@ -269,8 +301,8 @@ extension OpenAPIOperation {
             .url,
             .query("method", "The request method. Default: GET.", ["type": "string"]),
             .query("headers", "The request headers, one per line, such as `X-Beta: 1`.", ["type": "string"]),
-            .query("client", "The client's IP address.", ["type": "string"]), .stale,
-        ], response: .document(ExplanationDocument.self), errorStatuses: readErrorStatuses + [409])
+            .query("client", "The client's IP address.", ["type": "string"]), .part, .stale,
+        ], response: .document(ExplanationDocument.self), errorStatuses: readErrorStatuses + [404, 409])
 
     fileprivate static let watch = Self(
         tag: .cluster,
@@ -288,21 +320,20 @@ extension OpenAPIOperation {
     fileprivate static let upload = Self(
         tag: .configuration, summary: "Applies a configuration to the whole cluster, or only validates it.",
         parameters: [
-            .query(
-                "validate", "Validate the configuration without applying it.", ["type": "string", "enum": ["only"]]),
+            .part, .validate,
             .query("name", "The file name to show in validation messages.", ["type": "string"]),
-            .query("message", "A description of the change, for the history.", ["type": "string"]), .ifMatch,
+            .message, .ifMatch,
         ],
         body: Body(
             contentType: "application/json5",
             schema: ["type": "string", "maxLength": .integer(ClusterStateCommand.Limit.sourceBytes)]),
-        response: .document(RevisionDocument.self), errorStatuses: writeErrorStatuses + [412, 422])
+        response: .document(RevisionDocument.self), errorStatuses: writeErrorStatuses + [409, 412, 422])
 
     fileprivate static let diff = Self(
         tag: .configuration, summary: "The changes between two revisions, as a unified diff.",
         parameters: [
             .revision("from", "The older revision. Default: the one before the active one."),
-            .revision("to", "The newer revision. Default: the active one."), .stale,
+            .revision("to", "The newer revision. Default: the active one."), .part, .stale,
         ], response: .text(), errorStatuses: readErrorStatuses + [404])
 
     fileprivate static let key = Self(

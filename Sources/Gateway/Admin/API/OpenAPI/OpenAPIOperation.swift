@@ -71,7 +71,13 @@ extension OpenAPIOperation.Parameter {
     static let stale = query(
         "stale", "Read the node's local state, which may be out of date, without a quorum. No value is needed.",
         ["type": "string", "enum": ["", "true", "false"]])
-    static let upstream = path("upstream", "The name of an upstream.", name)
+    static let part = query("part", "Limits the operation to this part, or to the main file if it is `main`.", name)
+    static let validate = query(
+        "validate", "Validate the configuration without applying it.", ["type": "string", "enum": ["only"]])
+    static let message = query("message", "A description of the change, for the history.", ["type": "string"])
+    static let upstream = path(
+        "upstream", "The name of an upstream, or PART/NAME for one that a part defines.",
+        ["type": "string", "pattern": "^([A-Za-z0-9][A-Za-z0-9._-]{0,63}/)?[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"])
     static let address = path(
         "address", "Address of a backend, as in 10.0.0.1:8080, [fd00::1]:8080 or unix:/run/app.sock.",
         [

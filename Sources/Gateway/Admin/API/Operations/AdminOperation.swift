@@ -7,7 +7,8 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         getHealth
     case getConfiguration, putConfiguration, getHistory, getDifference, rollBack
     case listUpstreams, getUpstream, listBackends, setBackendMode, putBackend, removeBackend
-    case explainRequest, putRouteWeight
+    case putFiles, listParts, removePart
+    case listRoutes, explainRequest, explainFiles, putRouteWeight
     case listRegistrations, putRegistration, deleteRegistration
     case listMembers, addMember, removeMember, promoteMember, drainMember, undrainMember, getLeader, transferLeadership
     case getAccess, listTokens, createToken, revokeToken
@@ -42,6 +43,9 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .getHealth: .init(.get, "/v1/health")
         case .getConfiguration: .init(.get, "/v1/config")
         case .putConfiguration: .init(.put, "/v1/config")
+        case .removePart: .init(.delete, "/v1/config")
+        case .putFiles: .init(.put, "/v1/config/files")
+        case .listParts: .init(.get, "/v1/config/parts")
         case .getHistory: .init(.get, "/v1/config/history")
         case .getDifference: .init(.get, "/v1/config/diff")
         case .rollBack: .init(.post, "/v1/config/rollback")
@@ -52,6 +56,8 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .putBackend: .init(.put, "/v1/upstreams/{upstream}/backends/{address}")
         case .removeBackend: .init(.delete, "/v1/upstreams/{upstream}/backends/{address}")
         case .explainRequest: .init(.get, "/v1/explain")
+        case .explainFiles: .init(.post, "/v1/explain")
+        case .listRoutes: .init(.get, "/v1/routes")
         case .putRouteWeight: .init(.put, "/v1/routes/{route}/weights/{upstream}")
         case .listRegistrations: .init(.get, "/v1/upstreams/{upstream}/registrations")
         case .putRegistration: .init(.put, "/v1/upstreams/{upstream}/registrations/{name}")

@@ -2,19 +2,6 @@ import Model
 import Posix
 
 extension ParsedAdminOperation {
-    static func upload(_ request: AdminRequest) throws(Rejection) -> ParsedAdminOperation {
-        guard let source = String(validating: request.body, as: UTF8.self) else {
-            throw rejection(400, "the configuration is not UTF-8", "send it as UTF-8 text")
-        }
-        let upload = ConfigurationUpload(
-            source: source, name: request.query["name"] ?? "configuration",
-            author: request.author, message: request.query["message"] ?? "")
-        switch request.query["validate"] {
-        case nil: return .apply(upload, expected: try expectedRevisions(request))
-        case "only": return .validate(upload)
-        case _: throw rejection(400, "invalid parameter validate", "use validate=only, or omit it")
-        }
-    }
 
     static func rollbackRevision(_ request: AdminRequest) throws(Rejection) -> ConfigurationRevision? {
         if request.body.isEmpty { return nil }

@@ -20,23 +20,13 @@ package enum ParsedAdminOperation: Sendable {
     case orderAddresses(LoneHolder.Order)
     case status(AdminServices.Consistency)
     case health(AdminServices.Consistency)
-    /// Reads the configuration at the given revision, or the active configuration if the revision is nil.
-    case readConfiguration(ConfigurationRevision?, AdminServices.Consistency)
-    case history(AdminServices.Consistency)
-    /// Compares two configuration revisions. `from` defaults to the previous revision and `to` to the active one.
-    case diff(from: ConfigurationRevision?, to: ConfigurationRevision?, AdminServices.Consistency)
-    /// Restores an earlier configuration revision. Unless `expected` is nil, the active revision must be among its
-    /// elements.
-    case rollback(to: ConfigurationRevision?, expected: [ConfigurationRevision]?)
-    case validate(ConfigurationUpload)
-    case apply(ConfigurationUpload, expected: [ConfigurationRevision]?)
+    case configuration(ConfigurationOperation)
     /// Lists the named upstream, or all upstreams if the name is nil.
     case upstreams(named: String?, AdminServices.Consistency)
     case backends(AdminServices.Consistency)
     case setMode(BackendKey, BackendAdminMode)
     /// Edits the configuration's source text. Unless `expected` is nil, the active revision must be among its elements.
     case edit(ConfigurationEdit, expected: [ConfigurationRevision]?)
-    case explain(RequestToExplain, AdminServices.Consistency)
     case registrations(of: String, AdminServices.Consistency)
     case register(BackendRegistrationKey, BackendRegistration)
     case deregister(BackendRegistrationKey)
@@ -83,15 +73,17 @@ package enum ParsedAdminOperation: Sendable {
         case .releaseAddresses: .orderAddresses(.release)
         case .getStatus: .status(try consistency(request))
         case .getHealth: .health(try consistency(request))
-        case .getConfiguration:
-            .readConfiguration(try revision(in: request, "revision"), try consistency(request))
-        case .putConfiguration: try upload(request)
-        case .getHistory: .history(try consistency(request))
+        case .getConfiguration: try configuration(reading(request), request)
+        case .putConfiguration: try configuration(upload(request), request)
+        case .putFiles: try configuration(filesUpload(request), request)
+        case .removePart: try configuration(partRemoval(request), request)
+        case .listParts: try configuration(.listParts, request)
+        case .listRoutes: try configuration(.listRoutes, request)
+        case .getHistory: try configuration(.history, request)
         case .getDifference:
-            .diff(
-                from: try revision(in: request, "from"), to: try revision(in: request, "to"),
-                try consistency(request))
-        case .rollBack: .rollback(to: try rollbackRevision(request), expected: try expectedRevisions(request))
+            try configuration(.diff(from: revision(in: request, "from"), to: revision(in: request, "to")), request)
+        case .rollBack:
+            try configuration(.rollBack(to: rollbackRevision(request), expected: expectedRevisions(request)), request)
         case .listUpstreams: .upstreams(named: nil, try consistency(request))
         case .getUpstream: .upstreams(named: path["upstream"], try consistency(request))
         case .listBackends: .backends(try consistency(request))
@@ -102,7 +94,8 @@ package enum ParsedAdminOperation: Sendable {
             .edit(.backend(.remove(try path.backend())), expected: try expectedRevisions(request))
         case .putRouteWeight:
             .edit(.routeWeight(try weight(request, path)), expected: try expectedRevisions(request))
-        case .explainRequest: .explain(try explainedRequest(request), try consistency(request))
+        case .explainRequest: try configuration(.explain(explainedRequest(request), assuming: []), request)
+        case .explainFiles: try configuration(.explain(explainedRequest(request), assuming: files(request)), request)
         case .listRegistrations: .registrations(of: path["upstream"], try consistency(request))
         case .putRegistration: .register(try path.registration(), try registration(request))
         case .deleteRegistration: .deregister(try path.registration())

@@ -55,9 +55,9 @@ extension GatewayConfiguration {
     package var withSignInRoutes: GatewayConfiguration {
         let names = authProviders.filter { $0.oidc != nil }.map(\.name)
         if names.isEmpty { return self }
-        let priority = routes.reduce(0) { max($0, $1.priority) }
+        let priority = routes[routes.fileRanges[0].range].reduce(0) { max($0, $1.priority) }
         var configuration = self
-        configuration.routes += names.map { name in
+        let signInRoutes = names.map { name in
             var route = Route(
                 name: "\(name) sign-in",
                 paths: [OIDCSettings.callbackPath(of: name), OIDCSettings.signOutPath(of: name)],
@@ -66,6 +66,7 @@ extension GatewayConfiguration {
             route.priority = priority
             return route
         }
+        configuration.routes.appendToMainFile(signInRoutes)
         return configuration
     }
 }

@@ -36,6 +36,12 @@ package struct Route: Hashable, Sendable {
     package var behavior: RouteBehavior
     /// Whether the route is served even on a listener that redirects all other requests with `redirectTo`.
     package var precedesRedirects = false
+    /// The part that defines the route, or nil for the main file.
+    package var part: String?
+    /// Whether the route's part has a grant, so that its backends must not affect other routes.
+    package var isConfined = false
+    /// The names of the policies whose settings the route has inherited.
+    package var policyNames: [String] = []
 
     package init(
         name: String? = nil, hosts: [HostPattern] = [.any], paths: [String], pathType: PathType = .prefix,
@@ -69,8 +75,12 @@ package struct Route: Hashable, Sendable {
         }
     }
 
+    package var upstreamsAndMirror: [String] { upstreams + (behavior.mirror.map { [$0.upstream] } ?? []) }
+
     /// The route's name in metrics, logs and messages. It is unique within a configuration.
-    package var label: String {
+    package var label: String { part.map { PartName.qualified(labelInFile, in: $0) } ?? labelInFile }
+
+    private var labelInFile: String {
         if let name { return name }
         var parts = [hosts[0].description, paths[0]]
         if pathType == .exact { parts.append("exact") }

@@ -39,7 +39,10 @@ package struct StickySessionSettings: Equatable, Sendable {
 
     /// Returns the default cookie name of an upstream in a configuration with several sticky upstreams, which would
     /// otherwise overwrite each other's cookies.
-    package static func standardCookie(of upstream: String) -> String { "\(standardCookie)-\(upstream)" }
+    package static func standardCookie(of upstream: String) -> String {
+        // The name of a part's upstream has a slash, which the name of a cookie cannot have.
+        "\(standardCookie)-\(String(upstream.map { $0 == "/" ? "~" : $0 }))"
+    }
 
     /// Returns the names under which a client may hold the cookie. Both default names are accepted, so that sessions
     /// survive when other sticky upstreams are added or removed.

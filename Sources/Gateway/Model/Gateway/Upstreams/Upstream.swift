@@ -32,6 +32,8 @@ package struct Upstream: Equatable, Sendable {
     package var tls: TLSClientSettings?
     package var version: BackendHTTPVersion
     package var http2 = BackendHTTP2Settings.standard
+    /// The networks to which a grant confines the backends, or nil if they may be anywhere.
+    package var grantedNetworks: [IPNetwork]?
 
     package init(
         name: String, algorithm: BalancingAlgorithm = .roundRobin, backends: [Backend],

@@ -55,11 +55,10 @@ package struct CacheOwnerMap {
     /// - Parameter register: Returns the counters and the connection pool ID for a peer, which is treated like a
     ///   backend.
     init(
-        _ nodes: CachePeers, of configuration: GatewayConfiguration, in arena: MemoryArena,
+        _ nodes: CachePeers, for listeners: [Listener], in arena: MemoryArena,
         register: (BackendKey) -> (BackendCountersReference, UInt32)
     ) {
         localID = nodes.localID
-        let listeners = configuration.routes.contains { $0.behavior.cache != nil } ? configuration.listeners : []
         self.nodes = arena.copy(
             listeners.flatMap { listener -> [Node] in
                 nodes.members.map { node -> Node in

@@ -9,7 +9,7 @@ struct ReverseRewrite {
         let variables: RequestVariables
         /// The backend that responded, or nil for a cached response.
         let backend: SocketAddress?
-        let routes: RouteMatcher
+        let routes: CombinedRouteMatcher
     }
 
     /// The route's path as clients and as the backend see it, without trailing slashes.

@@ -38,7 +38,8 @@ struct RequestRoutingExplainer {
         }
         let route = configuration.routes[match.route]
         document.route = route.label
-        document.index = match.route
+        document.part = route.part
+        document.index = match.route - (configuration.routes.firstIndex { $0.part == route.part } ?? 0)
         record("route", "\(route.label): \(reason(route, path: route.paths[match.path]))")
         if let conflict = match.conflict {
             record("readings", conflict.description(among: configuration.routes))
@@ -333,24 +334,30 @@ extension ExplanationDocument {
     ///   requests.
     package init(
         of request: RequestToExplain, in configuration: GatewayConfiguration, consumers: APIConsumers = APIConsumers(),
-        usableBackends: (String) -> [String]
+        reusing directory: APIConsumerDirectory = .none, usableBackends: (String) -> [String]
     ) throws(RequestToExplainError) {
         let sample = try SyntheticRequest(method: request.method, url: request.url, headers: request.headers)
         self =
             RequestRoutingExplainer(
-                sample, from: request.client, in: configuration, APIConsumerDirectory(consumers),
+                sample, from: request.client, in: configuration, APIConsumerDirectory(consumers, reusing: directory),
                 usableBackends: usableBackends
             )
             .document
     }
 
-    @Sendable package static func explain(
-        _ request: RequestToExplain, in configuration: GatewayConfiguration, consumers: APIConsumers,
-        usableBackends: (String) -> [String]
-    ) -> Result<ExplanationDocument, RequestToExplainError> {
-        Result { () throws(RequestToExplainError) in
-            try ExplanationDocument(
-                of: request, in: configuration, consumers: consumers, usableBackends: usableBackends)
+    /// Returns the function behind the admin API's explain operations.
+    ///
+    /// - Parameter directory: Returns the consumers that are compiled already.
+    package static func explainer(reusing directory: @escaping @Sendable () -> APIConsumerDirectory)
+        -> @Sendable (RequestToExplain, GatewayConfiguration, APIConsumers, (String) -> [String])
+        -> Result<ExplanationDocument, RequestToExplainError>
+    {
+        { request, configuration, consumers, usableBackends in
+            Result { () throws(RequestToExplainError) in
+                try ExplanationDocument(
+                    of: request, in: configuration, consumers: consumers, reusing: directory(),
+                    usableBackends: usableBackends)
+            }
         }
     }
 }

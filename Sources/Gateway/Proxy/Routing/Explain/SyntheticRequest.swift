@@ -75,11 +75,13 @@ package final class StandaloneRouteMatcher {
     }
 
     private let arena = MemoryArena()
+    private let files: [RouteFileMatchers]
     private let router: Router
     private let matches: [Match]
 
     package init(_ routes: [Route], rateLimits: [RateLimit] = []) {
-        router = Router(routes, rateLimits: rateLimits, in: arena)
+        files = routes.fileRanges.map { RouteFileMatchers(Array(routes[$0.range]), rateLimits: rateLimits) }
+        router = Router(files, in: arena)
         matches = routes.enumerated().flatMap { index, route in
             route.paths.indices.map { Match(route: index, path: $0) }
         }

@@ -9,12 +9,12 @@ import Model
 struct PathAmbiguityCheck {
     struct Conflict {
         var interpretation: BackendPathInterpretation
-        /// The index in `RoutingTable.plans` of the better-protected route that the request matches if a backend
+        /// The index in `CompiledRoutes.plans` of the better-protected route that the request matches if a backend
         /// interprets its path this way.
         var planIndex: Int32
     }
 
-    private struct RouteAccess {
+    struct RouteAccess {
         var requirements: UnsafePointer<RouteAccessRequirements>
         /// The path transformations that the route's backends may apply, according to its `pathReadings`.
         var transformations: BackendPathInterpretation
@@ -28,45 +28,29 @@ struct PathAmbiguityCheck {
     private let protectedTransformations: BackendPathInterpretation
     /// A route matcher for each combination of the path transformations in `routeTransformations`, indexed by the
     /// combination's raw value.
-    private let matchers: UnsafeBufferPointer<RouteMatcher>
+    private let matchers: UnsafeBufferPointer<CombinedRouteMatcher>
 
     /// Builds the check for ambiguous request paths. Returns nil if no such path can bypass access rules, as in a
     /// configuration without any.
     ///
-    /// - Parameter matcher: The matcher for the untransformed `routes`.
-    init?(_ routes: [Route], rateLimits: [RateLimit], matcher: RouteMatcher, in arena: MemoryArena) {
-        let dryRuns = Set(rateLimits.filter(\.isDryRun).map(\.name))
-        let sources = routes.map { RouteAccessRequirements.Settings($0, dryRuns: dryRuns) }
-        guard sources.contains(where: { !$0.isUnrestricted }), sources.contains(where: { $0 != sources[0] }) else {
-            return nil
-        }
-        var compiler = RouteAccessRequirements.Compiler(in: arena)
-        var accessByPlan: [RouteAccess] = []
-        var (routeTransformations, protectedTransformations): (BackendPathInterpretation, BackendPathInterpretation) = (
-            [], []
-        )
-        for (route, source) in zip(routes, sources) {
-            let kinds = route.upstreams.isEmpty && route.files == nil ? [] : route.behavior.pathReadings
-            let access = RouteAccess(
-                requirements: compiler.compile(source),
-                transformations: BackendPathInterpretation(kinds.map { BackendPathInterpretation($0) }))
-            accessByPlan += repeatElement(access, count: route.paths.count)
-            let transformations = BackendPathInterpretation(affectingPathsOf: route)
-            routeTransformations.formUnion(transformations)
-            if source.isUnrestricted { continue }
-            protectedTransformations.formUnion(transformations)
-            let regexes = route.paths.flatMap { PathPattern($0).segments.map(\.regex) } + [route.match.path]
-            if regexes.contains(where: { $0.flatMap { try? LinearRegex($0) }?.requiresUppercase == true }) {
-                protectedTransformations.insert(.pathCase)
-            }
-        }
-        var matchers = [RouteMatcher](repeating: matcher, count: Int(routeTransformations.rawValue) + 1)
+    /// - Parameter matcher: The matcher for the untransformed routes.
+    init?(
+        _ files: [RouteFileMatchers], matcher: CombinedRouteMatcher, index: UnsafePointer<PartIndex>?,
+        in arena: MemoryArena
+    ) {
+        let access = files.map(\.access).filter { !$0.settings.isEmpty }
+        guard access.contains(where: { !$0.isUnrestricted }),
+            access.contains(where: { !$0.isUniform || $0.settings[0] != access[0].settings[0] })
+        else { return nil }
+        let interpretations = files.map(\.interpretations)
+        routeTransformations = BackendPathInterpretation(interpretations.map(\.routeTransformations))
+        protectedTransformations = BackendPathInterpretation(interpretations.map(\.protectedTransformations))
+        accessByPlan = arena.copy(interpretations.flatMap(\.accessByPlan))
+        var matchers = [CombinedRouteMatcher](repeating: matcher, count: Int(routeTransformations.rawValue) + 1)
         for interpretation in routeTransformations.combinations {
-            matchers[Int(interpretation.rawValue)] = RouteMatcher(routes, as: interpretation, in: arena)
+            matchers[Int(interpretation.rawValue)] = CombinedRouteMatcher(
+                files, as: interpretation, index: index, in: arena)
         }
-        self.accessByPlan = arena.copy(accessByPlan)
-        self.routeTransformations = routeTransformations
-        self.protectedTransformations = protectedTransformations
         self.matchers = arena.copy(matchers)
     }
 

@@ -6,8 +6,9 @@ import Posix
 ///
 /// Client certificates are not included: listeners require them, and no path interpretation changes the listener.
 struct RouteAccessRequirements {
-    /// A sorted set of interned IDs, each of which stands for a name or a network.
-    private typealias IDSet = UnsafeBufferPointer<Int32>
+    /// A sorted set of hashes of names or networks. Hashes are comparable between files that were compiled separately,
+    /// and their random seed keeps the author of a file from choosing a collision.
+    private typealias IDSet = UnsafeBufferPointer<Int>
 
     /// Whether the route responds to every request with a fixed error status.
     private let deniesAll: Bool
@@ -69,11 +70,9 @@ extension RouteAccessRequirements {
         var isUnrestricted: Bool { !deniesAll && auth.isEmpty && allow.isEmpty && deny.isEmpty && rateLimits.isEmpty }
     }
 
-    /// Compiles and deduplicates the access requirements of routes. Only results of the same compiler are comparable,
-    /// because each compiler assigns its own IDs to names and networks.
+    /// Compiles and deduplicates the access requirements of routes.
     struct Compiler {
         private let arena: MemoryArena
-        private var ids: [AnyHashable: Int32] = [:]
         private var compiled: [Settings: UnsafePointer<RouteAccessRequirements>] = [:]
 
         init(in arena: MemoryArena) { self.arena = arena }
@@ -81,22 +80,16 @@ extension RouteAccessRequirements {
         mutating func compile(_ settings: Settings) -> UnsafePointer<RouteAccessRequirements> {
             if let requirements = compiled[settings] { return requirements }
             let requirements = RouteAccessRequirements(
-                deniesAll: settings.deniesAll, authMethods: intern(settings.auth),
-                consumers: intern(settings.consumers),
-                allow: intern(settings.allow), deny: intern(settings.deny), rateLimits: intern(settings.rateLimits))
+                deniesAll: settings.deniesAll, authMethods: ids(settings.auth),
+                consumers: ids(settings.consumers),
+                allow: ids(settings.allow), deny: ids(settings.deny), rateLimits: ids(settings.rateLimits))
             let copy = arena.copy(requirements)
             compiled[settings] = copy
             return copy
         }
 
-        private mutating func intern(_ values: [some Hashable]) -> UnsafeBufferPointer<Int32> {
-            var members: Set<Int32> = []
-            for value in values {
-                let id = ids[AnyHashable(value)] ?? Int32(ids.count)
-                ids[AnyHashable(value)] = id
-                members.insert(id)
-            }
-            return arena.copy(members.sorted())
+        private func ids(_ values: [some Hashable]) -> UnsafeBufferPointer<Int> {
+            arena.copy(Set(values.map(\.hashValue)).sorted())
         }
     }
 }

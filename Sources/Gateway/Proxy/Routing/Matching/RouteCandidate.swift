@@ -18,12 +18,16 @@ struct RouteCandidate {
     var alwaysTestsSegments: Bool
     /// Whether the next candidate at this node is equally specific.
     var tiesWithNext = false
+    /// The specificity of the host: 0 for any host, the length of a wildcard's suffix, or the maximum for a name.
+    var hostRank: Int16 = 0
     /// Orders paths across hosts. The higher value is the more specific path.
     var pathRank: Int32 = 0
     /// Identifies the path as it was configured, before any `BackendPathInterpretation`.
     var configuredPath: Int32
     var segmentTests: UnsafeBufferPointer<SegmentTest>
     var conditions: UnsafePointer<CompiledRouteConditions>?
+    /// The `Route.rank` of the conditions.
+    var conditionRank: Int
 
     /// Returns whether the request matches, given that its path has led to this candidate's node.
     @inline(__always)
@@ -57,5 +61,27 @@ extension UnsafeRawBufferPointer {
         position = start
         while position < count, self[position] != .slash { position &+= 1 }
         return UnsafeRawBufferPointer(start: baseAddress! + start, count: position &- start)
+    }
+}
+
+/// Comparisons between the candidates of different files, whose `pathRank` and `priority` are unrelated.
+extension RouteCandidate {
+    /// Returns a positive number if this candidate's path is more specific, and zero if the two are equally specific.
+    func comparePath(with other: RouteCandidate) -> Int {
+        for index in 0...min(segmentTests.count, other.segmentTests.count) {
+            let difference = specificity(at: index) - other.specificity(at: index)
+            if difference != 0 { return difference }
+        }
+        return 0
+    }
+
+    /// Orders candidates with equally specific paths. The highest wins.
+    var precedence: (regexes: Int, conditions: Int, caseSensitive: Int) {
+        (segmentTests.count { if case .regex = $0 { true } else { false } }, conditionRank, isCaseSensitive ? 1 : 0)
+    }
+
+    private func specificity(at index: Int) -> Int {
+        guard index < segmentTests.count else { return isExact ? 1 : 0 }
+        return if case .literal = segmentTests[index] { 3 } else { 2 }
     }
 }

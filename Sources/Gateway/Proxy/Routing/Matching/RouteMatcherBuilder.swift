@@ -58,14 +58,17 @@ struct RouteMatcherBuilder {
             isCaseSensitive: route.isCaseSensitive,
             alwaysTestsSegments: regexCount > 0 || route.isCaseSensitive && hasUppercase,
             configuredPath: id(of: configured), segmentTests: arena.copy(zip(segments, labels).map { test($0, $1) }),
-            conditions: compiledConditions(of: route))
-        let entry = Entry(
+            conditions: compiledConditions(of: route), conditionRank: route.rank)
+        var entry = Entry(
             candidate: candidate,
-            precedence: (route.priority, isExact ? 1 : 0, regexCount, route.rank, route.isCaseSensitive ? 1 : 0),
+            precedence: (
+                route.priority, isExact ? 1 : 0, regexCount, candidate.conditionRank, route.isCaseSensitive ? 1 : 0
+            ),
             shape: labels.map { $0 == nil ? 2 : 3 } + [isExact ? 1 : 0])
         for (scope, host) in route.hosts.flatMap({ $0.scopes(ofEvery: route.everyHost) }) {
             let node = trie.add(scope, host: host, segments: labels, priority: candidate.priority)
             entries += repeatElement([], count: trie.count - entries.count)
+            entry.candidate.hostRank = scope == .exact ? .max : Int16(host.utf8.count)
             entries[node].append(entry)
         }
         planIndex += 1
@@ -107,7 +110,7 @@ extension PathPattern.Segment {
 }
 
 extension HostPattern {
-    fileprivate func scopes(ofEvery everyHost: Bool) -> [(RouteTrie.HostScope, String)] {
+    func scopes(ofEvery everyHost: Bool) -> [(RouteTrie.HostScope, String)] {
         switch self {
         case .exact(let name): [(.exact, name)]
         case .wildcard(let name): [(.wildcard, name)]

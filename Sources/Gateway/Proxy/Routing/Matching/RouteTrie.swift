@@ -61,6 +61,10 @@ struct RouteTrie {
 
     private let nodes: UnsafeBufferPointer<Node>
     private let labels: UnsafeBufferPointer<UInt8>
+    private let hasHosts: Bool
+    /// The length of the longest domain after `*.` among the wildcard hosts, which bounds the suffixes of a request's
+    /// host that need a lookup.
+    private let maxWildcardLength: Int
 
     init(_ builder: Builder, in arena: MemoryArena) {
         var capacity = 8
@@ -89,6 +93,23 @@ struct RouteTrie {
         }
         self.nodes = arena.copy(nodes)
         self.labels = arena.copy(labels)
+        let wildcards = builder.nodes.filter { $0.edge.parent == HostScope.wildcard.rawValue }
+        hasHosts = !wildcards.isEmpty || builder.nodes.contains { $0.edge.parent == HostScope.exact.rawValue }
+        maxWildcardLength = wildcards.compactMap(\.edge.label?.count).max() ?? 0
+    }
+
+    /// Visits the root of each host pattern that matches `host`, the most specific first, while `body` returns true.
+    @inline(__always)
+    func forEachRoot(of host: UnsafeRawBufferPointer, _ body: (UnsafePointer<Node>) -> Bool) {
+        guard hasHosts else { return }
+        if let root = root(.exact, host: host), !body(root) { return }
+        var position = max(1, host.count - maxWildcardLength - 1)
+        while position < host.count {
+            position += 1
+            guard host[position - 1] == .period else { continue }
+            let suffix = UnsafeRawBufferPointer(rebasing: host[position...])
+            if let root = root(.wildcard, host: suffix), !body(root) { return }
+        }
     }
 
     @inline(__always)

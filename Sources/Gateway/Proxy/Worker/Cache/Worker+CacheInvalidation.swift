@@ -36,6 +36,8 @@ extension Worker where E: ~Copyable {
         options.cache.invalidate(location, at: now)
         // The target of a redirect, such as the home page after a login, has rarely changed.
         guard head.traits.status < 300, request.pointee.plan?.pointee.rewrite == nil else { return }
+        // The URL in the response may belong to another part on the same host.
+        if request.pointee.plan?.pointee.features.contains(.confined) == true { return }
         for index in 0..<head.fieldCount {
             let (name, value) = (fields[index].name, fields[index].value)
             guard source.equalsIgnoringCase(name, "location") || source.equalsIgnoringCase(name, "content-location"),

@@ -1,0 +1,91 @@
+import Configuration
+import Model
+import Posix
+import State
+
+/// An upload that is valid together with the files that stay. What depends on a node's own settings is not checked.
+package struct ConfigurationProposal: Sendable {
+    package let upload: ConfigurationUpload
+    package let assembled: AssembledConfiguration
+
+    package init(_ upload: ConfigurationUpload, reusing served: AssembledConfiguration?) throws(AdminError) {
+        self.upload = upload
+        let files = upload.resultingFiles
+        guard files.contains(where: { $0.name == PartName.main }) else {
+            throw .invalid(["a part needs a main file; apply a gateway file with listeners first"])
+        }
+        do throws(ConfigurationProblems) { assembled = try AssembledConfiguration(files, reusing: served) } catch {
+            // A limited token must not see the text of the main file.
+            let isUploaded = upload.names.contains(PartName.main)
+            throw .invalid(isUploaded ? error.problems.map(\.description) : [Self.unreadableMainFile])
+        }
+        var problems = missingGrants(served)
+        if problems.isEmpty {
+            problems = assembled.failures.filter { changesMainFile || upload.names.contains($0.key) }
+                .sorted { $0.key < $1.key }.flatMap { $0.value.problems.map(\.description) }
+        }
+        if problems.isEmpty, !upload.files.isEmpty { problems = assembled.exceededLimits }
+        guard problems.isEmpty else { throw .invalid(problems) }
+    }
+
+    private static let unreadableMainFile =
+        "this version of gwnode cannot read the main file; send the request to a node that runs the newest version"
+
+    private var changesMainFile: Bool { upload.files.contains { $0.name == PartName.main } }
+
+    private func missingGrants(_ served: AssembledConfiguration?) -> [String] {
+        let granted = Set(assembled.main.loaded.value.partGrants.map(\.name))
+        if upload.needsGrant {
+            return upload.names.filter { !granted.contains($0) }.map {
+                "the main file grants nothing to part \($0), so a limited token cannot change it; have it added to parts there"
+            }
+        }
+        // Without its grant, a text that a limited token has written would be trusted like the main file.
+        guard let main = upload.files.first(where: { $0.name == PartName.main }), main.isNew else { return [] }
+        let previous = served?.main.loaded.value.partGrants.map(\.name) ?? []
+        let reviewed = upload.unchangedFiles.union(upload.names)
+        return previous.filter { !granted.contains($0) && upload.current[$0] != nil && !reviewed.contains($0) }.map {
+            "\(main.displayName): parts: without its grant, part \($0) could use everything; keep the grant, remove the "
+                + "part, or apply the part together with this file"
+        }
+    }
+
+    /// The uploaded files with their parsed form.
+    package var files: [(file: ConfigurationFile, loaded: LoadedConfiguration<GatewayConfiguration>)] {
+        upload.files.compactMap { file in assembled[file.name].map { (file, $0.loaded) } }
+    }
+
+    /// Returns what an uploaded file defines itself, for checks that must not blame a part for the main file.
+    package func ownSettings(of file: ConfigurationFile) -> GatewayConfiguration {
+        if file.name == PartName.main { return assembled.main.loaded.value }
+        return GatewayConfiguration(
+            listeners: [], routes: assembled[file.name]?.loaded.value.routes ?? [],
+            upstreams: assembled.upstreams(of: file.name))
+    }
+
+    package var warnings: [String] {
+        files.flatMap { $0.loaded.warnings.map(\.description) + assembled.duplicateRouteWarnings(of: $0.file.name) }
+    }
+
+    /// Returns the command for the log, and the feature levels that it needs.
+    package func command(at time: WallTime) -> (command: ClusterStateCommand, needs: [FeatureLevelRequirement?]) {
+        let main = files.first { $0.file.name == PartName.main }.map { file, loaded in
+            ConfigurationChange(
+                source: file.source, configuration: loaded.value, expectedRevision: upload.expectedRevision,
+                author: upload.author, message: upload.message, at: time)
+        }
+        let needs = files.map(\.loaded.levelRequirement) + [main?.levelRequirement]
+        if let main, !upload.involvesParts { return (.applyConfiguration(main), needs) }
+        let owners = main == nil ? upload.files.map(\.name) : [PartName.main] + assembled.parts.keys
+        let backends = GatewayConfiguration(listeners: [], routes: [], upstreams: owners.flatMap(assembled.upstreams))
+        let parts =
+            upload.files.filter { $0.name != PartName.main }.map {
+                ConfigurationFilesChange.Part(name: $0.name, source: $0.source)
+            } + upload.removedParts.map { ConfigurationFilesChange.Part(name: $0, source: nil) }
+        let change = ConfigurationFilesChange(
+            main: main, parts: parts, backends: backends.backendKeys,
+            expectedRevision: upload.expectedRevision ?? .none,
+            author: upload.author, message: upload.message, at: time)
+        return (.applyFiles(change), [FeatureLevelRequirement(level: .third, feature: "a part")] + needs)
+    }
+}

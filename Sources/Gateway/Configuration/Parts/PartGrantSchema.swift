@@ -1,0 +1,94 @@
+import HTTP
+import Model
+import Posix
+
+extension SchemaField where Value == [PartGrant] {
+    static var parts: SchemaField {
+        .optional(
+            "parts", .partGrants, default: [],
+            "What each part may use. A part without an entry may use everything, and no limited token can change it."
+        ).since(.third).example("[{ name: \"shop\", hosts: [\"shop.example.org\"], backends: [\"10.1.0.0/16\"] }]")
+    }
+}
+
+extension Schema where Value == [PartGrant] {
+    fileprivate static var partGrants: Schema {
+        let list = array(of: .partGrant, count: 0...GatewayConfiguration.Limit.parts)
+        return Schema(list.shape, write: list.write) { node, reader in
+            guard let grants = list.read(node, &reader) else { return nil }
+            var owners: [RouteArea: String] = [:]
+            for (index, (grant, element)) in zip(grants, node.listElements).enumerated() {
+                for area in grant.areas {
+                    guard let owner = owners.updateValue(grant.name, forKey: area), owner != grant.name else {
+                        continue
+                    }
+                    reader.inside(index: index) {
+                        $0.report(
+                            at: element.offset, "\(area) is granted to \(quoted(owner)) too",
+                            "give each part its own hosts or paths")
+                    }
+                }
+            }
+            return grants
+        }
+    }
+}
+
+extension Schema where Value == PartGrant {
+    private static let maxAreas = 256
+
+    fileprivate static let partGrant = object(
+        name, hosts, paths, backends,
+        names("secrets", of: .name, "Secrets that the part may use."),
+        names(
+            "upstreams", of: .name.reference(to: "upstreams[].name", "upstream"),
+            "Upstreams of the main file that the part's routes may use."),
+        names(
+            "rateLimits", of: .name.reference(to: "rateLimits[].name", "rate limit"),
+            "Rate limits of the main file that the part's routes may use."),
+        names(
+            "policies", of: .name.reference(to: "policies[].name", "policy"),
+            "Policies of the main file that the part's routes may use."),
+        make: PartGrant.init
+    ).rule(
+        at: "name", { $0.name != PartName.main }, message: "this name stands for the main file",
+        hint: "use another name"
+    ).rule(
+        { $0.hosts.count * $0.paths.count <= maxAreas },
+        message: "there are more than \(maxAreas) pairs of host and path",
+        hint: "grant a wildcard or a shorter path")
+
+    private static var name: SchemaField<String> {
+        .required("name", .name.distinct(), "Name of the part.").example("\"shop\"")
+    }
+
+    private static var hosts: SchemaField<[HostPattern]> {
+        .optional(
+            "hosts", .oneOrMore(.hostPattern, upTo: maxAreas), default: [.any],
+            "Hosts that the part's routes may name. \"*.example.org\" includes all subdomains, and \"*\" allows only "
+                + "routes without a host."
+        ).required(unless: "paths").example("[\"shop.example.org\"]")
+    }
+
+    private static var paths: SchemaField<[String]> {
+        let prefix = Schema<String>.routePath.rule(
+            { GatewayConfiguration.prefix(meantBy: $0) == nil }, message: "a grant has no patterns",
+            hint: "use a prefix such as \"/shop\", which includes everything below it")
+        return .optional(
+            "paths", .oneOrMore(prefix, upTo: maxAreas), default: ["/"],
+            "Path prefixes below which the part may route, in any letter case."
+        ).example("[\"/shop\"]")
+    }
+
+    private static var backends: SchemaField<[IPNetwork]> {
+        .optional(
+            "backends", .array(of: .network.distinct(), count: 0...256), default: [],
+            "Networks of the part's backends, including those from DNS names and registrations."
+        ).example("[\"10.1.0.0/16\"]")
+    }
+
+    private static func names(_ key: String, of name: Schema<String>, _ documentation: String) -> SchemaField<[String]>
+    {
+        .optional(key, .array(of: name.distinct(), count: 0...100), default: [], documentation).example("[\"shared\"]")
+    }
+}

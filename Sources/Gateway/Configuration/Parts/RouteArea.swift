@@ -1,0 +1,52 @@
+import HTTP
+import Model
+
+/// The requests for a host pattern and a path prefix. Letter case is ignored, because a route may ignore it too.
+struct RouteArea: Hashable, Sendable, CustomStringConvertible {
+    let host: HostPattern
+    /// The normalized segments of the path, with nil for a parameter.
+    let segments: [String?]
+
+    init(_ host: HostPattern, _ path: String) {
+        self.host = host
+        segments = PathPattern(path).prefixSegments.map { segment in
+            guard case .literal(let text) = segment else { return nil }
+            return String(decoding: PathNormalizer.normalizedForm(of: "/" + text).dropFirst(), as: UTF8.self)
+                .lowercased()
+        }
+    }
+
+    var description: String {
+        (host == .any ? "" : host.description) + "/" + segments.map { $0 ?? "{}" }.joined(separator: "/")
+    }
+
+    func contains(_ other: RouteArea) -> Bool { host.covers(other.host) && other.segments.starts(with: segments) }
+
+    /// Whether this area lies on hosts of `other`, and its routes take precedence over those for `other` itself.
+    func isNested(in other: RouteArea) -> Bool {
+        other.host.covers(host) && (host != other.host || segments != other.segments && other.contains(self))
+    }
+
+    /// Whether a route for this area could take a request from a route for `other`.
+    func canShadow(_ other: RouteArea) -> Bool {
+        if host == other.host { return other.contains(self) }
+        // A more specific host wins with any path that overlaps.
+        return other.host.covers(host) && zip(segments, other.segments).allSatisfy { $0 == nil || $0 == $1 }
+    }
+}
+
+extension HostPattern {
+    /// Whether a grant of this pattern allows a route for `other`. A route that names a host takes that host's requests
+    /// from the routes without one, so `.any` covers only itself.
+    func covers(_ other: HostPattern) -> Bool {
+        switch (self, other) {
+        case (.wildcard(let suffix), .exact(let name)): name.hasSuffix("." + suffix)
+        case (.wildcard(let suffix), .wildcard(let name)): name == suffix || name.hasSuffix("." + suffix)
+        case (.wildcard, .any), (.exact, _), (.any, _): self == other
+        }
+    }
+}
+
+extension PartGrant {
+    var areas: [RouteArea] { hosts.flatMap { host in paths.map { RouteArea(host, $0) } } }
+}

@@ -1,0 +1,56 @@
+import Posix
+
+/// What the main file allows one part to use. A part without a grant is trusted like the main file.
+package struct PartGrant: Equatable, Sendable {
+    package var name: String
+    /// The hosts that the part's routes may name. `.any` allows only routes without a host.
+    package var hosts: [HostPattern]
+    /// The path prefixes below which the part may route, on each of `hosts`.
+    package var paths: [String]
+    package var backends: [IPNetwork]
+    package var secrets: [String]
+    /// The names in the main file that the part may refer to.
+    package var upstreams: [String]
+    package var rateLimits: [String]
+    package var policies: [String]
+
+    package init(
+        name: String, hosts: [HostPattern], paths: [String], backends: [IPNetwork], secrets: [String],
+        upstreams: [String], rateLimits: [String], policies: [String]
+    ) {
+        self.name = name
+        self.hosts = hosts
+        self.paths = paths
+        self.backends = backends
+        self.secrets = secrets
+        self.upstreams = upstreams
+        self.rateLimits = rateLimits
+        self.policies = policies
+    }
+}
+
+extension Upstream {
+    /// Returns whether the grant of the upstream's part, if there is one, covers a backend.
+    package func permits(_ address: BackendAddress) -> Bool {
+        guard let grantedNetworks else { return true }
+        guard let ip = address.socketAddress?.ip else { return false }
+        return grantedNetworks.contains { $0.contains(ip) }
+    }
+}
+
+extension [Route] {
+    package mutating func appendToMainFile(_ routes: [Route]) {
+        insert(contentsOf: routes, at: firstIndex { $0.part != nil } ?? endIndex)
+    }
+
+    /// The range of the routes of each file. The main file comes first, even if it has no routes.
+    package var fileRanges: [(file: String, range: Range<Int>)] {
+        var ranges: [(file: String, range: Range<Int>)] = []
+        var (part, start): (String?, Int) = (nil, 0)
+        for index in indices where self[index].part != part {
+            ranges.append((part ?? PartName.main, start..<index))
+            (part, start) = (self[index].part, index)
+        }
+        return ranges + [(part ?? PartName.main, start..<count)]
+    }
+}

@@ -1,0 +1,125 @@
+import HTTP
+import Model
+
+/// The plans and the router for the routes of all files. Successive routing tables share this object while no route
+/// changes, and otherwise the files that have not changed.
+final class CompiledRoutes {
+    /// Everything besides the routes themselves that their plans are compiled from.
+    struct Environment {
+        var providers: [AuthProvider]
+        var issuers: [String: JWTIssuer]
+        var rateLimits: [RateLimit]
+        var limits: [String: RateLimitWithStats]
+        var clients: CompiledClientPolicy
+        var workers: Int
+
+        fileprivate func hasSameGlobalSettings(as other: Environment) -> Bool {
+            providers == other.providers && clients.maxBodyBytes == other.clients.maxBodyBytes
+        }
+    }
+
+    /// The compiled routes of the main file or of one part.
+    final class File {
+        let matching: RouteFileMatchers
+        fileprivate let plans: [RoutePlan]
+        fileprivate let counters: [String: RouteCountersOwner]
+        fileprivate let usesCache: Bool
+        /// The targets with a route's own timeouts or retries.
+        fileprivate let overrides: Set<RouteUpstreamIndexMap.Target>
+        /// The rate limits that the routes use. This also keeps their statistics alive.
+        private let limits: [RateLimitWithStats]
+        private let issuers: [String: JWTIssuer]
+        private let arena = MemoryArena()
+
+        /// - Parameter previous: The file's previous version, whose counters the routes continue.
+        fileprivate init(
+            _ routes: [Route], _ environment: Environment, _ targets: inout RouteUpstreamIndexMap, previous: File?
+        ) {
+            var (plans, counters): ([RoutePlan], [String: RouteCountersOwner]) = ([], [:])
+            for route in routes {
+                let label = route.label
+                let owner = counters[label] ?? previous?.counters[label] ?? .init(workers: environment.workers)
+                counters[label] = owner
+                let routeTargets = targets.targets(of: route, providers: environment.providers)
+                for path in route.paths {
+                    plans.append(
+                        RoutePlan(
+                            route, path: path, targets: routeTargets, clients: environment.clients, runtime: owner,
+                            limits: environment.limits, providers: environment.providers,
+                            issuers: environment.issuers, in: arena))
+                }
+            }
+            self.plans = plans
+            self.counters = counters
+            limits = Set(routes.flatMap(\.behavior.rateLimits)).compactMap { environment.limits[$0] }
+            issuers = environment.issuers
+            matching = RouteFileMatchers(routes, rateLimits: limits.map(\.limit))
+            usesCache = routes.contains { $0.behavior.cache != nil }
+            overrides = Set(
+                routes.filter { $0.policy != .none }.flatMap { route in
+                    route.upstreams.map { RouteUpstreamIndexMap.Target(upstream: $0, policy: route.policy) }
+                })
+        }
+
+        fileprivate func isCompiled(from routes: ArraySlice<Route>, _ environment: Environment) -> Bool {
+            limits.allSatisfy { environment.limits[$0.limit.name]?.limit == $0.limit } && matching.routes[...] == routes
+        }
+    }
+
+    let router: Router
+    /// The compiled policies for each path of each route, in configuration order.
+    let plans: UnsafeBufferPointer<RoutePlan>
+    /// The plans for the worker that serves other nodes' cache fetches.
+    let peerPlans: UnsafeBufferPointer<RoutePlan>
+    let usesCache: Bool
+    /// The files by `PartName`.
+    let files: [String: File]
+    private let routes: [Route]
+    private let environment: Environment
+    private let overrides: Set<RouteUpstreamIndexMap.Target>
+    private let arena = MemoryArena()
+
+    /// Compiles what has changed since `previous`, and updates `targets` for the result.
+    static func compile(
+        _ configuration: GatewayConfiguration, _ environment: Environment, _ targets: inout RouteUpstreamIndexMap,
+        previous: CompiledRoutes?
+    ) -> CompiledRoutes {
+        let (routes, upstreams) = (configuration.routes, configuration.upstreams.map(\.name))
+        let reusable = previous?.environment.hasSameGlobalSettings(as: environment) == true ? previous : nil
+        if let reusable, reusable.routes.sharesStorage(with: routes),
+            reusable.environment.rateLimits == environment.rateLimits
+        {
+            targets.reset(to: upstreams, keeping: reusable.overrides)
+            return reusable
+        }
+        let ranges = routes.fileRanges
+        let unchanged = ranges.map { name, range in
+            reusable?.files[name].flatMap { $0.isCompiled(from: routes[range], environment) ? $0 : nil }
+        }
+        targets.reset(to: upstreams, keeping: Set(unchanged.flatMap { $0?.overrides ?? [] }))
+        let files = zip(ranges, unchanged).map { section, file in
+            file ?? File(Array(routes[section.range]), environment, &targets, previous: previous?.files[section.file])
+        }
+        return CompiledRoutes(routes, files, names: ranges.map(\.file), environment)
+    }
+
+    private init(_ routes: [Route], _ files: [File], names: [String], _ environment: Environment) {
+        self.routes = routes
+        self.environment = environment
+        self.files = Dictionary(uniqueKeysWithValues: zip(names, files))
+        router = Router(files.map(\.matching), in: arena)
+        plans = arena.copy(files.flatMap(\.plans))
+        peerPlans = arena.copy(plans.map(\.forPeers))
+        usesCache = files.contains(where: \.usesCache)
+        overrides = Set(files.flatMap(\.overrides))
+    }
+
+    func stats(route label: String) -> RouteStats? { files[PartName.owner(of: label)]?.counters[label]?.stats }
+}
+
+extension [Route] {
+    fileprivate func sharesStorage(with other: [Route]) -> Bool {
+        count == other.count
+            && withUnsafeBufferPointer { $0.baseAddress } == other.withUnsafeBufferPointer { $0.baseAddress }
+    }
+}

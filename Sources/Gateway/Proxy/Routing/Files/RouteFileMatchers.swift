@@ -1,0 +1,29 @@
+import HTTP
+import Model
+
+/// The routes of one file, prepared for matching. A `Router` combines several.
+///
+/// What only some routers need is compiled on first use. Workers read only the results, never this object.
+final class RouteFileMatchers {
+    let routes: [Route]
+    /// For each route plan, whether the gateway responds to CORS preflights itself.
+    let hasCORS: [Bool]
+    let access: RouteFileAccess
+    private(set) lazy var prefixes = PartIndex.prefixes(of: routes)
+    private(set) lazy var interpretations = RouteFileInterpretations(routes, access, in: arena)
+    private var matchers: [UInt8: RouteMatcher] = [:]
+    private let arena = MemoryArena()
+
+    init(_ routes: [Route], rateLimits: [RateLimit]) {
+        self.routes = routes
+        hasCORS = routes.flatMap { repeatElement($0.behavior.cors != nil, count: $0.paths.count) }
+        access = RouteFileAccess(routes, rateLimits: rateLimits)
+    }
+
+    func matcher(as interpretation: BackendPathInterpretation) -> RouteMatcher {
+        let effective = interpretation.isEmpty ? [] : interpretation.intersection(interpretations.routeTransformations)
+        let matcher = matchers[effective.rawValue] ?? RouteMatcher(routes, as: effective, in: arena)
+        matchers[effective.rawValue] = matcher
+        return matcher
+    }
+}

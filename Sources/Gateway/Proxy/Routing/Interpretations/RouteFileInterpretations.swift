@@ -1,0 +1,46 @@
+import HTTP
+import Model
+
+/// The settings that restrict access to the routes of one file.
+struct RouteFileAccess {
+    let settings: [RouteAccessRequirements.Settings]
+    /// Whether all routes have the same settings.
+    let isUniform: Bool
+    let isUnrestricted: Bool
+
+    init(_ routes: [Route], rateLimits: [RateLimit]) {
+        let dryRuns = Set(rateLimits.filter(\.isDryRun).map(\.name))
+        let settings = routes.map { RouteAccessRequirements.Settings($0, dryRuns: dryRuns) }
+        self.settings = settings
+        isUniform = settings.allSatisfy { $0 == settings[0] }
+        isUnrestricted = settings.allSatisfy(\.isUnrestricted)
+    }
+}
+
+/// What a `PathAmbiguityCheck` needs to know about the routes of one file.
+struct RouteFileInterpretations {
+    private(set) var accessByPlan: [PathAmbiguityCheck.RouteAccess] = []
+    /// The transformations that change the configured path of at least one route.
+    private(set) var routeTransformations: BackendPathInterpretation = []
+    /// The transformations that change the configured path of a route with access rules.
+    private(set) var protectedTransformations: BackendPathInterpretation = []
+
+    init(_ routes: [Route], _ fileAccess: RouteFileAccess, in arena: MemoryArena) {
+        var compiler = RouteAccessRequirements.Compiler(in: arena)
+        for (route, settings) in zip(routes, fileAccess.settings) {
+            let kinds = route.upstreams.isEmpty && route.files == nil ? [] : route.behavior.pathReadings
+            let access = PathAmbiguityCheck.RouteAccess(
+                requirements: compiler.compile(settings),
+                transformations: BackendPathInterpretation(kinds.map { BackendPathInterpretation($0) }))
+            accessByPlan += repeatElement(access, count: route.paths.count)
+            let transformations = BackendPathInterpretation(affectingPathsOf: route)
+            routeTransformations.formUnion(transformations)
+            if settings.isUnrestricted { continue }
+            protectedTransformations.formUnion(transformations)
+            let regexes = route.paths.flatMap { PathPattern($0).segments.map(\.regex) } + [route.match.path]
+            if regexes.contains(where: { $0.flatMap { try? LinearRegex($0) }?.requiresUppercase == true }) {
+                protectedTransformations.insert(.pathCase)
+            }
+        }
+    }
+}

@@ -1,0 +1,91 @@
+import Admin
+import Configuration
+import Model
+import Posix
+
+/// The gateway files that a command line names: a main file, parts, or both.
+package struct ConfigurationFileArguments: Equatable, Sendable {
+    package var paths: [String]
+    /// The name that `--part` gives the only file.
+    package var part: String?
+
+    package init(_ paths: [String], part: String? = nil) {
+        self.paths = paths
+        self.part = part
+    }
+
+    /// Reads the files and names them. A single file is the main file unless `part` is set. Among several, the main
+    /// file is the one with listeners, and each other one is the part that is called like the file.
+    func read() throws(CommandError) -> [ConfigurationFile] {
+        var files: [ConfigurationFile] = []
+        for path in paths {
+            let bytes = try CommandLineFileIO.readConfiguration(path, as: .gateway)
+            let isMain = paths.count == 1 || Self.isMainFile(bytes)
+            let file = try Self.file(bytes, at: path, name: part ?? (isMain ? PartName.main : Self.partName(of: path)))
+            if part == nil, !isMain, file.name == PartName.main {
+                throw CommandError(.failure, "\(path) has no listeners, but its name stands for the main file")
+            }
+            if let other = files.first(where: { $0.name == file.name }) {
+                let what = isMain ? "main files, because both have listeners" : "the part \(file.name)"
+                throw CommandError(
+                    .failure, "\(other.displayName) and \(file.displayName) are both \(what); use only one")
+            }
+            files.append(file)
+        }
+        return files
+    }
+
+    static func file(_ bytes: [UInt8], at path: String, name: String) throws(CommandError) -> ConfigurationFile {
+        guard Schema<String>.isName(name) else {
+            throw CommandError(
+                .failure, "\(path) does not give the name of a part; rename it, or use it alone with --part NAME")
+        }
+        guard let source = String(validating: bytes, as: UTF8.self) else {
+            throw CommandError(
+                .failure, "\(CommandLineFileIO.displayName(of: path)) is not UTF-8; save it as UTF-8 text")
+        }
+        return ConfigurationFile(
+            name: name, source: source, displayName: path == CommandLineFileIO.standardStream ? "stdin" : path)
+    }
+
+    static func isMainFile(_ bytes: [UInt8]) -> Bool {
+        let root = try? JSON5Parser.parse(bytes)
+        return root?.member("listeners") != nil || root?.member("acme") != nil
+    }
+
+    /// Returns the name of a file without its directory and extension.
+    static func partName(of path: String) -> String {
+        let name = path.split(separator: "/").last ?? ""
+        return String(name[..<(name.lastIndex(of: ".") ?? name.endIndex)])
+    }
+}
+
+extension FilesDocument {
+    init(_ files: [ConfigurationFile]) {
+        self.init(files: files.map { File(part: $0.name, name: $0.displayName, text: $0.source) })
+    }
+}
+
+extension ClusterAdminClient {
+    /// Returns the query that selects a part, or an empty one for nil.
+    ///
+    /// An older node would ignore that query and act on the main file, so this first makes a request that it refuses.
+    func query(selecting part: String?) throws(CommandError) -> [String] {
+        guard let part else { return [] }
+        let query = ["part=\(PercentEncoding.encode(part))"]
+        _ = try parts(query)
+        return query
+    }
+
+    /// Returns the parts in force, by the node's local state unless `consistency` says otherwise.
+    func parts(_ query: [String] = [], _ consistency: AdminServices.Consistency = .stale) throws(CommandError)
+        -> PartsDocument
+    {
+        do {
+            return try send(expecting: PartsDocument.self, .get("/v1/config/parts", query, consistency))
+        } catch {
+            guard error.lines.contains(where: { $0.contains("no such path") }) else { throw error }
+            throw CommandError(.failure, "this node's version of gwnode has no parts; upgrade all nodes first")
+        }
+    }
+}

@@ -1,0 +1,81 @@
+import Admin
+import Glibc
+import Model
+import Posix
+import Proxy
+
+/// Opens and closes the sockets on which the workers accept clients. Confined to the control thread.
+final class ClientListenerController {
+    private let workers: WorkerPool
+    private let listenerTLS: ListenerTLSController
+    private let report: LocalNodeReportExtension
+    private var openListeners: [ListenAddressSet.Endpoint: ListenerID] = [:]
+    private var failedListeners: Set<ListenAddressSet.Endpoint> = [] {
+        didSet {
+            let count = UInt16(clamping: Set(failedListeners.map(\.address.port)).count)
+            if failedListeners != oldValue { report.update { $0.closedPorts = count } }
+        }
+    }
+
+    init(_ workers: WorkerPool, _ listenerTLS: ListenerTLSController, _ report: LocalNodeReportExtension) {
+        self.workers = workers
+        self.listenerTLS = listenerTLS
+        self.report = report
+    }
+
+    func listen(as plan: ListenAddressSet) {
+        for (endpoint, id) in openListeners where !plan.endpoints.contains(endpoint) {
+            workers.removeListener(id, acceptsQueued: true)
+            openListeners[endpoint] = nil
+            Log.info(
+                "listener: closed \(endpoint.address)",
+                [.event("listener-closed"), .address("\(endpoint.address)")])
+        }
+        for endpoint in failedListeners.subtracting(plan.endpoints) { clearFailure(endpoint) }
+        for endpoint in plan.endpoints where openListeners[endpoint] == nil { open(endpoint) }
+    }
+
+    /// Closes the listeners that can no longer serve TLS as configured, so that they do not continue with their old
+    /// settings.
+    func closeListenersWithoutTLS() {
+        for (endpoint, id) in openListeners where listenerTLS.publishedSettings.settings(at: endpoint.address) == nil {
+            workers.removeListener(id)
+            openListeners[endpoint] = nil
+            open(endpoint)
+        }
+    }
+
+    func retryListeners() {
+        for endpoint in failedListeners { open(endpoint) }
+    }
+
+    private func open(_ endpoint: ListenAddressSet.Endpoint) {
+        do throws(SystemError) {
+            let options: Socket.ListenOptions = endpoint.isVirtual ? .freeBind : []
+            openListeners[endpoint] = try workers.addListener(endpoint.address, options: options).0
+            clearFailure(endpoint)
+            Log.info(
+                "listener: serving clients on \(endpoint.address)",
+                [.event("listener-opened"), .address("\(endpoint.address)")])
+        } catch {
+            guard failedListeners.insert(endpoint).inserted else { return }
+            Log.error(
+                "listener: \(error); \(error.hint); retrying",
+                [.event("listener-failed"), .address("\(endpoint.address)"), .error("\(error)")])
+            let isInUse = error.code == EADDRINUSE
+            report.recordProblem(
+                "listener \(endpoint.address)", .outage,
+                summary: "cannot listen on \(endpoint.address): \(SystemError.message(for: error.code))",
+                effect: isInUse
+                    ? "clients of this address reach another program, or nothing"
+                    : "clients of this address get no response",
+                command: isInUse ? "ss -ltnp 'sport = :\(endpoint.address.port)'" : "journalctl -u gwnode -n 50")
+        }
+    }
+
+    private func clearFailure(_ endpoint: ListenAddressSet.Endpoint) {
+        if failedListeners.remove(endpoint) != nil {
+            report.resolveProblem("listener \(endpoint.address)")
+        }
+    }
+}

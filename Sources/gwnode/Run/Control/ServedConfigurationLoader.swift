@@ -1,0 +1,110 @@
+import Admin
+import Configuration
+import Model
+import Posix
+import State
+
+/// Parses the files of each new revision, and reports those that this node cannot use. Confined to the control thread.
+final class ServedConfigurationLoader {
+    private static let minParseInterval = Nanoseconds.milliseconds(20)
+    private static let minSaveInterval = Nanoseconds.seconds(1)
+    private static let subjectPrefix = "part "
+
+    private let node: NodeConfiguration
+    private let dataPlane: DataPlaneState
+    private let lastKnown: LastKnownConfiguration
+    /// The replicated files that were parsed last, whether or not they were valid, kept so that they are not parsed
+    /// again. Their revision may never have been committed.
+    private var seen: (main: CommittedConfiguration?, parts: ConfigurationParts) = (nil, ConfigurationParts())
+    /// The earliest time for parsing the next revision, which limits the parsing work. In a rapid series of revisions
+    /// some are skipped, but never the last one.
+    private var nextParse = Instant.zero
+    private var hasPendingParse = false
+    /// The text of the current main file, if it has not been saved to disk yet. Rapid changes are coalesced, because
+    /// each save costs an fsync that would delay the write-ahead log.
+    private var unsavedSource: String?
+    private var nextSave = Instant.zero
+
+    init(_ node: NodeConfiguration, _ dataPlane: DataPlaneState) {
+        self.node = node
+        self.dataPlane = dataPlane
+        lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
+    }
+
+    /// The time at which a postponed revision can be parsed.
+    var nextDeadline: Instant { hasPendingParse ? nextParse : .distantFuture }
+
+    var isSaveDue: Bool { Instant.now() >= nextSave }
+
+    /// Returns the configuration to serve if it has changed. Its revision is nil if it is the last known one.
+    func update(_ state: ClusterState) -> (configuration: GatewayConfiguration, revision: ConfigurationRevision?)? {
+        guard state.configuration != nil, state.configuration != seen.main || state.parts != seen.parts else {
+            return nil
+        }
+        hasPendingParse = Instant.now() < nextParse
+        if hasPendingParse { return nil }
+        seen = (state.configuration, state.parts)
+        nextParse = .now() + Self.minParseInterval
+        var sources = state.sources
+        do throws(ConfigurationProblems) {
+            let files = try AssembledConfiguration(ConfigurationFile.stored(sources), reusing: dataPlane.files)
+            if files.parsedFiles.first == PartName.main { unsavedSource = sources[PartName.main] }
+            let author = state.lastAuthor
+            Log.info(
+                "config: revision \(state.revision) by \(author) is in force",
+                [.event("configuration-applied"), .revision(state.revision.number), .author(author)])
+            return (adopt(files), state.revision)
+        } catch {
+            Log.error(
+                "config: this version of gwnode cannot read revision \(state.revision) and keeps "
+                    + "serving the previous one: \(error)",
+                [.event("configuration-refused"), .revision(state.revision.number), .error("\(error)")])
+            guard dataPlane.files == nil, let previous = lastKnown.load() else { return nil }
+            sources[PartName.main] = previous
+            do throws(ConfigurationProblems) {
+                return (adopt(try AssembledConfiguration(ConfigurationFile.stored(sources))), nil)
+            } catch {
+                Log.warning("config: cannot use the last known configuration: \(error)")
+                return nil
+            }
+        }
+    }
+
+    /// Saves the main file to disk if it is unsaved.
+    func save() {
+        guard let source = unsavedSource else { return }
+        lastKnown.save(source)
+        unsavedSource = nil
+        nextSave = .now() + Self.minSaveInterval
+    }
+
+    private func adopt(_ files: AssembledConfiguration) -> GatewayConfiguration {
+        for name in files.parsedFiles {
+            guard let loaded = files[name]?.loaded else { continue }
+            let conflicts =
+                name == PartName.main ? node.conflicts(with: loaded.value) : node.refusedFileRoots(of: loaded.value)
+            for finding in loaded.warnings.map(\.description) + conflicts + node.warnings(about: loaded.value) {
+                Log.warning("config: \(finding)")
+            }
+        }
+        let problems = files.failures.sorted { $0.key < $1.key }.map { name, failure in
+            Log.error("config: cannot use part \(name): \(failure)", [.event("part-refused"), .name(name)])
+            return ClusterProblem(
+                Self.subjectPrefix + name, .outage,
+                summary: "cannot use part \(name): \(failure.problems[0].descriptionWithinFile)",
+                effect: files.parts[name] == nil
+                    ? "its routes are missing on this node" : "this node serves its previous version",
+                command: "gwnode config history --part \(name)", since: .now())
+        }
+        dataPlane.reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
+        dataPlane.withState { $0.files = files }
+        return files.merged
+    }
+}
+
+extension ClusterState {
+    fileprivate var lastAuthor: String {
+        let part = parts.versions.values.lazy.compactMap(\.last).first { $0.revision == revision }
+        return part?.author ?? configuration?.author ?? ""
+    }
+}

@@ -15,7 +15,7 @@ package final class RoutingTable: @unchecked Sendable {
     package let upstreams: UnsafeBufferPointer<CompiledUpstream>
     /// The destinations of routes: all upstreams, and copies for routes that override timeouts or retries.
     let targets: UnsafeBufferPointer<CompiledUpstream>
-    let routes: CompiledRoutes
+    package let routes: CompiledRoutes
     /// The policies for the 404 of a request without a route, or nil if there are none.
     let unmatchedPlan: UnsafePointer<RoutePlan>?
     package let upstreamNames: [String]

@@ -3,7 +3,7 @@ import Model
 
 /// The plans and the router for the routes of all files. Successive routing tables share this object while no route
 /// changes, and otherwise the files that have not changed.
-final class CompiledRoutes {
+package final class CompiledRoutes {
     /// Everything besides the routes themselves that their plans are compiled from.
     struct Environment {
         var providers: [AuthProvider]
@@ -19,7 +19,7 @@ final class CompiledRoutes {
     }
 
     /// The compiled routes of the main file or of one part.
-    final class File {
+    package final class File {
         let matching: RouteFileMatchers
         fileprivate let plans: [RoutePlan]
         fileprivate let counters: [String: RouteCountersOwner]
@@ -73,7 +73,7 @@ final class CompiledRoutes {
     let peerPlans: UnsafeBufferPointer<RoutePlan>
     let usesCache: Bool
     /// The files by `PartName`.
-    let files: [String: File]
+    package let files: [String: File]
     private let routes: [Route]
     private let environment: Environment
     private let overrides: Set<RouteUpstreamIndexMap.Target>

@@ -1,0 +1,113 @@
+import Configuration
+import Model
+import Testing
+
+@Suite struct PartGrantTests {
+    private static func main(defaults: String = "securityHeaders: true", extraRoute: String = "") -> String {
+        """
+        { listeners: [{ name: "web", port: 80 }],
+          routes: [{ host: "admin.example.org", upstream: "core" }, \(extraRoute)],
+          upstreams: [{ name: "core", backends: ["10.0.0.1:80"] }, { name: "shared", backends: ["10.0.0.2:80"] }],
+          rateLimits: [{ name: "global", requests: 1 }],
+          policies: [{ name: "private", retries: 0 }, { name: "public", cors: true }],
+          routeDefaults: { \(defaults) },
+          parts: [
+            { name: "shop", hosts: ["*.example.org"], backends: ["10.1.0.0/16"], secrets: ["shop-key"],
+              upstreams: ["shared"], policies: ["public"] },
+            { name: "api", hosts: ["shop.example.org"], paths: ["/api"] },
+            { name: "docs", paths: ["/docs"] },
+          ] }
+        """
+    }
+
+    private func assemble(
+        _ parts: [String: String], main: String = main(), reusing previous: AssembledConfiguration? = nil
+    ) throws -> AssembledConfiguration {
+        try AssembledConfiguration(ConfigurationFile.stored(parts.merging(["main": main]) { $1 }), reusing: previous)
+    }
+
+    @Test(arguments: [
+        (#"host: "example.com", respond: {}"#, "example.com/ is not granted"),
+        (#"host: "example.org", respond: {}"#, "example.org/ is not granted"),
+        (#"host: "badexample.org", respond: {}"#, "is not granted"),
+        (#"path: "/", respond: {}"#, "a route without a host is not granted"),
+        (#"path: "/x", everyHost: true, respond: {}"#, "cannot route every host"),
+        (#"host: "admin.example.org", path: "/x", respond: {}"#, "belongs to another file"),
+        (#"host: "shop.example.org", path: "/api/x", respond: {}"#, "belongs to another file"),
+        (#"host: "shop.example.org", path: "/API/x", caseSensitive: false, respond: {}"#, "belongs to another file"),
+        (#"host: "shop.example.org", path: "/api%2Fx", respond: { status: 403 }"#, "could be read as"),
+        (#"host: "a.example.org", path: "/.gwnode/staff", respond: {}"#, "itself"),
+        (#"host: "a.example.org", files: "/srv/a""#, "cannot serve files"),
+        (#"host: "a.example.org", upstream: "unix:/run/a.sock""#, "cannot use Unix sockets"),
+        (#"host: "a.example.org", upstream: "http://10.2.0.1""#, "10.2.0.1:80 is not granted"),
+        (#"host: "a.example.org", upstream: "shared", mirror: { upstream: "10.2.0.1:80" }"#, "is not granted"),
+        (#"host: "a.example.org", split: [{ upstream: "shared" }, { upstream: "10.2.0.1:80" }]"#, "is not granted"),
+        (#"host: "a.example.org", upstream: "core""#, "has no upstream"),
+        (#"host: "a.example.org", upstream: "api/app""#, "is not a name"),
+        (#"host: "a.example.org", respond: {}, rateLimits: ["global"]"#, "has no rate limit"),
+        (#"host: "a.example.org", upstream: "shared", policies: ["private"]"#, "has no policy"),
+        (
+            #"host: "a.example.org", upstream: "shared", requestHeaders: { set: { A: "${secret:x}" } }"#,
+            "is not granted"
+        ),
+    ])
+    func refusesARoute(route: String, reason: String) throws {
+        let files = try assemble(["shop": "{ routes: [{ \(route) }] }"])
+        #expect(files.failures["shop"]?.description.contains(reason) == true, "\(files.failures)")
+        #expect(files.parts.isEmpty)
+    }
+
+    @Test(arguments: [
+        (#"backends: ["10.2.0.1:80"]"#, "is not granted"), (#"backends: ["unix:/run/a.sock"]"#, "Unix sockets"),
+        (#"backends: [], tls: { authority: "/etc/ca.pem" }"#, "cannot read files"),
+        (#"backends: [], sticky: { secret: "${secret:x}" }"#, "is not granted"),
+    ])
+    func refusesAnUpstream(upstream: String, reason: String) throws {
+        let files = try assemble(["shop": "{ upstreams: [{ name: 'app', \(upstream) }] }"])
+        #expect(files.failures["shop"]?.description.contains(reason) == true, "\(files.failures)")
+    }
+
+    @Test func aPathGrantAllowsOnlyItsPrefixWithoutAHost() throws {
+        for route in ["path: '/docsx'", "path: '/{any}/x'", "host: 'a.example.com', path: '/docs'"] {
+            #expect(try assemble(["docs": "{ routes: [{ \(route), respond: {} }] }"]).parts.isEmpty, "\(route)")
+        }
+        #expect(try assemble(["docs": "{ routes: [{ path: '/docs/{page}', respond: {} }] }"]).failures.isEmpty)
+    }
+
+    @Test func qualifiesItsOwnNamesAndInheritsFromTheMainFile() throws {
+        let part = """
+            { routes: [
+                { name: "a", host: "shop.example.org", upstream: "core", rateLimits: ["global"], policies: ["public"],
+                  mirror: { upstream: "10.1.0.2:80" }, requestHeaders: { set: { A: "${secret:shop-key}" } } },
+                { host: "b.example.org", upstream: "shared" }],
+              upstreams: [{ name: "core", backends: ["10.1.0.1:80"] }], rateLimits: [{ name: "global", requests: 9 }] }
+            """
+        let files = try assemble(["shop": part], main: Self.main(defaults: "rateLimits: 'global'"))
+        try #require(files.failures.isEmpty, "\(files.failures)")
+        let (merged, routes) = (files.merged, files.merged.routes)
+        #expect(merged.upstreams.map(\.name) == ["core", "shared", "shop/core", "shop/10.1.0.2:80"])
+        #expect(merged.rateLimits.map(\.name) == ["global", "shop/global"])
+        #expect(routes[1].label == "shop/a" && routes[1].upstreamsAndMirror == ["shop/core", "shop/10.1.0.2:80"])
+        #expect(routes[1].behavior.rateLimits == ["shop/global"] && routes[1].behavior.cors != nil)
+        #expect(routes[2].upstreams == ["shared"] && routes[2].behavior.rateLimits == ["global"])
+    }
+
+    @Test func anInheritedSecretNeedsAGrantToo() throws {
+        let main = Self.main(defaults: #"requestHeaders: { set: { A: "${secret:x}" } }"#)
+        let files = try assemble(["shop": "{ routes: [{ host: 'a.example.org', upstream: 'shared' }] }"], main: main)
+        #expect(files.failures["shop"]?.description.contains("inherited from the main file") == true)
+    }
+
+    @Test func parsesOnlyWhatAChangeAffects() throws {
+        var parts = ["one": "{ routes: [{ path: '/1', upstream: 'core' }] }", "two": "{}"]
+        let first = try assemble(parts)
+        parts["two"] = "{ routes: [] }"
+        let second = try assemble(parts, reusing: first)
+        #expect(second.parsedFiles == ["two"])
+        let moreRoutes = Self.main(extraRoute: "{ path: '/1', respond: {} }")
+        let third = try assemble(parts, main: moreRoutes, reusing: second)
+        #expect(third.parsedFiles == ["main"] && third.duplicateRouteWarnings(of: "one").count == 1)
+        #expect(
+            try assemble(parts, main: Self.main(defaults: ""), reusing: third).parsedFiles == ["main", "one", "two"])
+    }
+}

@@ -111,8 +111,8 @@ public enum LogLine {
 
     private static let subsystems: Set<String> = [
         "access-log", "acme", "admin", "authentication", "buffering", "change", "config", "files", "guard", "health",
-        "limits", "listener", "log", "members", "names", "proxy", "raft", "scaling", "secrets", "state", "tls",
-        "upgrade", "vip",
+        "join", "limits", "listener", "log", "members", "names", "proxy", "raft", "scaling", "secrets", "sign-in",
+        "state", "tls", "upgrade", "vip",
     ]
 
     /// Splits the `subsystem: ` prefix off a message. Messages without a known prefix belong to the subsystem "gwnode".

@@ -8,6 +8,7 @@ from openapi_spec_validator import OpenAPIV31SpecValidator
 
 NEW_MEMBER = {"name": "gw4", "raft": "127.0.0.1:3", "admin": "127.0.0.1:4", "votes": False}
 REGISTRATION = {"address": "127.0.0.1:5", "ttlSeconds": 600}
+PART = {"files": [{"part": "shop", "text": "{ routes: [{ path: '/shop', respond: {} }] }"}]}
 
 # operation, path, body, header fields, status. What a call leaves behind the next ones find.
 CALLS = [
@@ -92,6 +93,15 @@ CALLS = [
     ("undrainMember", "/v1/members/9/drain", None, {}, 409),
     ("removeMember", "/v1/members/4", None, {}, 202),
     ("removeMember", "/v1/members/9", None, {}, 409),
+    ("putFiles", "/v1/config/files", PART, {}, 200),
+    ("putFiles", "/v1/config/files", {"files": [{"part": "shop", "text": "{ listeners: [] }"}]}, {}, 422),
+    ("listParts", "/v1/config/parts", None, {}, 200),
+    ("listRoutes", "/v1/routes", None, {}, 200),
+    ("listRoutes", "/v1/routes?part=blog", None, {}, 404),
+    ("getHistory", "/v1/config/history", None, {}, 200),
+    ("explainFiles", "/v1/explain?url=http://example.org/shop", PART, {}, 200),
+    ("removePart", "/v1/config?part=shop", None, {}, 200),
+    ("removePart", "/v1/config?part=shop", None, {}, 404),
     ("putConsumer", "/v1/consumers/mobile", {"groups": ["partners"]}, {}, 200),
     ("putConsumer", "/v1/consumers/mobile", {"groups": ["a b"]}, {}, 400),
     ("putConsumer", "/v1/consumers/mobile", {"groups": [""]}, {}, 400),

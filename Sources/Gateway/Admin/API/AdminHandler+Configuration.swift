@@ -126,6 +126,7 @@ extension AdminHandler {
         change(expecting: expected, respond) { state throws(Rejection) in
             let history = ConfigurationHistory(state, of: file)
             if file != nil { try history.checkExistence() }
+            try Self.check(expected, lastChange: history.revisions.last?.version.revision, in: state)
             guard let target = revision ?? history.rollbackTarget else { throw Self.noEarlierRevision }
             let (sources, current) = (try history.sources(at: target), try history.sources(at: state.revision))
             var upload = ConfigurationUpload(files: ConfigurationFile.stored(sources), author: "").made(by: principal)
@@ -167,13 +168,14 @@ extension AdminHandler {
                 return services.apply(upload) { respond(Self.response($0) { .json(RevisionDocument($0)) }) }
             }
             let planned: PlannedChange
-            do throws(Rejection) { planned = try plan(state) } catch { return respond(error.response) }
-            var upload = planned.upload
-            upload.base(on: state)
-            let lastChange = upload.names.compactMap { state.versions(of: $0).last?.revision }.max() ?? .none
-            if let last = expected?.last, expected?.contains(where: (lastChange...state.revision).contains) == false {
-                return respond(Self.response(.refused(.revisionConflict(expected: last, current: state.revision))))
-            }
+            var upload: ConfigurationUpload
+            do throws(Rejection) {
+                planned = try plan(state)
+                upload = planned.upload
+                upload.base(on: state)
+                let lastChange = upload.names.compactMap { state.versions(of: $0).last?.revision }.max()
+                try Self.check(expected, lastChange: lastChange, in: state)
+            } catch { return respond(error.response) }
             if expected != nil || planned.isBoundToState || planned.isEdit { upload.expectedRevision = state.revision }
             upload.removeUnchangedFiles()
             if upload.names.isEmpty {
@@ -188,6 +190,17 @@ extension AdminHandler {
                 change(expecting: expected, attemptsLeft: attemptsLeft - 1, respond, plan: plan)
             }
         }
+    }
+
+    /// Throws a 412 response if the files have changed since each of the revisions in `If-Match`.
+    private static func check(
+        _ expected: [ConfigurationRevision]?, lastChange: ConfigurationRevision?, in state: ClusterState
+    ) throws(Rejection) {
+        let unchanged = (lastChange ?? ConfigurationRevision.none)...state.revision
+        guard let expected, let last = expected.last, !expected.contains(where: { unchanged.contains($0) }) else {
+            return
+        }
+        throw Rejection(response: response(.refused(.revisionConflict(expected: last, current: state.revision))))
     }
 
     private static let noEarlierRevision = ParsedAdminOperation.rejection(

@@ -37,6 +37,7 @@ def file_with(example: str) -> list[str]:
         text,
         f"{{ {gateway} {text}\n }}",
         f"{{ {NODE} {text}\n }}",
+        text.replace("{", f"{{ listeners: {LISTENERS},", 1),
         f"{{ {rest}, {text}\n }}",
         f"{{ {rest}, routes: [{text}\n ] }}",
         f'{{ {rest}, routes: [{{ path: "/", upstream: "app", {text}\n }}] }}',

@@ -134,6 +134,7 @@ soak: setup-build
 	$(SWIFT) run $(RELEASE) soak --seeds $(SEEDS) --seconds $(SECONDS)
 
 interop: setup-interop build
+	Tests/Interop/install-identity-tools .build/identity
 	Tests/apart Tests/Interop/run $(PRODUCT)
 
 # This is a separate target, because two builds in one folder would wait for each other.

@@ -53,7 +53,9 @@ enum VirtualAddressSetup {
                 view.current.map { view in
                     LoopbackPeerLink.Cluster(
                         peers: view.lastReports.mapValues(\.report.noticeKey), lease: view.raft.lease,
-                        sharesSockets: view.state.level >= .third)
+                        sharesSockets: view.lastReports.values.allSatisfy {
+                            $0.reportExtension.newestLevel >= FeatureLevel.third.rawValue
+                        })
                 }
             } deliver: { event in
                 switch event {

@@ -16,6 +16,20 @@ extension LoneSimulation {
         requiredHolder = nil
     }
 
+    /// Lets both sides of a partition hold the address, and then repairs ARP, Raft or both.
+    mutating func isolateHolderAndReconnect() {
+        guard let holder = nodes.firstIndex(where: { $0.answers(at: now) }) else { return }
+        raftCuts = Set(nodes.indices.flatMap { [Link(from: holder, to: $0), Link(from: $0, to: holder)] })
+        arpCuts = raftCuts
+        lastFault = now
+        advance(by: .milliseconds(1200 + UInt64(random.below(300))))
+        let repaired = random.below(3)
+        if repaired != 0 { arpCuts = [] }
+        if repaired != 1 { raftCuts = [] }
+        lastFault = now
+        advance(by: .seconds(2))
+    }
+
     /// Injects a fault, half of the time at a holder.
     mutating func injectFault() {
         let anyNode = Int(random.below(UInt32(nodes.count)))

@@ -52,6 +52,7 @@ package struct LoneSimulation {
         lastFault = now
         advance(by: .milliseconds(500))
         if isEnabled, nodes.count == 2 { loseAndRegainStandby() }
+        isolateHolderAndReconnect()
         for _ in 0..<Self.faultCount {
             if random.below(3) == 0 { repair() }
             for _ in 0...random.below(UInt32(nodes.count)) { injectFault() }

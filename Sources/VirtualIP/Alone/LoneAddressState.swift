@@ -75,7 +75,10 @@ struct LoneAddressState: Sendable {
     /// Advances the attempt to take the address. `wait` includes this node's slot.
     mutating func advance(at now: Instant, wait: Nanoseconds) {
         switch phase {
-        case .idle: restart(at: now)
+        case .idle:
+            // The holder that this node heard while it had a leader says nothing about this attempt.
+            otherHolder = nil
+            restart(at: now)
         case .waiting(let since):
             if now >= since + wait { phase = .probing(sent: 0) }
         case .probing(let sent):

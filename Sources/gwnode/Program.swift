@@ -191,7 +191,8 @@ package enum Program {
                 return try SnapshotCommands.restore(
                     file, configPath: configPath, token: token, keySource: keySource, isConfirmed: isConfirmed)
             case .forceNewCluster(let configPath, let isConfirmed):
-                return try ForceNewClusterCommand.run(configPath: configPath, isConfirmed: isConfirmed)
+                let client = try? singleNodeClient(AdminClientOptions(addresses: nil, configPath: configPath))
+                return try ForceNewClusterCommand.run(configPath: configPath, isConfirmed: isConfirmed, client: client)
             }
         } catch {
             for line in error.lines { Terminal.writeNotice(printable(line)) }

@@ -29,6 +29,7 @@ ELSEWHERE = {"docs/quick-start.md": "Tests/Packaging/quick-start runs it on thre
 # These commands cannot run here, for the reason given.
 LEFT_OUT = {
     r"--token TOKEN": "it is for a further machine; ClusterTests restore three nodes",
+    r"^gwnode address (hold|release)": "it needs real addresses and a lost quorum; NetworkTests run it",
     r"--kind cut": "it needs nodes on several machines; NetworkTests run it",
     r"^gwnode consumers (key|password)": "it needs a consumer; Tests/API makes keys and passwords",
     r"^gwnode route weight": "it needs a route with a split; GatewayTests change one",

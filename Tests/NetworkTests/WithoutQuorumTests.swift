@@ -43,6 +43,17 @@ struct WithoutQuorumTests {
 
         try cluster.network.isolate(first)
         try waitUntilReleased(by: first, in: cluster)
+        try cluster.network.attach(first)
+        try waitUntilAlone(first, in: cluster)
+
+        // A slow machine can lose its local lease or cancel the upgrade, and the command then fails.
+        let isForced = try eventually {
+            try cluster.runWithNodeFile(["force-new-cluster", "--yes"], at: first)
+                || cluster.log("gw\(first)").contains("forcing a cluster") ? true : nil
+        }
+        try #require(isForced == true, "\(cluster.log("orders"))\n\(cluster.logs())")
+        try cluster.runWithRetries(["keys", "put", "color", "red"], at: first)
+        #expect(try cluster.waitForHolder() == first)
     }
 
     @Test func anOperatorsOrderEndsWhenTheMajorityReturns() throws {

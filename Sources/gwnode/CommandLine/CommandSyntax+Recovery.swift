@@ -46,11 +46,12 @@ extension CommandName {
 
     static let forceNewClusterSyntax = CommandSyntax(
         options: [
-            .value("--config", "FILE", "Node file of the surviving node, which must be stopped."), confirmation,
+            .value("--config", "FILE", "Node file of the surviving node."), confirmation,
         ],
         summary: "Recovers from permanent loss of quorum using one node.",
         details: """
-            The stopped node becomes the only member of the cluster. Choose the node with the highest APPLIED in \
+            The node must be stopped, unless it holds the virtual addresses alone; it then keeps serving through an \
+            upgrade in place. It becomes the only member of the cluster. Choose the node with the highest APPLIED in \
             `gwnode status --stale --wide`. Changes that reached only the other nodes are lost.
 
             The other nodes are removed permanently. Never start them again: they could still form a majority and \

@@ -3,15 +3,18 @@ import Posix
 import Raft
 import State
 
-/// Implements `gwnode force-new-cluster`, which makes a stopped node the only member of its cluster after quorum is
-/// lost.
+/// Implements `gwnode force-new-cluster`, which makes a stopped node or a lone holder the only member of its cluster
+/// after quorum is lost.
 enum ForceNewClusterCommand {
-    static func run(configPath: String, isConfirmed: Bool) throws(CommandError) -> ExitCode {
+    static func run(configPath: String, isConfirmed: Bool, client: ClusterAdminClient?) throws(CommandError) -> ExitCode {
         let stopped = try OfflineDataDirectory(configPath: configPath)
         let node = stopped.configuration.node
         guard OfflineDataDirectory.hasNodeData(stopped.directory) else {
             throw CommandError(
                 .failure, "\(stopped.directory) has no node data; check dataDirectory in \(configPath)")
+        }
+        if let client, let holder = LoneHolderRecovery(stopped.configuration, client) {
+            return try holder.run(isConfirmed: isConfirmed)
         }
         var report = ""
         try stopped.forceNewCluster { recovered throws(CommandError) in
@@ -38,7 +41,7 @@ enum ForceNewClusterCommand {
 
     /// The Raft log commands with which `force-new-cluster` removes all other members, and descriptions of the
     /// recovered state for the operator.
-    private struct RecoveryPlan {
+    struct RecoveryPlan {
         var commands: [[UInt8]]
         var removedNodes: String
         var stateSummary: String

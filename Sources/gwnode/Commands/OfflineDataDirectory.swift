@@ -114,15 +114,21 @@ struct OfflineDataDirectory: Sendable {
     ) throws(CommandError) {
         try asOwner { node in
             let lock = try DirectoryLock(directory: node.dataDirectory)
-            var recovered = NodeStorage<PosixFileSystem>.Recovered()
-            var storage = try NodeStorage.open(node.dataDirectory, disk: disk, owner: owner, into: &recovered)
-            if let change = try body(recovered) {
-                try storage.forceNewCluster(
-                    after: recovered, running: change.commands, boot: .random(in: 1...UInt64.max),
-                    cluster: change.cluster)
-            }
+            try forceNewCluster(inLocked: node.dataDirectory, body)
             withExtendedLifetime(lock) {}
         }
+    }
+
+    /// Does the same in a directory whose lock this process already holds.
+    func forceNewCluster(
+        inLocked directory: String,
+        _ body: (NodeStorage<PosixFileSystem>.Recovered) throws(CommandError) -> ForcedClusterChange?
+    ) throws {
+        var recovered = NodeStorage<PosixFileSystem>.Recovered()
+        var storage = try NodeStorage.open(directory, disk: disk, owner: owner, into: &recovered)
+        guard let change = try body(recovered) else { return }
+        try storage.forceNewCluster(
+            after: recovered, running: change.commands, boot: .random(in: 1...UInt64.max), cluster: change.cluster)
     }
 
     struct ForcedClusterChange {

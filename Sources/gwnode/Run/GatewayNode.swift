@@ -78,6 +78,9 @@ final class GatewayNode: Sendable {
             configuration, workers: workers.count, guardVersion: MessageToVirtualIPGuard.version)
         let inherited = try oldProcess?.takeOver(configuration, localOffer, version: gwnodeVersion)
         workers.inherit(inherited?.listeners.filter { $0.key != configuration.remoteAdmin?.address } ?? [:])
+        if inherited?.hadQuorum == false {
+            try ForceNewClusterRequest(dataDirectory: configuration.dataDirectory).carryOutIfPending(configPath: path)
+        }
         let raft = try Self.makeRaft(configuration, inheriting: inherited?.raft)
         workers.tokenKeys.joinCluster { message, node in raft.send(peerMessage: message, to: node) }
         let addressProblems = VirtualIPProblemReporter(node: configuration.node.name, dataPlane.reportExtension)

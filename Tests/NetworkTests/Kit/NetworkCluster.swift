@@ -127,6 +127,13 @@ final class NetworkCluster {
         try network.flushAddresses(of: node)
     }
 
+    /// Runs a CLI command that takes the node's file, and returns whether it succeeded.
+    func runWithNodeFile(_ arguments: [String], at node: Int) throws -> Bool {
+        let launcher = VirtualNetwork.launcher(for: node)
+        let commandLine = launcher.arguments + [Self.binary] + arguments + ["--config", "\(directory)/gw\(node).json5"]
+        return try launch(launcher.path, commandLine, log: "orders").wait() == .exited(status: 0)
+    }
+
     /// Transfers leadership away from `node` with the CLI.
     func transfer(from node: Int) throws { try runWithRetries(["leader", "transfer"], at: node) }
 

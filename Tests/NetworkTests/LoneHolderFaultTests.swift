@@ -27,14 +27,15 @@ struct LoneHolderFaultTests {
         var remaining = faultCount / 2
         while remaining > 0 {
             for node in cluster.network.nodes { try cluster.waitUntilHealthy(node) }
+            _ = try cluster.waitForHolder()
             let victims = cluster.network.nodes.shuffled(using: &random).prefix(
                 1 + Int(random.below(UInt32(nodes - 1))))
             let faults = victims.map { _ in Fault.allCases[Int(random.below(UInt32(Fault.allCases.count)))] }
             remaining -= faults.count
             let label = "\(faults) at \(Array(victims))"
             let repairs = try zip(faults, victims).map { try inject($0, at: $1, in: cluster) }
-            // A node without its router has 2 s to release.
-            _ = poll(nil, 0, 2700)
+            // A node without its router has 2 s to release, and another then needs one more.
+            _ = poll(nil, 0, 3300)
             for (fault, node) in zip(faults, victims) where fault == .cutUplink || fault == .oneWay {
                 #expect(try !cluster.network.holds(node, NetworkCluster.virtualAddress), "\(label)")
             }
@@ -78,9 +79,7 @@ struct LoneHolderFaultTests {
         case .oneWay: try network.dropPackets(.allInbound, to: node)
         case .raftOnly: try network.dropPackets(.inboundRaft, to: node)
         case .lostPackets: try network.dropPackets(.randomFifth, to: node)
-        case .cutUplink:
-            try network.isolate(node)
-            return { try network.attach(node) }
+        case .cutUplink: try network.dropPackets(.uplink, to: node)
         }
         return { try network.stopDropping(to: node) }
     }

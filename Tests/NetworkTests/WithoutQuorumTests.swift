@@ -41,9 +41,9 @@ struct WithoutQuorumTests {
         try cluster.start(first)
         try waitUntilAlone(first, in: cluster)
 
-        try cluster.network.isolate(first)
+        try cluster.network.dropPackets(.uplink, to: first)
         try waitUntilReleased(by: first, in: cluster)
-        try cluster.network.attach(first)
+        try cluster.network.stopDropping(to: first)
         try waitUntilAlone(first, in: cluster)
 
         // A slow machine can lose its local lease or cancel the upgrade, and the command then fails.

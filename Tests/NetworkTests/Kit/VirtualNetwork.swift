@@ -59,13 +59,13 @@ final class VirtualNetwork {
     /// Detaches a node's link from the bridge. The interface keeps its carrier, but no packets get through.
     func isolate(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "nomaster") }
 
-    func attach(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "master", "switch0") }
-
     enum Loss: String {
         /// Drops TCP and UDP packets from the other nodes. Clients still reach the node.
         case inboundRaft = "ip daddr != 10.77.0.254 ip saddr != 10.77.0.254 ip protocol { tcp, udp } drop"
         /// Drops all packets to the node.
         case allInbound = "drop"
+        /// Drops IP packets and the router's ARP packets. The node still hears the ARP packets of the other nodes.
+        case uplink = "arp saddr ip 10.77.0.254 drop; meta protocol ip drop"
         /// Drops large packets, as a switch with a smaller MTU would.
         case largePackets = "meta length > 1400 drop"
         case randomFifth = "numgen random mod 100 < 20 drop"

@@ -14,13 +14,18 @@ extension SchemaField where Value == [RateLimit] {
 
 /// The maximum `burst` of a rate limit, as a multiple of `requests`. Anything larger would no longer be a burst.
 private let maxBurstFactor = 100
+private let maxRequests = 1_000_000
+
+extension RateLimit.Rate {
+    fileprivate var isPlainQuota: Bool { period == .seconds(1) && burst == requests }
+}
 
 extension Schema where Value == RateLimit {
     fileprivate static let rateLimit = object(
         .required("name", .name.distinct(), "Name of the limit. Routes that use the same limit share its count."),
         .optional(
-            "requests", Schema<Int>.integer(1...1_000_000),
-            "Number of requests allowed in each period (see per). Excess requests get 429."
+            "requests", Schema<Int>.integer(1...RateLimit.Rate.maxQuota),
+            "Number of requests allowed in each period (see per and resets). Excess requests get 429."
         )
         .example("100"),
         .optional(
@@ -43,7 +48,20 @@ extension Schema where Value == RateLimit {
         .optional(
             "dryRun", .boolean, default: false, "Count the requests that exceed the limit, but do not reject them."
         ).example("true"),
+        .optional(
+            "resets", Schema<RateLimit.Reset>.choice,
+            "Makes requests a quota for each calendar day or month in UTC, in place of per and burst."
+        ).since(.third).example("\"monthly\""),
+        .optional(
+            "advertise", .boolean, default: true, "Add the RateLimit headers to the responses of admitted requests too."
+        ).since(.third).example("false"),
         make: make
+    ).rule(
+        at: "resets", { limit in limit.rate.map { $0.reset == nil || $0.isPlainQuota } ?? true },
+        message: "a quota has neither per nor burst", hint: "remove them; to limit the rate too, add a second limit"
+    ).rule(
+        at: "requests", { limit in limit.rate.map { $0.reset != nil || $0.requests <= maxRequests } ?? true },
+        message: "more than \(maxRequests) requests", hint: "use a shorter period, or a quota with resets"
     ).rule(
         { $0.rate != nil || $0.concurrent != nil }, message: "there is no limit", hint: "set requests or concurrent"
     ).rule(
@@ -54,11 +72,13 @@ extension Schema where Value == RateLimit {
     private static func make(
         name: String, requests: Int?, period: Nanoseconds, burst: Int?, concurrent: Int?,
         keySource: RateLimit.KeySource,
-        isDryRun: Bool
+        isDryRun: Bool, reset: RateLimit.Reset?, isAdvertised: Bool
     ) -> RateLimit {
-        RateLimit(
-            name: name, rate: requests.map { RateLimit.Rate(requests: $0, period: period, burst: burst) },
+        var limit = RateLimit(
+            name: name, rate: requests.map { RateLimit.Rate(requests: $0, period: period, burst: burst, reset: reset) },
             concurrent: concurrent, by: keySource, isDryRun: isDryRun)
+        limit.isAdvertised = isAdvertised
+        return limit
     }
 }
 

@@ -9,14 +9,16 @@ final class RateLimitController: Sendable {
 
     let limiter: RateLimiter
     private let events: Mailbox<RateLimiter.Event>
+    private let checkpoints: RateLimitCheckpointFile
     private let thread = Lock<Posix.Thread?>(nil)
     /// The role and connectivity that were last sent to the rate limit thread, kept so that only changes are sent. Only
     /// the control thread uses it.
     private let lastClusterState = Lock<RateLimitCoordinator.ClusterSnapshot?>(nil)
 
-    init() throws(SystemError) {
+    init(dataDirectory: String) throws(SystemError) {
         events = try Mailbox(capacity: Self.mailboxCapacity)
         limiter = RateLimiter(events: events)
+        checkpoints = try RateLimitCheckpointFile(dataDirectory: dataDirectory, limiter)
     }
 
     /// Starts the rate limit thread, which exchanges request counts with other nodes and admits or rejects the requests
@@ -24,6 +26,7 @@ final class RateLimitController: Sendable {
     func start(
         _ workers: WorkerPool, send: @escaping @Sendable (_ message: [UInt8], _ node: NodeID) -> Void
     ) throws(SystemError) {
+        try checkpoints.start()
         let started = try Posix.Thread(name: "limits", stackBytes: 512 << 10) { [self] in run(workers, send) }
         thread.withLock { $0 = started }
     }
@@ -48,6 +51,7 @@ final class RateLimitController: Sendable {
     func stop() {
         events.post(blocking: .stop)
         thread.withLock { $0.take() }?.join()
+        checkpoints.stop()
     }
 
     private func run(_ workers: WorkerPool, _ send: (_ message: [UInt8], _ node: NodeID) -> Void) {

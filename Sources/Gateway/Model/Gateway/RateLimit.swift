@@ -24,14 +24,25 @@ package struct RateLimit: Equatable, Sendable {
         }
     }
 
+    /// The calendar period, in UTC, after which a quota starts again.
+    package enum Reset: String, KeywordEnum {
+        case daily, monthly
+    }
+
     /// A number of requests per period, with a burst allowance.
     package struct Rate: Equatable, Sendable {
         package var requests: Int
         package var period: Nanoseconds
         /// The maximum number of requests that may arrive at once.
         package var burst: Int
+        /// If set, the requests are a quota: nothing is refilled until the day or month ends.
+        package var reset: Reset?
 
-        package init(requests: Int, period: Nanoseconds, burst: Int? = nil) {
+        /// The largest quota. Rate limit buckets count a quota's request as a second, and hold less than a year.
+        package static let maxQuota = 25_000_000
+
+        package init(requests: Int, period: Nanoseconds, burst: Int? = nil, reset: Reset? = nil) {
+            self.reset = reset
             self.requests = requests
             self.period = period
             self.burst = burst ?? requests
@@ -46,6 +57,8 @@ package struct RateLimit: Equatable, Sendable {
     package var keySource: KeySource
     /// Whether the limit only counts the requests that it would reject, without rejecting them.
     package var isDryRun: Bool
+    /// Whether responses to admitted requests say how much of the limit remains.
+    package var isAdvertised = true
 
     package init(
         name: String, rate: Rate?, concurrent: Int? = nil, by keySource: KeySource = .address, isDryRun: Bool = false

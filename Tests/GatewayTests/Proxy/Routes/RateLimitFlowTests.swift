@@ -51,6 +51,51 @@ import Waiting
         #expect(busy.first?.limit == "hourly" && busy.first?.subject == "10.0.0.1" && busy.first?.refused == 2)
     }
 
+    @Test func admittedRequestsLearnWhatTheTightestLimitHasLeft() throws {
+        let wide = RateLimit(name: "wide", rate: RateLimit.Rate(requests: 50, period: .seconds(86_400)))
+        var hidden = RateLimit(name: "hidden", rate: Self.hourly.rate)
+        hidden.isAdvertised = false
+        let (gateway, _) = try makeGateway(
+            [wide, Self.hourly, hidden], [route("/", ["wide", "hourly"]), route("/b", ["hidden"])])
+        let client = try gateway.connect()
+        for remaining in [1, 0] {
+            let response = try client.get("/")
+            #expect(response.status == 200 && response["RateLimit-Policy"] == "\"hourly\";q=2;w=3600")
+            #expect(response["RateLimit"]?.hasPrefix("\"hourly\";r=\(remaining);t=") == true)
+        }
+        let unadvertised = try client.get("/b")
+        #expect(unadvertised.status == 200 && unadvertised["RateLimit"] == nil)
+    }
+
+    @Test func retryAfterIsThatOfTheLongestWait() throws {
+        let daily = RateLimit(name: "daily", rate: RateLimit.Rate(requests: 2, period: .seconds(86_400)))
+        let (gateway, _) = try makeGateway([Self.hourly, daily], [route("/", ["hourly", "daily"])])
+        let client = try gateway.connect()
+        #expect(try client.get().status == 200 && client.get().status == 200)
+        let refused = try client.get()
+        #expect(refused["RateLimit-Policy"] == "\"daily\";q=2;w=86400")
+        #expect(try #require(refused["Retry-After"].flatMap { Int($0) }) > 40_000)
+    }
+
+    @Test func countsTranslatedClientsByTheirIPv4Address() throws {
+        let (gateway, _) = try makeGateway([Self.hourly], [route("/", ["hourly"])])
+        let client = try gateway.connect()
+        let addresses = ["64:ff9b::10.0.0.1", "10.0.0.1", "64:ff9b::10.0.0.2", "64:ff9b::10.0.0.1"]
+        #expect(try addresses.map { try client.get(fields: forwardedFor($0)).status } == [200, 200, 200, 429])
+    }
+
+    @Test func monthlyQuotaIsEnforced() throws {
+        let rate = RateLimit.Rate(requests: 2, period: .seconds(1), reset: .monthly)
+        let (gateway, _) = try makeGateway([RateLimit(name: "plan", rate: rate)], [route("/", ["plan"])])
+        let client = try gateway.connect()
+        let month = QuotaPeriod(.monthly, at: .now())
+        let responses = try (0..<3).map { _ in try client.get() }
+        if QuotaPeriod(.monthly, at: .now()) != month { try Test.cancel("a new month has begun") }
+        #expect(responses.map(\.status) == [200, 200, 429])
+        #expect(responses[0]["RateLimit-Policy"] == "\"plan\";q=2")
+        #expect(responses[0]["RateLimit"]?.hasPrefix("\"plan\";r=1;") == true)
+    }
+
     @Test func countsAnIPv6NetworkAsOneClient() throws {
         let (gateway, _) = try makeGateway([Self.hourly], [route("/", ["hourly"])])
         let client = try gateway.connect()

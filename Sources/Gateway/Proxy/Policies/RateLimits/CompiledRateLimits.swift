@@ -5,7 +5,6 @@ import Synchronization
 
 /// The compiled rate limits of a route.
 struct CompiledRateLimits {
-
     /// The route's rate limits, with those keyed by client address first.
     let rules: UnsafeBufferPointer<CompiledRateLimit>
     /// The number of leading rate limits that are keyed by client address and are therefore checked before
@@ -17,7 +16,6 @@ struct CompiledRateLimits {
         let otherLimits = limits.filter { $0.limit.keySource != .address }
         rules = arena.copy((addressLimits + otherLimits).map { CompiledRateLimit($0, route: label, in: arena) })
         addressRuleCount = addressLimits.count
-
     }
 }
 
@@ -35,13 +33,15 @@ struct CompiledRateLimit {
     /// A hash that is mixed into every bucket key, so that two rate limits do not share a bucket for the same client.
     private let seed: UInt64
     /// The request rate, or nil if the rule limits only concurrency.
-    let settings: GCRAParameters?
+    private let settings: GCRAParameters?
+    private let reset: RateLimit.Reset?
     /// The maximum number of concurrent requests per rate limit key on this node, or 0 for no limit.
     let maxConcurrent: UInt32
     let isDryRun: Bool
+    let isAdvertised: Bool
     let refused: UnsafeMutablePointer<Atomic<UInt64>>
     private let name: UnsafeRawBufferPointer
-    /// The serialized `RateLimit-Policy` line and the start of the `RateLimit` line, up to the number of seconds.
+    /// The serialized `RateLimit-Policy` line and the start of the `RateLimit` line, up to the remaining requests.
     private let policyFields: UnsafeRawBufferPointer
 
     init(_ entry: RateLimitWithStats, route label: String, in arena: MemoryArena) {
@@ -56,53 +56,92 @@ struct CompiledRateLimit {
         // The refill time is hashed into the rate limit's bucket keys, so that changing it starts new buckets. Usage
         // recorded under a longer refill time would otherwise block clients for too long under the shorter one.
         let refill = limit.rate.map { $0.period.count / 1_000_000 * UInt64($0.burst) / UInt64($0.requests) } ?? 0
-        seed = StableHash.hash("\(limit.name) \(limit.keySource) \(refill)")
+        reset = limit.rate?.reset
+        seed = StableHash.hash("\(limit.name) \(limit.keySource) \(reset?.rawValue ?? "\(refill)")")
         settings = limit.rate.map { GCRAParameters($0) }
         maxConcurrent = UInt32(limit.concurrent ?? 0)
         isDryRun = limit.isDryRun
+        isAdvertised = limit.isAdvertised && !limit.isDryRun && limit.rate != nil
         refused = entry.stats.refused
         name = arena.copy(limit.name)
         policyFields = arena.copy(
             limit.rate.map { rate in
-                "RateLimit-Policy: \"\(limit.name)\";q=\(rate.requests);w=\(Int(rate.period.seconds))\r\n"
-                    + "RateLimit: \"\(limit.name)\";r=0;t="
+                // Months differ in length, so a monthly quota names no window.
+                let window =
+                    switch rate.reset {
+                    case nil: ";w=\(Int(rate.period.seconds))"
+                    case .daily: ";w=86400"
+                    case .monthly: ""
+                    }
+                return "RateLimit-Policy: \"\(limit.name)\";q=\(rate.requests)\(window)\r\n"
+                    + "RateLimit: \"\(limit.name)\";r="
             } ?? "")
     }
 
     /// The name of the header by which requests are keyed, or nil if the limit has another kind of key.
     var headerName: UnsafeRawBufferPointer? { if case .header(let name) = subject { name } else { nil } }
 
-    /// Returns the key of the rate limit bucket for a request, which is never 0.
+    /// The bucket that counts a request.
+    struct Bucket {
+        /// The key is never 0.
+        let key: UInt64
+        /// The request rate, or nil if the rule limits only concurrency.
+        let settings: GCRAParameters?
+    }
+
+    /// Returns the bucket for a request.
     ///
     /// - Parameter header: The request's value of the header by which the limit is keyed, if any.
-    func key(
-        header: UnsafeRawBufferPointer?, from client: IPAddress, _ consumer: UnsafePointer<CompiledAPIConsumer>?
-    ) -> UInt64 {
-        let value =
+    func bucket(
+        header: UnsafeRawBufferPointer?, from client: IPAddress, _ consumer: UnsafePointer<CompiledAPIConsumer>?,
+        at now: Instant
+    ) -> Bucket {
+        var value =
             switch subject {
             case .address: Self.hash(client)
-            case .consumer: consumer?.pointee.hash ?? Self.hash(client)
+            case .consumer: Self.named(consumer)?.pointee.hash ?? Self.hash(client)
             case .route(let hash): hash
             case .header: header.map { StableHash.hash($0) } ?? Self.hash(client)
             }
-        return max(mix(value ^ seed), 1)
+        var settings = settings
+        if let reset {
+            let time = WallTime.now()
+            let period = QuotaPeriod(reset, at: time)
+            value ^= mix(UInt64(period.firstDay))
+            settings?.resetsAt = now + period.timeLeft(at: time)
+        }
+        return Bucket(key: max(mix(value ^ seed), 1), settings: settings)
     }
 
-    /// Identifies a client by its IPv4 address or IPv6 /64 prefix, because an IPv6 host can change its interface
-    /// identifier at will.
-    private static func hash(_ client: IPAddress) -> UInt64 { client.isIPv4 ? client.low : client.high }
+    private static func hash(_ client: IPAddress) -> UInt64 {
+        let host = client.hostPrefix
+        return host.isIPv4 ? host.low : host.high
+    }
+
+    /// An auth server may admit clients without naming them, and they must not share one bucket.
+    private static func named(_ consumer: UnsafePointer<CompiledAPIConsumer>?) -> UnsafePointer<CompiledAPIConsumer>? {
+        consumer?.pointee.isNamed == true ? consumer : nil
+    }
 
     /// Writes the `Retry-After` and `RateLimit` fields for a refused request.
     func writeRefusalFields(retryAfter wait: Nanoseconds, to output: inout HeadWriter) {
-        let seconds = max((wait.count + 999_999_999) / 1_000_000_000, 1)
         output.write("Retry-After: ")
-        output.write(decimal: seconds)
+        output.write(decimal: Self.seconds(wait))
         output.write("\r\n")
+        writeFields(remaining: 0, for: wait, to: &output)
+    }
+
+    /// Writes the `RateLimit-Policy` and `RateLimit` fields.
+    func writeFields(remaining: UInt32, for time: Nanoseconds, to output: inout HeadWriter) {
         if policyFields.isEmpty { return }
         output.write(policyFields)
-        output.write(decimal: seconds)
+        output.write(decimal: UInt64(remaining))
+        output.write(";t=")
+        output.write(decimal: Self.seconds(time))
         output.write("\r\n")
     }
+
+    private static func seconds(_ time: Nanoseconds) -> UInt64 { max((time.count + 999_999_999) / 1_000_000_000, 1) }
 
     /// Writes the rate limit's name, a line feed, and what the request is counted by, such as its client address, for
     /// the report of the busiest rate limit keys.
@@ -124,12 +163,12 @@ struct CompiledRateLimit {
             if value.count > Self.maxDisplayedBytes { output.write("...") }
             return
         case .consumer:
-            guard let consumer else { break }
+            guard let consumer = Self.named(consumer) else { break }
             return output.write(consumer.pointee.name)
         case .address: break
         }
         output.write(client.hostPrefix)
-        if !client.isIPv4 { output.write("/64") }
+        if !client.hostPrefix.isIPv4 { output.write("/64") }
     }
 
     private static let maxDisplayedBytes = 8
@@ -137,8 +176,11 @@ struct CompiledRateLimit {
 
 extension IPAddress {
     /// Identifies the host: the IPv4 address, or the /64 prefix because an IPv6 host can change its interface
-    /// identifier at will.
-    var hostPrefix: IPAddress { isIPv4 ? self : IPAddress(high: high, low: 0) }
+    /// identifier at will. Behind a translator, it is the IPv4 address embedded in 64:ff9b::/96 (RFC 6052).
+    var hostPrefix: IPAddress {
+        if high == 0x0064_ff9b_0000_0000, low >> 32 == 0 { return IPAddress(high: 0, low: 0xffff << 32 | low) }
+        return isIPv4 ? self : IPAddress(high: high, low: 0)
+    }
 }
 
 /// Counts the requests that a rate limit has refused, or would have refused in a dry run. It survives configuration

@@ -3,14 +3,25 @@ import Posix
 
 /// The parameters of a rate limit under the generic cell rate algorithm (GCRA), which stores one time per key: when its
 /// bucket is full again. Unlike fixed windows, GCRA does not admit double the rate at a window's edge.
+///
+/// A quota is a bucket whose clock stands at the end of the quota's period, so that it does not refill before then.
+/// Each period has its own bucket.
 package struct GCRAParameters: Equatable, Sendable {
+    /// What a quota charges for a request. It is large, so that the nodes' clocks may differ by half as much without
+    /// changing a count.
+    private static let quotaInterval = Nanoseconds.seconds(1)
+
     /// The emission interval: the time between requests at the sustained rate.
     package let interval: Nanoseconds
     /// The number of requests that a full bucket admits at once.
     package let burst: UInt32
+    /// The end of a quota's period, or zero for a rate.
+    package var resetsAt = Instant.zero
 
     package init(_ rate: RateLimit.Rate) {
-        self.init(interval: rate.period / UInt64(rate.requests), burst: UInt32(rate.burst))
+        self.init(
+            interval: rate.reset == nil ? rate.period / UInt64(rate.requests) : Self.quotaInterval,
+            burst: UInt32(rate.burst))
     }
 
     init(interval: Nanoseconds, burst: UInt32) {
@@ -18,13 +29,27 @@ package struct GCRAParameters: Equatable, Sendable {
         self.burst = burst
     }
 
+    private var isQuota: Bool { resetsAt != .zero }
+
     /// The time that an empty bucket takes to become full.
-    var refillTime: Nanoseconds { interval * UInt64(burst) }
+    private var refillTime: Nanoseconds { interval * UInt64(burst) + (isQuota ? interval / 2 : .zero) }
+
+    /// The time on the bucket's clock.
+    func clock(_ now: Instant) -> Instant { max(now, resetsAt) }
 
     /// Returns the number of requests that remain in a bucket that will be full at `fullAt`.
     func remainingRequests(until fullAt: Instant, at now: Instant) -> UInt32 {
-        UInt32(clamping: (refillTime - (fullAt - now)).count / interval.count)
+        UInt32(clamping: (refillTime - (fullAt - clock(now))).count / interval.count)
     }
+
+    /// Returns the time until a bucket that will be full at `fullAt` admits `count` requests, or zero if it does now.
+    func wait(forRequests count: UInt64 = 1, until fullAt: Instant, at now: Instant) -> Nanoseconds {
+        let wait = (max(fullAt, clock(now)) + interval * count) - (clock(now) + refillTime)
+        return isQuota && wait > .zero ? max(resetsAt - now, .milliseconds(1)) : wait
+    }
+
+    /// Returns the time until all requests are available again.
+    func timeToReset(_ fullAt: Instant, at now: Instant) -> Nanoseconds { (isQuota ? resetsAt : fullAt) - now }
 }
 
 /// The result of checking a request against a rate limit.

@@ -83,11 +83,11 @@ package struct RateLimitShard: ~Copyable, Sendable {
         // Admit the request if the rate limit table has no free slot for its key: an untracked key has no recorded
         // usage.
         guard let entry = table.findOrInsert(key, at: now) else { return .admitted }
-        let start = max(entry.pointee.fullAt, now)
-        let wait = (start + settings.interval * weight) - (now + settings.refillTime)
+        let start = max(entry.pointee.fullAt, settings.clock(now))
+        let wait = settings.wait(forRequests: weight, until: start, at: now)
         // A full rate limit bucket always admits one request, even if this node's share of the burst is less than one
         // request.
-        guard wait == .zero || start == now else { return .refused(wait) }
+        guard wait == .zero || start == settings.clock(now) else { return .refused(wait) }
         needsSync = charge(entry, settings.interval, from: start)
         return .admitted
     }
@@ -113,6 +113,10 @@ package struct RateLimitShard: ~Copyable, Sendable {
         }
         return now < lease.refusedUntil ? .refused(lease.refusedUntil - now) : .unknown
     }
+
+    /// Returns when the bucket of `key` is full again. A node that borrows quota knows this from the leader's last
+    /// report.
+    func fullAt(_ key: UInt64) -> Instant { table.find(key)?.pointee.fullAt ?? .zero }
 
     /// Gives back rate limit quota that was charged but not used, for example because another limit refused the
     /// request.
@@ -215,12 +219,13 @@ package struct RateLimitShard: ~Copyable, Sendable {
 
     /// Lends rate limit quota to another node: charges the key's bucket, and returns how much was lent.
     mutating func lend(_ request: RateLimitQuotaRequest, at now: Instant) -> RateLimitQuotaResponse {
-        let settings = request.settings
+        var settings = request.settings
+        if request.resetsIn > .zero { settings.resetsAt = now + request.resetsIn }
         if request.returned > 0 { refund(request.key, settings, count: request.returned) }
         guard request.waitingRequests > 0, let entry = table.findOrInsert(request.key, at: now) else {
             return RateLimitQuotaResponse(key: request.key, lent: request.waitingRequests, retryAfter: .zero)
         }
-        var start = max(entry.pointee.fullAt, now)
+        var start = max(entry.pointee.fullAt, settings.clock(now))
         var lent = min(settings.remainingRequests(until: start, at: now), request.waitingRequests)
         // Rate limit quota that is lent for future requests is charged as of the end of the lease, or a full burst
         // could come on top of it. It is capped at an eighth of what the bucket holds, because other nodes cannot use
@@ -229,9 +234,7 @@ package struct RateLimitShard: ~Copyable, Sendable {
         let anticipated = min(request.expectedDemand, settings.remainingRequests(until: leaseEnd, at: now) / 8)
         if anticipated > request.waitingRequests { (lent, start) = (anticipated, leaseEnd) }
         if lent > 0 { _ = charge(entry, settings.interval * UInt64(lent), from: start) }
-        let wait =
-            lent < request.waitingRequests
-            ? (entry.pointee.fullAt + settings.interval) - (now + settings.refillTime) : .zero
+        let wait = lent < request.waitingRequests ? settings.wait(until: entry.pointee.fullAt, at: now) : .zero
         return RateLimitQuotaResponse(key: request.key, lent: lent, retryAfter: wait)
     }
 

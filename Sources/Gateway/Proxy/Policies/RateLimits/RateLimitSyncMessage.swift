@@ -50,10 +50,13 @@ package struct RateLimitQuotaRequest: Equatable, Sendable {
     package var expectedDemand: UInt32
     /// The rate limit quota, in requests, that the node borrowed earlier and now returns unused.
     package var returned: UInt32
+    /// The time until the period of a daily or monthly quota ends, or zero for a rate.
+    package var resetsIn = Nanoseconds.zero
 
     package init(
-        key: UInt64, settings: GCRAParameters, waitingRequests: UInt32, expectedDemand: UInt32, returned: UInt32
+        key: UInt64, settings: GCRAParameters, waitingRequests: UInt32, expectedDemand: UInt32, returned: UInt32, resetsIn: Nanoseconds = .zero
     ) {
+        self.resetsIn = resetsIn
         self.key = key
         self.settings = settings
         self.waitingRequests = waitingRequests
@@ -87,6 +90,8 @@ package enum RateLimitSyncMessage: Equatable, Sendable {
     case role(RateLimitPeerRole)
 
     private static let version: UInt8 = 1
+    /// Marks a list of quota requests in which each is followed by `resetsIn`. Only feature level 3 has such limits.
+    private static let kindWithResets: UInt8 = 6
     /// The maximum number of list entries in one message, which keeps the message within the transport's size limit.
     static let maxEntries = 30_000
 
@@ -98,6 +103,12 @@ package enum RateLimitSyncMessage: Equatable, Sendable {
         case .snapshot(let snapshot):
             writer.write(UInt8(1))
             writer.write(list: snapshot)
+        case .quotaRequests(let quotaRequests) where quotaRequests.contains { $0.resetsIn > .zero }:
+            writer.write(Self.kindWithResets)
+            writer.write(list: quotaRequests) { writer, request in
+                writer.write(request)
+                writer.write(request.resetsIn.count)
+            }
         case .quotaRequests(let quotaRequests):
             writer.write(UInt8(2))
             writer.write(list: quotaRequests)
@@ -121,6 +132,13 @@ package enum RateLimitSyncMessage: Equatable, Sendable {
         switch try reader.read(UInt8.self) {
         case 1: self = .snapshot(try reader.readList("key states", limit: Self.maxEntries))
         case 2: self = .quotaRequests(try reader.readList("quota requests", limit: Self.maxEntries))
+        case Self.kindWithResets:
+            self = .quotaRequests(
+                try reader.readList("quota requests", limit: Self.maxEntries) { reader throws(BinaryDecodingError) in
+                    var request = try reader.read(RateLimitQuotaRequest.self)
+                    request.resetsIn = try reader.readDuration()
+                    return request
+                })
         case 3: self = .quotaResponses(try reader.readList("quota responses", limit: Self.maxEntries))
         case 4: self = .usage(try reader.readList("usage", limit: Self.maxEntries))
         case 5:

@@ -119,6 +119,8 @@ package struct RateLimitStore: @unchecked Sendable {
         return !hasUnreportedUsage.pointee.exchange(true, ordering: .relaxed)
     }
 
+    func fullAt(_ key: UInt64) -> Instant { shard(of: key).pointee.withLock { $0.fullAt(key) } }
+
     func refund(_ key: UInt64, _ settings: GCRAParameters) {
         shard(of: key).pointee.withLock { $0.refund(key, settings) }
     }

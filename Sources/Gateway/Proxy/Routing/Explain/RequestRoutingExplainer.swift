@@ -244,7 +244,10 @@ struct RequestRoutingExplainer {
     }
 
     private mutating func record(_ limit: RateLimit) {
-        let rate = limit.rate.map { "\($0.requests) requests per \(durationText($0.period)), burst \($0.burst)" }
+        let rate = limit.rate.map { rate in
+            rate.reset.map { "a \($0) quota of \(rate.requests) requests" }
+                ?? "\(rate.requests) requests per \(durationText(rate.period)), burst \(rate.burst)"
+        }
         let concurrent = limit.concurrent.map { "\($0) concurrent requests per node" }
         let settings = [rate, concurrent].compactMap { $0 }.joined(separator: ", ")
         record("rate limit", "\(limit.name): \(settings), by \(limit.keySource)\(limit.isDryRun ? " (dry run)" : "")")

@@ -1,4 +1,5 @@
 import HTTP
+import Posix
 
 /// The outcome of one step in the processing of a request.
 enum StepResult {
@@ -36,12 +37,20 @@ struct ParsedRequest {
 /// already decided are skipped when a suspended request resumes.
 struct StepState {
     struct RateLimits {
+        /// How many requests a limit admits in the given time, for the `RateLimit` field of the response.
+        struct Remainder {
+            var time: Nanoseconds
+            var requests: UInt32
+            /// The index of the limit among those of the route.
+            var rule: UInt8
+        }
         /// The number of the route's rate limits that have admitted the request.
         var passed: UInt8 = 0
         /// The decision of the next rate limit, if the request was suspended to wait for it.
         var decision = RateLimitDecision.unknown
         /// The key under which a concurrency limit counts this request until it ends, or 0 for none.
         var concurrencyKey: UInt64 = 0
+        var remainder: Remainder?
     }
 
     /// The ID of the current suspension (see `SuspendedRequestHandle`), or 0 if the request is not suspended.

@@ -45,6 +45,7 @@ extension Worker where E: ~Copyable {
         }
         if plan.pointee.cache != nil, !replacedFields.contains(.cacheStatus) { writeCacheStatus(request, to: &output) }
         reverseRewrite(head, source, request, plan, into: &output)
+        writeRateLimitFields(request, to: &output)
         output.write(request.pointee.steps.authentication.responseLines.bytes)
         if let variables {
             if let cors = plan.pointee.cors {
@@ -114,6 +115,7 @@ extension Worker where E: ~Copyable {
             output.write(request.pointee.requestID)
             output.write("\r\n")
         }
+        writeRateLimitFields(request, to: &output)
         output.write(request.pointee.steps.authentication.responseLines.bytes)
         let idEnd = edits?.droppedNames.drop(fromLines: 0..<output.end, of: scratch.lines).upperBound ?? output.end
         output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: scratch.lines[idEnd...]))

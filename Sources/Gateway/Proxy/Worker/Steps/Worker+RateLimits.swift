@@ -13,32 +13,76 @@ extension Worker where E: ~Copyable {
         while Int(request.pointee.steps.rateLimits.passed) < end {
             let rule = limits.rules[Int(request.pointee.steps.rateLimits.passed)]
             let header = rateLimitHeader(rule, parsed, request)
-            let key = rule.key(
-                header: header, from: request.pointee.clientAddress, request.pointee.steps.authentication.consumer)
+            let bucket = rateLimitBucket(rule, header, request)
             var decision = request.pointee.steps.rateLimits.decision
             request.pointee.steps.rateLimits.decision = .unknown
-            if decision == .unknown { decision = checkRateLimit(rule, key, request) }
+            if decision == .unknown { decision = checkRateLimit(rule, bucket, request) }
             switch decision {
             case .admitted:
+                if rule.isAdvertised { recordRemainder(of: bucket, request) }
                 // Sampling one admitted request in 16 is enough for the report of the busiest rate limit keys.
-                if random.next() & 15 == 0 { recordBusyKey(rule, key, requests: 16, refused: 0, header, request) }
+                if random.next() & 15 == 0 { recordBusyKey(rule, bucket.key, requests: 16, refused: 0, header, request) }
             case .refused(let wait):
                 rule.refused.pointee.add(1, ordering: .relaxed)
-                recordBusyKey(rule, key, requests: 1, refused: 1, header, request)
-                if rule.isDryRun { break }
-                refundRateLimits(limits, parsed, request)
-                var output = localResponseFields
-                rule.writeRefusalFields(retryAfter: wait, to: &output)
-                return respond(with: .rateLimited, adding: output, request)
+                recordBusyKey(rule, bucket.key, requests: 1, refused: 1, header, request)
+                if !rule.isDryRun { return refuse(by: rule, retryAfter: wait, limits, upTo: end, parsed, request) }
             case .unknown:
-                guard let settings = rule.settings else { break }
+                guard let settings = bucket.settings else { break }
                 let suspension = makeSuspension(of: request)
-                let check = PendingRateLimitCheck(key: key, settings: settings, waiter: suspension)
+                let check = PendingRateLimitCheck(key: bucket.key, settings: settings, waiter: suspension)
                 if options.limiter.submit(check) { return .suspend(suspension) }
             }
             request.pointee.steps.rateLimits.passed += 1
         }
         return .next
+    }
+
+    /// Responds with 429, and names the limit with the longest wait, because an earlier retry would fail too. Limits
+    /// from `end` on are left out, since their key is known only after authentication.
+    private mutating func refuse(
+        by rule: CompiledRateLimit, retryAfter wait: Nanoseconds, _ limits: CompiledRateLimits, upTo end: Int,
+        _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        var longest = (rule: rule, wait: wait)
+        for other in limits.rules[Int(request.pointee.steps.rateLimits.passed) + 1..<end] where !other.isDryRun {
+            let bucket = rateLimitBucket(other, rateLimitHeader(other, parsed, request), request)
+            guard let wait = bucket.settings?.wait(until: rateLimitStore.fullAt(bucket.key), at: now) else { continue }
+            if wait > longest.wait { longest = (other, wait) }
+        }
+        refundRateLimits(limits, parsed, request)
+        request.pointee.steps.rateLimits.remainder = nil
+        var output = localResponseFields
+        longest.rule.writeRefusalFields(retryAfter: longest.wait, to: &output)
+        return respond(with: .rateLimited, adding: output, request)
+    }
+
+    @inline(__always)
+    private func rateLimitBucket(
+        _ rule: CompiledRateLimit, _ header: UnsafeRawBufferPointer?, _ request: UnsafeMutablePointer<Request>
+    ) -> CompiledRateLimit.Bucket {
+        rule.bucket(
+            header: header, from: request.pointee.clientAddress, request.pointee.steps.authentication.consumer, at: now)
+    }
+
+    /// Remembers what the current limit has left, if that is less than the route's earlier limits have.
+    @inline(__always)
+    private func recordRemainder(of bucket: CompiledRateLimit.Bucket, _ request: UnsafeMutablePointer<Request>) {
+        guard let settings = bucket.settings else { return }
+        let fullAt = rateLimitStore.fullAt(bucket.key)
+        // On a node that borrows quota, the bucket may not include this request yet.
+        let requests = min(settings.remainingRequests(until: fullAt, at: now), settings.burst - 1)
+        guard requests < request.pointee.steps.rateLimits.remainder?.requests ?? .max else { return }
+        request.pointee.steps.rateLimits.remainder = StepState.RateLimits.Remainder(
+            time: settings.timeToReset(fullAt, at: now), requests: requests,
+            rule: request.pointee.steps.rateLimits.passed)
+    }
+
+    /// Writes the `RateLimit` fields of the limit that had the fewest requests left when it admitted the request.
+    @inline(__always)
+    func writeRateLimitFields(_ request: UnsafeMutablePointer<Request>, to output: inout HeadWriter) {
+        guard let remainder = request.pointee.steps.rateLimits.remainder else { return }
+        request.pointee.plan?.pointee.limits?.pointee.rules[Int(remainder.rule)].writeFields(
+            remaining: remainder.requests, for: remainder.time, to: &output)
     }
 
     /// Returns the header value by which a rate limit counts, or nil if there is none. The value is valid until
@@ -65,15 +109,16 @@ extension Worker where E: ~Copyable {
 
     @inline(__always)
     private mutating func checkRateLimit(
-        _ rule: CompiledRateLimit, _ key: UInt64, _ request: UnsafeMutablePointer<Request>
+        _ rule: CompiledRateLimit, _ bucket: CompiledRateLimit.Bucket, _ request: UnsafeMutablePointer<Request>
     ) -> RateLimitDecision {
+        let key = bucket.key
         if rule.maxConcurrent > 0 {
             guard rateLimitStore.acquireConcurrent(key, limit: rule.maxConcurrent, at: now) else {
                 return .refused(.zero)
             }
             request.pointee.steps.rateLimits.concurrencyKey = key
         }
-        guard let settings = rule.settings else { return .admitted }
+        guard let settings = bucket.settings else { return .admitted }
         var hasChanged = false
         let decision = rateLimitStore.acquire(key, settings, at: now, needsSync: &hasChanged)
         if hasChanged { options.limiter.scheduleSync() }
@@ -86,12 +131,8 @@ extension Worker where E: ~Copyable {
         _ limits: CompiledRateLimits, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) {
         for rule in limits.rules[..<Int(request.pointee.steps.rateLimits.passed)] where !rule.isDryRun {
-            guard let settings = rule.settings else { continue }
-            let header = rateLimitHeader(rule, parsed, request)
-            self.rateLimitStore.refund(
-                rule.key(
-                    header: header, from: request.pointee.clientAddress, request.pointee.steps.authentication.consumer),
-                settings)
+            let bucket = rateLimitBucket(rule, rateLimitHeader(rule, parsed, request), request)
+            if let settings = bucket.settings { rateLimitStore.refund(bucket.key, settings) }
         }
     }
 

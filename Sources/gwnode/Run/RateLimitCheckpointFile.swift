@@ -1,0 +1,63 @@
+import Glibc
+import Posix
+import Proxy
+import Synchronization
+
+/// Keeps the rate limit buckets in the data directory, so that quotas survive an upgrade and a restart of all nodes.
+/// It has its own thread, because requests may wait for the rate limit thread, which therefore must not wait for a disk.
+final class RateLimitCheckpointFile: Sendable {
+    private static let interval = Nanoseconds.seconds(30)
+
+    private let path: String
+    private let limiter: RateLimiter
+    private let stopRequests: Mailbox<Void>
+    private let thread = Lock<Posix.Thread?>(nil)
+
+    init(dataDirectory: String, _ limiter: RateLimiter) throws(SystemError) {
+        path = "\(dataDirectory)/rate-limits"
+        self.limiter = limiter
+        stopRequests = try Mailbox(capacity: 1)
+    }
+
+    /// Restores the last checkpoint, and starts writing new ones.
+    func start() throws(SystemError) {
+        restore()
+        let started = try Posix.Thread(name: "checkpoint", stackBytes: 256 << 10) { [self] in run() }
+        thread.withLock { $0 = started }
+    }
+
+    /// Writes a last checkpoint, and waits for it.
+    func stop() {
+        stopRequests.post(())
+        thread.withLock { $0.take() }?.join()
+    }
+
+    private func restore() {
+        guard access(path, F_OK) == 0 else { return }
+        do {
+            try RateLimitCheckpoint(decoding: readFile(path, limit: RateLimitCheckpoint.maxBytes))
+                .restore(into: limiter, at: .now(), .now())
+        } catch {
+            Log.warning("limits: cannot use \(path), so only the other nodes know what clients have used: \(error)")
+        }
+    }
+
+    private func run() {
+        while true {
+            stopRequests.wait(until: .now() + Self.interval)
+            guard stopRequests.drain().isEmpty else { return save(outlasting: .seconds(1)) }
+            save(outlasting: Self.interval)
+        }
+    }
+
+    private func save(outlasting minimum: Nanoseconds) {
+        let checkpoint = RateLimitCheckpoint(of: limiter, outlasting: minimum, at: .now(), .now())
+        guard !checkpoint.isEmpty else {
+            unlink(path)
+            return
+        }
+        do throws(SystemError) { try replaceFile(path, with: checkpoint.encoded()) } catch {
+            Log.warning("limits: a restart of all nodes would lose what clients have used of their limits: \(error)")
+        }
+    }
+}

@@ -7,7 +7,7 @@ public struct SecretDigest: Equatable, Sendable {
     /// The digest as four little-endian 64-bit words.
     public let words: InlineWords
 
-    public struct InlineWords: Equatable, Sendable {
+    public struct InlineWords: Hashable, Sendable {
         public var first: UInt64 = 0
         public var second: UInt64 = 0
         public var third: UInt64 = 0

@@ -169,6 +169,8 @@ package enum Program {
                 return try ConsumerCommands.revokeKey(client(access), name, key)
             case .setConsumerPassword(let access, let name):
                 return try ConsumerCommands.setPassword(client(access), name)
+            case .importConsumers(let access, let file, let kind, let groups):
+                return try ConsumerCommands.importFile(client(access), file, kind, groups: groups)
             case .signOut(let access, let name, let isWholeProvider):
                 return try ConsumerCommands.signOut(client(access), name, isWholeProvider: isWholeProvider)
             case .removeConsumerPassword(let access, let name):

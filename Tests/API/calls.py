@@ -110,6 +110,8 @@ CALLS = [
     ("putConsumerPassword", "/v1/consumers/mobile/password", {"password": "correct horse"}, {}, 200),
     ("putConsumerPassword", "/v1/consumers/mobile/password", {"password": "short"}, {}, 400),
     ("putConsumerPassword", "/v1/consumers/nobody/password", {"password": "correct horse"}, {}, 404),
+    ("importConsumers", "/v1/consumers", {"consumers": [{"name": "mobile", "keys": ["key-of-mobile"]}]}, {}, 200),
+    ("importConsumers", "/v1/consumers", {"consumers": [{"name": "mobile", "passwordHash": "plain"}]}, {}, 400),
     ("listConsumers", "/v1/consumers", None, {}, 200),
     ("removeConsumerPassword", "/v1/consumers/mobile/password", None, {}, 200),
     ("removeConsumerPassword", "/v1/consumers/mobile/password", None, {}, 404),

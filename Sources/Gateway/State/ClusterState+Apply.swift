@@ -29,6 +29,7 @@ extension ClusterState {
         case .changeResolvedBackends(let change): apply(change)
         case .changeConsumer(let change): apply(change)
         case .signOut(let change): apply(change)
+        case .importConsumers(let change): apply(change)
         case .changeAdminToken(let change): apply(change)
         case .purgeCache(let change): apply(change)
         case .changeCertificates(let change): apply(change)

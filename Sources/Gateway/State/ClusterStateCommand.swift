@@ -36,6 +36,7 @@ package enum ClusterStateCommand: Equatable, Sendable {
     case changeResolvedBackends(ResolvedBackendsChange)
     case changeConsumer(APIConsumerChange)
     case signOut(SignOutChange)
+    case importConsumers(APIConsumerImport)
     case changeAdminToken(AdminTokenChange)
     case purgeCache(CachePurgeChange)
     case changeCertificates(ACMEStateChange)

@@ -70,7 +70,7 @@ extension ClusterStateCommand {
     fileprivate var isDurableChange: Bool {
         switch self {
         case .changeSecrets: true
-        case .signOut: true
+        case .signOut, .importConsumers: true
         case .changeAdminToken: true
         case .applyFiles: true
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,

@@ -80,6 +80,7 @@ package enum CLIInvocation: Equatable, Sendable {
     case setConsumerPassword(AdminClientOptions, String)
     case removeConsumerPassword(AdminClientOptions, String)
     case signOut(AdminClientOptions, String, isWholeProvider: Bool)
+    case importConsumers(AdminClientOptions, file: String, CredentialFile.Kind, groups: [String])
     case createToken(AdminClientOptions, String, TokenRequestDocument, OutputFormat, directory: String?)
     case listTokens(AdminClientOptions, OutputFormat, AdminServices.Consistency)
     case revokeToken(AdminClientOptions, String)
@@ -162,6 +163,10 @@ package enum CLIInvocation: Equatable, Sendable {
         case .consumersAdd: .putConsumer(try access(parsed), parsed.operands[0], groups: parsed.list("--group"))
         case .consumersRemove: .removeConsumer(try access(parsed), parsed.operands[0])
         case .consumersKey: try consumerKey(parsed)
+        case .consumersImport:
+            .importConsumers(
+                try access(parsed), file: parsed.operands[0], parsed.has("--keys") ? .keys : .passwords,
+                groups: parsed.list("--group"))
         case .consumersSignOut: .signOut(try access(parsed), parsed.operands[0], isWholeProvider: parsed.has("--all"))
         case .consumersPassword:
             parsed.has("--remove")

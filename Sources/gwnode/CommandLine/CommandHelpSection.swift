@@ -38,7 +38,8 @@ extension CommandName {
             .encryptionKeyShow, .encryptionKeyRotate, .encryptionKeyImport:
             .secure
         case .certificatesInit, .certificatesIssue: .secure
-        case .consumersList, .consumersAdd, .consumersKey, .consumersPassword, .consumersRemove, .consumersSignOut:
+        case .consumersList, .consumersAdd, .consumersKey, .consumersPassword, .consumersRemove, .consumersSignOut,
+            .consumersImport:
             .consumers
         case .tokensCreate, .tokensList, .tokensRevoke: .tokens
         case .keysList, .keysGet, .keysPut, .keysDelete: .keys

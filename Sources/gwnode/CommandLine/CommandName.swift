@@ -54,6 +54,7 @@ package enum CommandName: String, CaseIterable, Sendable {
     case consumersKey = "consumers key"
     case consumersPassword = "consumers password"
     case consumersSignOut = "consumers sign-out"
+    case consumersImport = "consumers import"
     case consumersRemove = "consumers remove"
     case tokensCreate = "tokens create"
     case tokensList = "tokens list"

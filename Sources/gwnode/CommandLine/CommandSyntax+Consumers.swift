@@ -32,6 +32,22 @@ extension CommandName {
             ("gwnode consumers key mobile --revoke gw_a1B2c3", "Revoke a key"),
         ])
 
+    static let consumersImportSyntax = CommandSyntax(
+        operands: "FILE", operandCount: 1...1,
+        options: accessOptions + [
+            .flag("--keys", "FILE has a name and an API key on each line, instead of a password hash."),
+            .list("--group", "GROUP", "Put the consumers in this group. Repeatable."),
+        ],
+        summary: "Imports an htpasswd file, or existing API keys.",
+        details: """
+            If any line is wrong, nothing is imported. Existing consumers keep their groups and keys. FILE may be - for \
+            standard input.
+            """,
+        examples: [
+            ("gwnode consumers import .htpasswd --group staff", "Import users with their passwords"),
+            ("gwnode consumers import --keys keys.csv", "Import lines of NAME,KEY"),
+        ])
+
     static let consumersSignOutSyntax = CommandSyntax(
         operands: "NAME", operandCount: 1...1,
         options: accessOptions + [.flag("--all", "NAME is an auth provider: end all of its sessions.")],

@@ -96,6 +96,7 @@ extension CommandName {
         case .consumersKey: Self.consumersKeySyntax
         case .consumersPassword: Self.consumersPasswordSyntax
         case .consumersSignOut: Self.consumersSignOutSyntax
+        case .consumersImport: Self.consumersImportSyntax
         case .consumersRemove: Self.consumersRemoveSyntax
         case .tokensCreate: Self.tokensCreateSyntax
         case .tokensList: Self.tokensListSyntax

@@ -68,6 +68,24 @@ enum ConsumerCommands {
         return .success
     }
 
+    static func importFile(
+        _ client: ClusterAdminClient, _ path: String, _ kind: CredentialFile.Kind, groups: [String]
+    ) throws(CommandError) -> ExitCode {
+        let bytes = try CommandLineFileIO.read(path)
+        let file = CredentialFile(bytes, kind, groups: groups)
+        let name = CommandLineFileIO.displayName(of: path)
+        guard file.problems.isEmpty else {
+            let lines = file.problems.prefix(20).map { printable("\(name):\($0)") }
+            throw CommandError(.failure, lines: lines + ["nothing was imported; wrong lines: \(file.problems.count)"])
+        }
+        guard !file.consumers.isEmpty else { throw CommandError(.failure, printable("\(name) has no consumers")) }
+        _ = try client.send(
+            .post("/v1/consumers", MemberCommands.encoded(ConsumerImportDocument(consumers: file.consumers))))
+        let count = Set(file.consumers.map(\.name)).count
+        Terminal.write("imported \(count) consumer\(count == 1 ? "" : "s")\n")
+        return .success
+    }
+
     static func signOut(
         _ client: ClusterAdminClient, _ name: String, isWholeProvider: Bool
     ) throws(CommandError) -> ExitCode {

@@ -61,7 +61,9 @@ final class GatewayNode: Sendable {
         let renewals = SharedRegistrationRenewals()
         let view = SharedClusterStateView { events.post(.viewChanged) }
         let migrationSetup = try ConnectionMigrationSetup(configuration)
-        let limits = try StartupError.wrap { () throws(SystemError) in try RateLimitController(dataDirectory: configuration.dataDirectory) }
+        let limits = try StartupError.wrap { () throws(SystemError) in
+            try RateLimitController(dataDirectory: configuration.dataDirectory)
+        }
         var proxy = try DataPlaneOptions(configuration, migrationSetup, limits.limiter)
         let cacheSecret = PreSharedKey.random()
         proxy.peerCacheServer = try? TLSServerContext(cacheSecret)

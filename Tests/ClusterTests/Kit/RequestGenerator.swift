@@ -119,6 +119,8 @@ struct RequestGenerator {
         case .putKey: return [path + " <text:red>"]
         case .putConsumer: return [path + #" {"groups": ["<text:staff>"]}"#]
         case .removeConsumer: return [path.replacing("anna", with: "ben")]
+        case .importConsumers:
+            return [path + #" {"consumers": [{"name": "<text:carl>", "keys": ["<text:key-of-carl>"]}]}"#]
         case .signOut: return [path + #" {"consumer": "<text:staff>/<text:anna>"}"#]
         case .putConsumerPassword: return [path + #" {"password": "<text:short>"}"#]
         case .purgeCache:

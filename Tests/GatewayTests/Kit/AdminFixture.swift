@@ -147,6 +147,10 @@ final class FakeNode: Sendable {
                 _ = self.storage.withLock { $0.state.apply(.signOut(change)) }
                 completion(.success(()))
             },
+            importConsumers: { change, completion in
+                _ = self.storage.withLock { $0.state.apply(.importConsumers(change)) }
+                completion(.success(()))
+            },
             purgeCache: { change, completion in
                 _ = self.storage.withLock { $0.state.apply(.purgeCache(change)) }
                 completion(.success(()))

@@ -33,6 +33,32 @@ import Testing
         #expect(state.signOuts.serials.keys.sorted() == ["other/bob"])
     }
 
+    @Test func importsAllOrNothing() throws {
+        func entry(_ name: String, key: String, groups: [String] = []) throws -> APIConsumerImport.Entry {
+            var consumer = APIConsumer(groups: groups)
+            consumer.keys = [try #require(StoredAPIKey(importing: key, at: Self.timestamp))]
+            consumer.password = PasswordHash(text: "$apr1$\(name)")
+            return APIConsumerImport.Entry(name, consumer)
+        }
+        var state = ClusterState()
+        func apply(_ entries: APIConsumerImport.Entry...) throws -> StateCommandOutcome {
+            let command = ClusterStateCommand.importConsumers(.init(entries, author: "anna", at: Self.timestamp))
+            return state.apply(try ClusterStateCommand(decoding: command.encoded()))
+        }
+        _ = state.apply(.raiseLevel(.third, author: "anna", at: Self.timestamp))
+        _ = state.apply(change("a", .put(groups: ["old"])))
+        #expect(try apply(entry("a", key: "key-of-a", groups: ["new"]), entry("b", key: "key-of-b")) == .applied)
+        #expect(state.consumers.entries["a"]?.groups == ["new", "old"])
+        #expect(state.consumers.entries["a"]?.keys.map(\.id) == ["sha256-ee063bb3"])
+        #expect(state.consumers.entries["b"]?.password?.text == "$apr1$b")
+        let before = state
+        #expect(try apply(entry("b", key: "key-of-b")) == .unchanged)
+        let refusal = StateCommandOutcome.refused(.consumer(.sharedKey("d", with: "a")))
+        #expect(try apply(entry("c", key: "key-of-c"), entry("d", key: "key-of-a")) == refusal)
+        #expect(state == before)
+        #expect(try ClusterState(decoding: state.encoded()) == state)
+    }
+
     @Test func addsAndRemovesConsumersAndCredentials() throws {
         var state = ClusterState()
         _ = state.apply(.raiseLevel(.second, author: "anna", at: Self.timestamp))

@@ -20,6 +20,14 @@ extension AdminHandler {
         }
     }
 
+    func importConsumers(
+        _ entries: [APIConsumerImport.Entry], author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
+    ) {
+        services.importConsumers(APIConsumerImport(entries, author: author, at: .now())) { result in
+            respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
+        }
+    }
+
     func signOut(_ subject: String, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void) {
         services.signOut(SignOutChange(subject: subject, author: author, at: .now())) { result in
             respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })

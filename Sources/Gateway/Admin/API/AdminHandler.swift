@@ -132,6 +132,7 @@ package struct AdminHandler: Sendable {
         case .consumers(let consistency): listConsumers(consistency, respond)
         case .changeConsumer(let name, let change): self.change(name, change, author: author, respond)
         case .signOut(let subject): signOut(subject, author: author, respond)
+        case .importConsumers(let entries): importConsumers(entries, author: author, respond)
         case .createConsumerKey(let name): createKey(of: name, author: author, respond)
         case .setConsumerPassword(let name, let password): setPassword(of: name, to: password, author: author, respond)
         case .purgeCache(let purge):

@@ -41,6 +41,7 @@ package struct AdminServices: Sendable {
     package var registrations: RegistrationServices
     package var changeConsumer: @Sendable (APIConsumerChange, @escaping Completion<Void>) -> Void
     package var signOut: @Sendable (SignOutChange, @escaping Completion<Void>) -> Void
+    package var importConsumers: @Sendable (APIConsumerImport, @escaping Completion<Void>) -> Void
     package var purgeCache: @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void
     /// Takes a backup of the complete replicated state.
     package var snapshot: @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void
@@ -114,6 +115,7 @@ package struct AdminServices: Sendable {
         keys: KeyValueServices, registrations: RegistrationServices,
         changeConsumer: @escaping @Sendable (APIConsumerChange, @escaping Completion<Void>) -> Void,
         signOut: @escaping @Sendable (SignOutChange, @escaping Completion<Void>) -> Void,
+        importConsumers: @escaping @Sendable (APIConsumerImport, @escaping Completion<Void>) -> Void,
         purgeCache: @escaping @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void,
         snapshot: @escaping @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void,
         secrets: SecretServices,
@@ -141,6 +143,7 @@ package struct AdminServices: Sendable {
         self.registrations = registrations
         self.changeConsumer = changeConsumer
         self.signOut = signOut
+        self.importConsumers = importConsumers
         self.purgeCache = purgeCache
         self.snapshot = snapshot
         self.flush = flush

@@ -28,7 +28,7 @@ extension AdminOperation {
         case .rotateEncryptionKey, .exportSnapshot: .role(.admin)
         case .listKeys, .getKey, .putKey, .deleteKey: .role(.admin)
         case .listConsumers, .putConsumer, .removeConsumer, .makeConsumerKey, .removeConsumerKey: .role(.admin)
-        case .putConsumerPassword, .removeConsumerPassword, .signOut: .role(.admin)
+        case .putConsumerPassword, .removeConsumerPassword, .importConsumers, .signOut: .role(.admin)
         }
     }
 }

@@ -1,5 +1,6 @@
 import HTTP
 import Model
+import Posix
 
 extension Schema where Value == AuthMethod {
     /// The schema of an element of a route's `auth`: a built-in method or the name of an auth provider.
@@ -26,10 +27,10 @@ extension Schema where Value == String {
             // Consumer and group names that come from tokens can contain any characters.
             let parts = name.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
             let allowsAnyCharacters = text.hasPrefix(group) || (parts.count == 2 && isName(String(parts[0])))
-            guard allowsAnyCharacters ? 1...400 ~= name.utf8.count : isName(name) else {
+            guard allowsAnyCharacters ? 1...400 ~= name.utf8.count : APIConsumers.isName(name) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not a consumer or group", hint: "use \(expected)")
             }
             return text
-        }
+        }.requiring(.third) { APIConsumers.isName($0) && !isName($0) }
     }
 }

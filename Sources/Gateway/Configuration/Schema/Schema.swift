@@ -131,9 +131,16 @@ extension Schema where Value: Comparable {
     /// Returns a schema in which values above `limit` can only be applied once all nodes support feature level
     /// `level`.
     func requiring(_ level: FeatureLevel, above limit: Value) -> Schema {
+        requiring(level) { $0 > limit }
+    }
+}
+
+extension Schema {
+    /// Returns a schema in which new values can only be applied once all nodes support feature level `level`.
+    func requiring(_ level: FeatureLevel, if isNew: @escaping @Sendable (Value) -> Bool) -> Schema {
         Schema(shape, write: write) { node, reader in
             let value = self.read(node, &reader)
-            if let value, value > limit { reader.requireLevel(level) }
+            if let value, isNew(value) { reader.requireLevel(level) }
             return value
         }
     }

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 import TLS
 
@@ -6,6 +7,15 @@ package struct APIConsumers: Equatable, Sendable {
     package var entries = ShardedDictionary<APIConsumer>()
 
     package init() {}
+
+    package static let nameRule = "1 to 64 letters, digits, `-`, `_`, `.`, `@` or `+`, the first a letter or digit"
+
+    /// Returns whether `text` can be the name of a consumer, as an email address can.
+    package static func isName(_ text: String) -> Bool {
+        let bytes = text.utf8
+        return 1...Limit.nameBytes ~= bytes.count && bytes.first!.isASCIILetterOrDigit
+            && bytes.allSatisfy { $0.isASCIILetterOrDigit || "-_.@+".utf8.contains($0) }
+    }
 
     package enum Limit {
         package static func consumers(at level: FeatureLevel) -> Int { level >= .third ? 100_000 : 10_000 }
@@ -91,12 +101,14 @@ package enum APIConsumerChangeRefusal: Equatable, Sendable, CustomStringConverti
     case unknown(String)
     case unknownKey(String, id: String)
     case noPassword(String)
+    case sharedKey(String, with: String)
     case unknownSignInProvider(String)
 
     package var description: String {
         switch self {
         case .unknown(let name): "there is no consumer \(name)"
         case .unknownKey(let name, let id): "\(name) has no key \(id)"
+        case .sharedKey(let name, let other): "\(name) would have the same key as \(other); give each its own"
         case .noPassword(let name): "\(name) has no password"
         case .unknownSignInProvider(let name): "there is no auth provider \(name) of the type \"oidc\""
         }

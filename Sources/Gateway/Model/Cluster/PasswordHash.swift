@@ -1,7 +1,7 @@
 import CCrypt
 import Glibc
 
-/// A salted yescrypt hash of a password. Verifying a password against it takes about 25 ms.
+/// A salted hash of a password: yescrypt, which takes about 25 ms to verify, or an imported one.
 package struct PasswordHash: Equatable, Sendable {
     package enum Limit {
         /// The allowed password length in characters. libcrypt accepts at most 511 bytes.
@@ -31,7 +31,9 @@ package struct PasswordHash: Equatable, Sendable {
 
     package func matches(_ password: [UInt8]) -> Bool {
         // Reject NUL bytes, because libcrypt would truncate the password at the first one.
-        !password.contains(0) && Self.hash(password, by: text) == text
+        guard !password.contains(0), password.count < CRYPT_MAX_PASSPHRASE_SIZE else { return false }
+        return text
+            == (text.hasPrefix(Self.apachePrefix) ? Self.apacheHash(password, by: text) : Self.hash(password, by: text))
     }
 
     private static func hash(_ password: [UInt8], by setting: UnsafePointer<CChar>) -> String? {

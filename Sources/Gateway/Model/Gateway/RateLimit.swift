@@ -25,7 +25,7 @@ package struct RateLimit: Equatable, Sendable {
     }
 
     /// The calendar period, in UTC, after which a quota starts again.
-    package enum Reset: String, KeywordEnum {
+    package enum Reset: String, CaseIterable, Sendable {
         case daily, monthly
     }
 

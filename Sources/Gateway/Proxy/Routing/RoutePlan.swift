@@ -43,7 +43,8 @@ struct RoutePlan {
         /// The route features that affect the request that is sent to the backend.
         static let affectingRequests: Features = [.rewrite, .requestHeaders, .access, .cache, .compression]
         static let affectingResponses: Features = [
-            .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache, .splitCookie, .forwardAuth, .rateLimits,
+            .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache, .splitCookie, .forwardAuth,
+            .rateLimits,
         ]
         /// The route features that process the body of the backend's response.
         static let affectingBodies: Features = [.compression, .cache]

@@ -18,7 +18,7 @@ extension ClusterStateCommand {
     package var requiredLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
-        case .signOut: .third
+        case .signOut, .importConsumers: .third
         case .changeSecrets: .third
         case .changeAdminToken: .third
         case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeCertificates, .changeIssuerKeys:
@@ -81,6 +81,7 @@ extension ClusterStateCommand {
         case .changeResolvedBackends(let change): writer.write(Kind.changeResolvedBackends, change)
         case .changeConsumer(let change): writer.write(Kind.changeConsumer, change)
         case .signOut(let change): writer.write(Kind.signOut, change)
+        case .importConsumers(let change): writer.write(Kind.importConsumers, change)
         case .changeAdminToken(let change): writer.write(Kind.changeAdminToken, change)
         case .purgeCache(let change): writer.write(Kind.purgeCache, change)
         case .changeSecrets(let change): writer.write(Kind.changeSecrets, change)
@@ -134,6 +135,7 @@ extension ClusterStateCommand {
         case .changeResolvedBackends: self = .changeResolvedBackends(try reader.read())
         case .changeConsumer: self = .changeConsumer(try reader.read())
         case .signOut: self = .signOut(try reader.read())
+        case .importConsumers: self = .importConsumers(try reader.read())
         case .changeAdminToken: self = .changeAdminToken(try reader.read())
         case .purgeCache: self = .purgeCache(try reader.read())
         case .changeSecrets: self = .changeSecrets(try reader.read())
@@ -174,6 +176,7 @@ extension ClusterStateCommand {
         case changeResolvedBackends = 20
         case changeConsumer = 21
         case signOut = 51
+        case importConsumers = 52
         case changeAdminToken = 60
         case purgeCache = 40
         case changeCertificates = 30

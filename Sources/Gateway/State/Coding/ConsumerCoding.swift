@@ -43,6 +43,28 @@ extension APIConsumerChange: BinaryCodable {
     }
 }
 
+extension APIConsumerImport: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        let entries = try reader.readList("consumers", limit: Limit.consumers) { reader throws(BinaryDecodingError) in
+            let stored = try reader.read(ConsumerSnapshotEntry.self)
+            var entry = Entry(stored.name, stored.consumer)
+            entry.consumer.password = try reader.readOptional("password")
+            return entry
+        }
+        let author = try reader.readString("author", limit: GatewayLimits.nameBytes)
+        self.init(entries, author: author, at: try reader.read())
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(list: entries) { writer, entry in
+            writer.write(ConsumerSnapshotEntry(name: entry.name, consumer: entry.consumer))
+            writer.write(optional: entry.consumer.password)
+        }
+        writer.write(author)
+        writer.write(at)
+    }
+}
+
 extension BinaryReader {
     fileprivate mutating func readGroups() throws(BinaryDecodingError) -> [String] {
         try readList("groups", limit: APIConsumers.Limit.groups) { reader throws(BinaryDecodingError) in

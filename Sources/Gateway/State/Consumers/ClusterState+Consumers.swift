@@ -47,6 +47,7 @@ package enum ConsumerChangeKind: UInt8, Hashable, Sendable {
     case passwordSet = 5
     case passwordRemoved = 6
     case signedOut = 7
+    case imported = 8
 
     var text: String {
         switch self {
@@ -57,6 +58,7 @@ package enum ConsumerChangeKind: UInt8, Hashable, Sendable {
         case .passwordSet: "had its password set"
         case .passwordRemoved: "had its password removed"
         case .signedOut: "was signed out"
+        case .imported: "imported"
         }
     }
 }

@@ -23,6 +23,11 @@ extension NodeAdminServices {
         proposeConsumerCommand(.signOut(change), needing: requiredLevel, by: change.author, completion)
     }
 
+    func importConsumers(_ change: APIConsumerImport, _ completion: @escaping AdminServices.Completion<Void>) {
+        let requiredLevel = FeatureLevelRequirement(level: .third, feature: "an import of consumers")
+        proposeConsumerCommand(.importConsumers(change), needing: requiredLevel, by: change.author, completion)
+    }
+
     private func proposeConsumerCommand(
         _ command: ClusterStateCommand, needing level: FeatureLevelRequirement, by author: String,
         _ completion: @escaping AdminServices.Completion<Void>

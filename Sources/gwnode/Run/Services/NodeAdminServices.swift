@@ -73,6 +73,7 @@ struct NodeAdminServices: Sendable {
             upgrade: upgrades.requestUpgrade,
             orderAddresses: orderAddresses, keys: keyServices,
             registrations: registrationServices, changeConsumer: changeConsumer, signOut: signOut,
+            importConsumers: importConsumers,
             purgeCache: purgeCache,
             snapshot: snapshot, secrets: secretServices, flush: raft.flushProposals)
     }

@@ -53,7 +53,7 @@ import Testing
         ([.admin], "putSecret removeSecret putCertificate removeCertificate rotateEncryptionKey exportSnapshot"),
         ([.admin], "upgradeNode addMember removeMember promoteMember getSnapshot listKeys getKey putKey deleteKey"),
         ([.admin], "signOut listConsumers putConsumer removeConsumer makeConsumerKey removeConsumerKey"),
-        ([.admin], "putConsumerPassword removeConsumerPassword listTokens createToken revokeToken"),
+        ([.admin], "importConsumers putConsumerPassword removeConsumerPassword listTokens createToken revokeToken"),
     ]
 
     @Test(arguments: AdminOperation.allCases)

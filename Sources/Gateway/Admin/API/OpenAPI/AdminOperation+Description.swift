@@ -110,6 +110,10 @@ extension AdminOperation {
             .consumerChange(
                 "Sets the password. Only its yescrypt hash is stored.", [.consumer],
                 body: .document(PasswordDocument.self))
+        case .importConsumers:
+            .consumerChange(
+                "Adds consumers with existing API keys and password hashes, all or nothing.", [],
+                body: .document(ConsumerImportDocument.self))
         case .signOut:
             .consumerChange(
                 "Ends the OpenID Connect sessions of one person, or all sessions of a provider.", [],

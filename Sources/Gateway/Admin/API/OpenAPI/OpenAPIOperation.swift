@@ -94,7 +94,9 @@ extension OpenAPIOperation.Parameter {
         schema: [
             "type": "string", "pattern": "^[Hh][Tt][Tt][Pp][Ss]?://.", "examples": ["https://example.org/api?x=1"],
         ], isRequired: true)
-    static let consumer = path("consumer", "The name of a consumer.", name)
+    static let consumer = path(
+        "consumer", "The name of a consumer.",
+        ["type": "string", "pattern": ConsumerImportDocument.Consumer.namePattern])
     static let secret = path("secret", "The name of a secret.", name)
     static let certificate = path("certificate", "The name of a stored certificate.", name)
     static let consumerKey = path("id", "The key's ID, as shown in the list of consumers.", ["type": "string"])

@@ -19,7 +19,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     case listKeys, getKey, putKey, deleteKey
     case listConsumers, putConsumer, removeConsumer, makeConsumerKey, removeConsumerKey, putConsumerPassword,
         removeConsumerPassword
-    case signOut
+    case importConsumers, signOut
     case purgeCache
     case holdAddresses, releaseAddresses
 
@@ -94,6 +94,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .makeConsumerKey: .init(.post, "/v1/consumers/{consumer}/keys")
         case .removeConsumerKey: .init(.delete, "/v1/consumers/{consumer}/keys/{id}")
         case .putConsumerPassword: .init(.put, "/v1/consumers/{consumer}/password")
+        case .importConsumers: .init(.post, "/v1/consumers")
         case .signOut: .init(.post, "/v1/sign-outs")
         case .removeConsumerPassword: .init(.delete, "/v1/consumers/{consumer}/password")
         case .purgeCache: .init(.post, "/v1/cache/purge")

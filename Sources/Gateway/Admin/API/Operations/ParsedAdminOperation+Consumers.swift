@@ -17,6 +17,20 @@ extension ParsedAdminOperation {
         return .changeConsumer(try path.consumer(), .put(groups: groups))
     }
 
+    static func consumerImport(_ request: AdminRequest) throws(Rejection) -> ParsedAdminOperation {
+        let document = try decodeBody(ConsumerImportDocument.self, in: request, example: ConsumerImportDocument.example)
+        guard document.consumers.count <= APIConsumerImport.Limit.consumers else {
+            throw rejection(400, "too many consumers", "import at most \(APIConsumerImport.Limit.consumers) at a time")
+        }
+        var entries: [APIConsumerImport.Entry] = []
+        for (index, consumer) in document.consumers.enumerated() {
+            do { entries.append(try consumer.entry(at: .now())) } catch {
+                throw rejection(400, "consumers[\(index)]: \(error.message)", error.hint)
+            }
+        }
+        return .importConsumers(entries)
+    }
+
     static func signOut(_ request: AdminRequest) throws(Rejection) -> ParsedAdminOperation {
         let document = try decodeBody(SignOutDocument.self, in: request, example: "{\"consumer\": \"staff/anna\"}")
         if let provider = document.provider, document.consumer == nil, Schema<String>.isName(provider) {
@@ -41,10 +55,18 @@ extension ParsedAdminOperation {
                 400, "invalid password",
                 "use \(length.lowerBound) to \(length.upperBound) characters, and no control characters")
         }
+        guard PasswordHash(importing: password) == nil else {
+            throw rejection(400, "this is the hash of a password", "add hashes with `gwnode consumers import`")
+        }
         return password
     }
 }
 
 extension ParsedAdminOperation.PathParameters {
-    func consumer() throws(ParsedAdminOperation.Rejection) -> String { try name(of: "consumer") }
+    func consumer() throws(ParsedAdminOperation.Rejection) -> String {
+        guard APIConsumers.isName(self["consumer"]) else {
+            throw ParsedAdminOperation.rejection(400, "invalid consumer name", "use \(APIConsumers.nameRule)")
+        }
+        return self["consumer"]
+    }
 }

@@ -49,6 +49,7 @@ package enum ParsedAdminOperation: Sendable {
     case changeConsumer(String, APIConsumerChange.Change)
     case createConsumerKey(of: String)
     case signOut(subject: String)
+    case importConsumers([APIConsumerImport.Entry])
     case setConsumerPassword(of: String, to: String)
     case purgeCache(CachePurgeSelector)
 
@@ -132,6 +133,7 @@ package enum ParsedAdminOperation: Sendable {
         case .makeConsumerKey: .createConsumerKey(of: try path.consumer())
         case .removeConsumerKey: .changeConsumer(try path.consumer(), .removeKey(id: path["id"]))
         case .signOut: try signOut(request)
+        case .importConsumers: try consumerImport(request)
         case .putConsumerPassword: .setConsumerPassword(of: try path.consumer(), to: try password(request))
         case .removeConsumerPassword: .changeConsumer(try path.consumer(), .removePassword)
         case .listKeys: .listKeys(prefix: try prefix(request), try consistency(request))

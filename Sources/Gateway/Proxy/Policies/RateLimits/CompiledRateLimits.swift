@@ -99,7 +99,7 @@ struct CompiledRateLimit {
         var value =
             switch subject {
             case .address: Self.hash(client)
-            case .consumer: Self.named(consumer)?.pointee.hash ?? Self.hash(client)
+            case .consumer: consumer?.pointee.hash ?? Self.hash(client)
             case .route(let hash): hash
             case .header: header.map { StableHash.hash($0) } ?? Self.hash(client)
             }
@@ -116,11 +116,6 @@ struct CompiledRateLimit {
     private static func hash(_ client: IPAddress) -> UInt64 {
         let host = client.hostPrefix
         return host.isIPv4 ? host.low : host.high
-    }
-
-    /// An auth server may admit clients without naming them, and they must not share one bucket.
-    private static func named(_ consumer: UnsafePointer<CompiledAPIConsumer>?) -> UnsafePointer<CompiledAPIConsumer>? {
-        consumer?.pointee.isNamed == true ? consumer : nil
     }
 
     /// Writes the `Retry-After` and `RateLimit` fields for a refused request.
@@ -163,7 +158,7 @@ struct CompiledRateLimit {
             if value.count > Self.maxDisplayedBytes { output.write("...") }
             return
         case .consumer:
-            guard let consumer = Self.named(consumer) else { break }
+            guard let consumer else { break }
             return output.write(consumer.pointee.name)
         case .address: break
         }

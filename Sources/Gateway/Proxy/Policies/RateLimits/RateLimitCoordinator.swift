@@ -295,7 +295,8 @@ package struct RateLimitCoordinator {
                 RateLimitQuotaRequest(
                     key: key, settings: entry.settings, waitingRequests: UInt32(entry.waiters.count),
                     expectedDemand: isUsedUp ? used &* 2 : used,
-                    returned: min(previous?.remaining ?? 0, entry.settings.burst), resetsIn: entry.settings.resetsAt - now))
+                    returned: min(previous?.remaining ?? 0, entry.settings.burst),
+                    resetsIn: entry.settings.resetsAt - now))
         }
         for batch in quotaRequests.batches(of: RateLimitSyncMessage.maxEntries) {
             outputs.append(.send(.quotaRequests(batch), to: owner))

@@ -54,7 +54,8 @@ package struct RateLimitQuotaRequest: Equatable, Sendable {
     package var resetsIn = Nanoseconds.zero
 
     package init(
-        key: UInt64, settings: GCRAParameters, waitingRequests: UInt32, expectedDemand: UInt32, returned: UInt32, resetsIn: Nanoseconds = .zero
+        key: UInt64, settings: GCRAParameters, waitingRequests: UInt32, expectedDemand: UInt32, returned: UInt32,
+        resetsIn: Nanoseconds = .zero
     ) {
         self.resetsIn = resetsIn
         self.key = key

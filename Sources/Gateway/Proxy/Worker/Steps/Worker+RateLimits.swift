@@ -21,7 +21,9 @@ extension Worker where E: ~Copyable {
             case .admitted:
                 if rule.isAdvertised { recordRemainder(of: bucket, request) }
                 // Sampling one admitted request in 16 is enough for the report of the busiest rate limit keys.
-                if random.next() & 15 == 0 { recordBusyKey(rule, bucket.key, requests: 16, refused: 0, header, request) }
+                if random.next() & 15 == 0 {
+                    recordBusyKey(rule, bucket.key, requests: 16, refused: 0, header, request)
+                }
             case .refused(let wait):
                 rule.refused.pointee.add(1, ordering: .relaxed)
                 recordBusyKey(rule, bucket.key, requests: 1, refused: 1, header, request)
@@ -61,7 +63,16 @@ extension Worker where E: ~Copyable {
         _ rule: CompiledRateLimit, _ header: UnsafeRawBufferPointer?, _ request: UnsafeMutablePointer<Request>
     ) -> CompiledRateLimit.Bucket {
         rule.bucket(
-            header: header, from: request.pointee.clientAddress, request.pointee.steps.authentication.consumer, at: now)
+            header: header, from: request.pointee.clientAddress, namedConsumer(request), at: now)
+    }
+
+    /// Returns the request's consumer, unless an auth server has admitted the client without naming it. Such clients all
+    /// have the provider's name instead of PROVIDER/NAME, and must not share one bucket.
+    @inline(__always)
+    private func namedConsumer(_ request: UnsafeMutablePointer<Request>) -> UnsafePointer<CompiledAPIConsumer>? {
+        let consumer = request.pointee.steps.authentication.consumer
+        let isStored = request.pointee.steps.authentication.token == nil
+        return isStored || consumer?.pointee.name.contains(.slash) == true ? consumer : nil
     }
 
     /// Remembers what the current limit has left, if that is less than the route's earlier limits have.
@@ -142,7 +153,7 @@ extension Worker where E: ~Copyable {
     ) {
         var output = HeadWriter(scratch.lines)
         rule.writeSubject(
-            header: header, from: request.pointee.clientAddress, request.pointee.steps.authentication.consumer,
+            header: header, from: request.pointee.clientAddress, namedConsumer(request),
             to: &output)
         let subject = UnsafeRawBufferPointer(rebasing: scratch.lines[..<(output.count ?? 0)])
         options.limiter.busyKeys.record(key, requests: requests, refused: refused, subject)

@@ -33,7 +33,8 @@ import Testing
         }
         let lastSecondOfLeapFebruary = WallTime(secondsSince1970: 1_709_251_199)
         #expect(QuotaPeriod(.monthly, at: lastSecondOfLeapFebruary).days == 29)
-        #expect(QuotaPeriod(.monthly, at: lastSecondOfLeapFebruary).timeLeft(at: lastSecondOfLeapFebruary) == .seconds(1))
+        #expect(
+            QuotaPeriod(.monthly, at: lastSecondOfLeapFebruary).timeLeft(at: lastSecondOfLeapFebruary) == .seconds(1))
     }
 
     @Test func quotaDoesNotRefillAndToleratesClockDifferences() {

@@ -47,6 +47,26 @@ extension ClusterTests {
             #expect(drained.output.contains("leads until another healthy voter can take over"), "\(drained.output)")
         }
 
+        @Test func aDeclaredWitnessServesNoClients() throws {
+            let cluster = try TestCluster()
+            cluster.kill(1, signal: SIGTERM)
+            let path = "\(cluster.directory)/gw1.json5"
+            let lines = String(decoding: try readFile(path, limit: 65536), as: UTF8.self).split(separator: "\n")
+            let witness = lines.filter { !$0.contains("listen:") }.map {
+                $0.contains("virtualAddress:") ? "witness: true," : String($0)
+            }
+            try replaceFile(path, with: Array(witness.joined(separator: "\n").utf8))
+            let logStart = cluster.log(of: 1).count
+            try cluster.start(1)
+            try waitForHealthyStatus(of: cluster, containing: "voter, witness")
+            let log = cluster.log(of: 1).dropFirst(logStart)
+            #expect(!log.contains("serving clients on"), "\(log)")
+
+            cluster.kill(try cluster.leader())
+            try #require(try cluster.runWithRetries(["keys", "put", "color", "red"]).status == 0)
+            try cluster.waitUntilServing()
+        }
+
         @Test func aClusterWithoutProvidersKeepsItsLeader() throws {
             let cluster = try TestCluster()
             for node in cluster.nodes { try restart(node.id, asWitnessOf: cluster) }

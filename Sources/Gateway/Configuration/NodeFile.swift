@@ -169,8 +169,8 @@ extension NodeConfiguration {
             at: "join", { !$0.join || $0.peers.count > 1 },
             message: "peers lists no other node to join", hint: "add the current voters to peers")
 
-    private static let peersField: SchemaField<[Peer]> = .optional(
-        "peers", .array(of: .peer, count: 1...maximumPeers), default: [],
+    private static let peersField: SchemaField<[Peer]?> = .optional(
+        "peers", .array(of: .peer, count: 1...maximumPeers),
         "All voters of a cluster that is set up by hand, including this node. Use the same list on every node. "
             + "Required unless node.raft is set.")
 
@@ -239,7 +239,7 @@ extension NodeConfiguration {
     private static func assemble(
         cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress], admin: AdminAddress,
         adminSocket: AdminSocketPermissions?, adminToken: String?, adminTLS: Bool, remoteAdmin: RemoteAdminSettings?,
-        peers: [Peer], join: Bool,
+        peers: [Peer]?, join: Bool,
         certificate: NodeCertificateFiles?, encryptionKey: String?,
         virtualAddress: VirtualIPProviderSettings, isWitness: Bool,
         timing: FailoverTimingProfile, moveTimeout: Nanoseconds?, upgradeTimeout: Nanoseconds, movesConnections: Bool,
@@ -252,7 +252,7 @@ extension NodeConfiguration {
         NodeConfiguration(
             cluster: cluster, node: node, dataDirectory: dataDirectory, listen: listen, admin: admin,
             adminSocket: adminSocket ?? .standard, adminToken: adminToken, adminTLS: adminTLS, remoteAdmin: remoteAdmin,
-            peers: peers.sorted { $0.id < $1.id },
+            peers: (peers ?? []).sorted { $0.id < $1.id },
             join: join,
             certificate: certificate, encryptionKey: encryptionKey, virtualAddress: virtualAddress,
             isWitness: isWitness, timing: timing,
@@ -269,7 +269,7 @@ extension NodeConfiguration {
 extension Schema where Value == NodeConfiguration.Identity {
     fileprivate static let identity = object(
         .required(
-            "id", .nodeID.reference(to: "peers[].id", "peer with id"),
+            "id", .peerReference,
             "Numeric ID of this node. Never reuse the ID of another node."),
         .required("name", .name, "Name of this node."),
         .optional(
@@ -301,6 +301,15 @@ extension Schema where Value == NodeConfiguration.Peer {
 }
 
 extension Schema where Value == NodeID {
+    fileprivate static var peerReference: Schema {
+        let id = nodeID
+        return Schema(id.shape, write: id.write) { node, reader in
+            let value = id.read(node, &reader)
+            if let value { _ = reader.refer(to: "\(value)", in: "peers[].id", "peer with id", at: node.offset) }
+            return value
+        }
+    }
+
     fileprivate static var nodeID: Schema {
         Schema<Int>.integer(NodeConfiguration.nodeIDRange).map { NodeID(UInt64($0)) }
     }

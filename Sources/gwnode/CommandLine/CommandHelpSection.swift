@@ -7,6 +7,7 @@ enum CommandHelpSection: String, CaseIterable {
     case consumers = "Manage consumers"
     case tokens = "Manage access to the admin API"
     case nodes = "Manage nodes"
+    case joinTokens = "Admit machines"
     case recover = "Back up and recover"
     case secure = "Secrets and certificates"
     case keys = "Key-value store"
@@ -19,7 +20,8 @@ extension CommandName {
     fileprivate var topic: CommandHelpSection {
         switch self {
         case .initialize, .join: .run
-        case .membersSecure, .joinTokensCreate, .joinTokensList, .joinTokensRevoke, .joinTokensGenerate: .nodes
+        case .membersSecure: .nodes
+        case .joinTokensCreate, .joinTokensList, .joinTokensRevoke, .joinTokensGenerate: .joinTokens
         case .run, .proxy, .demo, .demoBackend, .upgrade: .run
         case .status, .top, .limits, .events, .explain, .drill: .observe
         case .validate, .configShow, .configApply, .configHistory, .configDiff, .configRollback, .routeWeight,

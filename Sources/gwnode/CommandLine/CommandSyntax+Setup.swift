@@ -79,7 +79,7 @@ extension CommandName {
         examples: [("gwnode join-tokens revoke 5f3a0c11d2b7e946", "Revoke a token from the list")])
 
     static let joinTokensGenerateSyntax = CommandSyntax(
-        summary: "Prints a join token for a cluster that does not exist yet.",
+        summary: "Prints a token for a cluster that does not exist yet.",
         details:
             "Pass it to both `gwnode init` and `gwnode join`, so that all machines can be set up at the same time.",
         examples: [("gwnode join-tokens generate > token", "Prepare a token for cloud-init")])

@@ -86,6 +86,7 @@ enum RunCommand {
         Log.setLevel(configuration.logLevel)
         for warning in configuration.warnings { Log.warning("config: \(path): \(warning)") }
         try checkHook(configuration)
+        try checkData(configuration)
         raiseOpenFileLimit()
         return (configuration, try seed(of: configuration))
     }
@@ -145,6 +146,15 @@ enum RunCommand {
         do throws(ConfigurationProblems) { return try NodeConfiguration.read(bytes, file: path) } catch {
             throw StartupError("\(error)")
         }
+    }
+
+    /// A node from `init` or `join` must not start with an empty log, because it may have voted under its ID.
+    private static func checkData(_ node: NodeConfiguration) throws(StartupError) {
+        guard node.peers.isEmpty, !OfflineDataDirectory.hasNodeData(node.dataDirectory) else { return }
+        throw StartupError(
+            "\(node.dataDirectory) has no data of node \(node.node.name); delete the node file and the contents of "
+                + "this directory, then run `gwnode join --replace \(node.node.name)`, or `gwnode init --from BACKUP` "
+                + "if no other node is left")
     }
 
     /// Verifies at startup that the scaling hook is executable, so that the error does not wait for the first scaling

@@ -117,13 +117,6 @@ struct NodeTrustFiles {
 extension RaftNodeOptions {
     /// Prefers what the cluster has issued to `nodeCertificate` in the node file.
     mutating func secure(as node: NodeConfiguration) throws(StartupError) {
-        // A node without peers would otherwise start with an empty log, although it has voted under this ID.
-        guard !node.peers.isEmpty || OfflineDataDirectory.hasNodeData(node.dataDirectory) else {
-            throw StartupError(
-                "\(node.dataDirectory) has no data of node \(node.node.name); delete the node file and the contents of "
-                    + "this directory, then run `gwnode join --replace \(node.node.name)`, or `gwnode init --from BACKUP` "
-                    + "if no other node is left")
-        }
         let files = NodeTrustFiles(dataDirectory: node.dataDirectory)
         let saved: NodeTrustFiles.Settings?
         do throws(TLSError) { saved = try files.loadSettings() } catch { throw StartupError("\(error)") }

@@ -123,7 +123,6 @@ extension JSONSchemaDeriver {
         .init("NewJoinToken", NewJoinTokenDocument.self),
         .init("Parts", PartsDocument.self),
         .init("Routes", RoutesDocument.self),
-        .init("SignOut", SignOutDocument.self),
         .init("Secret", SecretDocument.self), .init("Secrets", SecretsDocument.self),
         .init("CertificateBundle", CertificateBundleDocument.self),
         .init("Certificates", StoredCertificatesDocument.self), .init("Passphrase", PassphraseDocument.self),

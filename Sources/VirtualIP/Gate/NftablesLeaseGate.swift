@@ -23,6 +23,8 @@ package struct NftablesLeaseGate: ~Copyable {
     /// The virtual addresses whose packets nftables currently accepts, each with the latest time at which the kernel
     /// starts dropping them again.
     private var openUntil: [IPAddress: Instant] = [:]
+    /// The machine's own addresses, which must never be filtered.
+    private var exempt: Set<IPAddress> = []
     private var permitCounter: UInt32 = 0
     private static let blockMilliseconds: UInt64 = 1000
 
@@ -152,9 +154,12 @@ package struct NftablesLeaseGate: ~Copyable {
         // their remaining time.
         var open = openUntil.compactMapValues { timeouts.milliseconds(from: latest, until: min($0, end)) }
         for address in addresses { open[address] = timeout }
+        // A firewall reload may have replaced the table with a saved one that predates some of the addresses.
+        let fenced = addresses.filter { !exempt.contains($0) }
         do throws(SystemError) {
             try table.commit("open the gate") { batch in
                 if let permit { batch.delete(permit.name, from: .alive4) }
+                for address in fenced { batch.add(address, to: .virtual(address)) }
                 batch.clear(.alive4)
                 batch.clear(.alive6)
                 for (address, timeout) in open {
@@ -211,6 +216,7 @@ package struct NftablesLeaseGate: ~Copyable {
     /// Stops filtering `addresses` with nftables, because they are the machine's own and must stay reachable without a
     /// lease.
     package mutating func ungate(_ addresses: Set<IPAddress>) throws(SystemError) {
+        exempt = addresses
         guard !addresses.isEmpty else { return }
         try table.commit("remove addresses from the gate") { batch in
             for address in addresses {

@@ -67,4 +67,20 @@ extension NetlinkAsRoot {
         #expect(try veth.provider.extend(addresses, until: .now() + .seconds(600)))
         #expect(try VethPair.openAddresses() == ["10.9.8.7", "fd00:9::7"])
     }
+
+    @Test func anAddressIsFencedAgainAfterOlderRulesAreLoaded() throws {
+        let veth = try VethPair()
+        let addresses = [IPAddress("10.9.8.7")!, IPAddress("fd00:9::7")!]
+        veth.provider.configure(addresses: [addresses[0]], ports: [])
+        let table = "table netdev \(NftablesLeaseGate.tableName(for: "near0"))"
+        let saved = try Program.run("nft", ["list \(table)"]).output
+        veth.provider.configure(addresses: addresses, ports: [])
+        for address in addresses { try veth.provider.claim(address, until: .now() + .seconds(600)) }
+
+        let outcome = try Program.run("sh", ["-c", "echo \"$0\" | nft -f -", "delete \(table)\n\(saved)"])
+        try #require(outcome.succeeded, "\(outcome.output)")
+        #expect(try VethPair.gatedAddresses() == ["10.9.8.7"])
+        _ = try veth.provider.extend(addresses, until: .now() + .seconds(600))
+        #expect(try VethPair.gatedAddresses() == ["10.9.8.7", "fd00:9::7"])
+    }
 }

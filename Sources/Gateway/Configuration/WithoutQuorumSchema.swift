@@ -13,11 +13,15 @@ extension SchemaField where Value == WithoutQuorumPolicy {
 }
 
 extension NodeConfiguration {
-    /// Returns a problem if `gateway` asks this node to hold addresses without a quorum, and its provider cannot.
+    /// Returns a problem if `gateway` asks this node to hold addresses without a quorum, and its settings do not allow it.
     package func withoutQuorumConflicts(with gateway: GatewayConfiguration) -> [String] {
         guard gateway.withoutQuorum == .hold else { return [] }
         switch virtualAddress {
-        case .netlink, .none: return []
+        case .none: return []
+        case .netlink(_, let probe):
+            return probe.filter(gateway.virtualAddresses.contains).map {
+                "virtualAddress.probe: \($0) is a virtual address; name a router, which answers while no node does"
+            }
         case .exec, .loopback:
             return [
                 "withoutQuorum: \"hold\" needs the provider \"netlink\", because it relies on ARP to find another holder; "

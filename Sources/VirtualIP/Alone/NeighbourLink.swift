@@ -3,10 +3,10 @@ import Glibc
 import Posix
 
 /// One interface on which a node probes for virtual addresses and queries its routers.
-final class NeighbourLink {
+package final class NeighbourLink {
     /// A router to query, and the machine's own address from which to do it.
-    struct Router: Equatable, Sendable {
-        var address: IPAddress
+    package struct Router: Equatable, Sendable {
+        package var address: IPAddress
         var source: IPAddress?
     }
 
@@ -81,15 +81,20 @@ extension NeighbourLink.Router {
     private static let maxCount = 4
 
     /// Returns the routers of `interface`: those of `probe` that are in its networks, or else its default gateways.
-    /// `probe` addresses in no network of the machine belong to the main interface.
-    static func all(
-        on interface: UInt32, main: UInt32, probe: [IPAddress], gateways: [DefaultGateway], own: [InterfaceAddress]
+    /// `probe` addresses in no network of the machine are queried on the main interface. They do not replace its
+    /// gateways, because they may belong to another interface that is down.
+    ///
+    /// A `virtual` address is never a router, or its holder's answers would count as a reason to take it.
+    package static func all(
+        on interface: UInt32, main: UInt32, probe: [IPAddress], gateways: [DefaultGateway], own: [InterfaceAddress],
+        virtual: [IPAddress]
     ) -> [Self] {
-        var found = probe.filter { own.interface(forVirtual: $0, preferring: main) ?? main == interface }
-        if found.isEmpty {
-            for gateway in gateways where gateway.interface == interface && !found.contains(gateway.address) {
-                found.append(gateway.address)
-            }
+        let probe = probe.filter { !virtual.contains($0) }
+        var found = probe.filter { own.interface(forVirtual: $0, preferring: main) == interface }
+        let defaults = found.isEmpty ? gateways.filter { $0.interface == interface }.map(\.address) : []
+        let unplaced = probe.filter { interface == main && own.interface(forVirtual: $0, preferring: main) == nil }
+        for router in defaults + unplaced where !found.contains(router) && !virtual.contains(router) {
+            found.append(router)
         }
         return found.prefix(maxCount).map { router in
             let sources = own.filter {

@@ -127,12 +127,17 @@ package final class NeighbourWatcher: Sendable {
             let main = if_nametoindex(interface)
             var refreshed: [UInt32: NeighbourLink] = [:]
             var paths: [IPAddress: Path] = [:]
-            let groups = Dictionary(grouping: addresses) { own.interface(forVirtual: $0, preferring: main) ?? main }
+            // The provider leaves an address on its interface while no network contains it, so probes must stay there.
+            let previous = links
+            let groups = Dictionary(grouping: addresses) { (address: IPAddress) -> UInt32 in
+                own.interface(forVirtual: address, preferring: main)
+                    ?? previous.first { $0.value.addresses.contains(address) }?.key ?? main
+            }
             for (index, group) in groups where index != 0 {
                 let link = if let open = links[index] { open } else { try NeighbourLink(interface: index) }
                 link.addresses = group
                 link.routers = NeighbourLink.Router.all(
-                    on: index, main: main, probe: probe, gateways: gateways, own: own)
+                    on: index, main: main, probe: probe, gateways: gateways, own: own, virtual: addresses)
                 refreshed[index] = link
                 let path = Path(interface: interfaceName(at: index) ?? interface, routers: link.routers.map(\.address))
                 for address in group { paths[address] = path }

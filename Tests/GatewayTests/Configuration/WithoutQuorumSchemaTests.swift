@@ -24,6 +24,8 @@ import Testing
         let netlink = try node("virtualAddress: { provider: 'netlink', interface: 'eth0', probe: ['10.0.0.254'] }")
         #expect(netlink.virtualAddress == .netlink(interface: "eth0", probe: [IPAddress(v4: 0x0a00_00fe)]))
         #expect(netlink.withoutQuorumConflicts(with: hold).isEmpty)
+        let itself = try node("virtualAddress: { provider: 'netlink', interface: 'eth0', probe: ['10.0.0.9'] }")
+        #expect(itself.withoutQuorumConflicts(with: hold).count == 1)
         let cloud = try node("virtualAddress: { provider: 'exec', command: '/bin/true' }")
         #expect(cloud.withoutQuorumConflicts(with: hold).count == 1)
     }

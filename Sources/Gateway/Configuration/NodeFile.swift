@@ -43,71 +43,74 @@ extension NodeConfiguration {
         return configuration
     }
 
-    private static let fields = Schema<NodeConfiguration>.object(
-        .required("cluster", .name, "Name of the cluster. Must be the same on every node."),
-        .required("node", .identity, "Identity of this node."),
-        .required(
-            "dataDirectory", .filePath,
-            "Directory for the node's Raft log, snapshots and identity. Each node needs its own."),
-        .optional(
-            "listen", .dictionary(of: .socketAddress.distinct(), maximumCount: GatewayConfiguration.Limit.listeners),
-            default: [:],
-            "Address and port to listen on for each listener, keyed by name. Default: all addresses of the machine."),
-        .optional(
-            "admin", .localAdminAddress, default: defaultAdminAddress,
-            "Address of the admin API and dashboard."),
-        adminSocketField,
-        .optional(
-            "adminToken", .filePath,
-            "File with the admin API token, with mode 600. Use the same token on every node. If other machines "
-                + "can reach the admin address, adminToken or adminTls is required."),
-        .optional(
-            "adminTls", .boolean, default: false,
-            "Serve the admin API over TLS 1.3 and require a node or operator certificate "
-                + "from the cluster's CA. Needs nodeCertificate. Use the same value on every node."),
-        remoteAdminField,
-        peersField,
-        .optional(
-            "join", .boolean, default: false,
-            "Join a running cluster instead of starting a new one. The node waits for `gwnode members add`. "
-                + "In peers, list this node and the current voters."),
-        .optional(
-            "nodeCertificate", .nodeCertificate,
-            "Use mutual TLS 1.3 between the nodes. "
-                + "`gwnode certificates` creates the files. Default: no encryption; the nodes trust their network."),
-        encryptionKeyField,
-        .optional(
-            "virtualAddress", .virtualAddressProvider, default: .none, "How this node holds the virtual addresses."),
-        witnessField,
-        .optional(
-            "timing", .choice, default: FailoverTimingProfile.lan,
-            "Failure detection timing; use the same on every node. \"lan\": one network. \"fast\": needs real-time "
-                + "scheduling. \"calm\": mostly idle clusters. \"cautious\": busy machines. \"wan\": different sites."),
-        moveTimeoutField, upgradeTimeoutField,
-        .optional(
-            "moveConnections", .boolean, default: true,
-            "Keep client connections open when virtual addresses move to another node or this process is killed. "
-                + "Needs CAP_NET_ADMIN and nf_tables. Otherwise, a planned move closes each connection after its "
-                + "next response."),
-        .optional(
-            "rebuildConnections", .boolean, default: true,
-            "Keep idle client connections open when a machine dies, by sharing their state with the other nodes. "
-                + "Needs moveConnections. Does not work for TLS connections."),
-        .optional(
-            "gatewayFile", .filePath,
-            "Initial gateway file. It is applied only if the cluster has no configuration yet."),
-        .optional("workers", .integer(1...256), "Number of worker threads. Default: one per processor."),
-        .optional(
-            "engine", .choice, default: IOEngineKind.auto,
-            "I/O engine. \"auto\" uses io_uring if the kernel allows it, otherwise epoll."),
-        .optional("limits", .nodeLimits, default: .standard, "Connection and cache memory limits of this node."),
-        bufferingField,
-        .optional("accessLog", .accessLog, default: nil, "Access log: one line for each request."),
-        scalingHookField, nameServersField, socketRootsField,
-        .optional("logLevel", .choice, default: LogLevelKeyword.info, "Minimum level of log messages."),
-        logFormatField, fileRootsField,
-        make: NodeConfiguration.assemble
-    )
+    /// Each field is declared with its type, because the compiler cannot infer this many in one expression.
+    private static let fields: Schema<NodeConfiguration> = .object(
+        clusterField, nodeField, dataDirectoryField, listenField, adminField, adminSocketField, adminTokenField,
+        adminTlsField, remoteAdminField, peersField, joinField, nodeCertificateField, encryptionKeyField,
+        virtualAddressField, witnessField, timingField, moveTimeoutField, upgradeTimeoutField, moveConnectionsField,
+        rebuildConnectionsField, gatewayFileField, workersField, engineField, limitsField, bufferingField,
+        accessLogField, scalingHookField, nameServersField, socketRootsField, logLevelField, logFormatField,
+        fileRootsField,
+        make: NodeConfiguration.assemble)
+
+    private static let clusterField: SchemaField<String> = .required(
+        "cluster", .name, "Name of the cluster. Must be the same on every node.")
+    private static let nodeField: SchemaField<Identity> = .required("node", .identity, "Identity of this node.")
+    private static let dataDirectoryField: SchemaField<String> = .required(
+        "dataDirectory", .filePath,
+        "Directory for the node's Raft log, snapshots and identity. Each node needs its own.")
+    private static let listenField: SchemaField<[String: SocketAddress]> = .optional(
+        "listen", .dictionary(of: .socketAddress.distinct(), maximumCount: GatewayConfiguration.Limit.listeners),
+        default: [:],
+        "Address and port to listen on for each listener, keyed by name. Default: all addresses of the machine.")
+    private static let adminField: SchemaField<AdminAddress> = .optional(
+        "admin", .localAdminAddress, default: defaultAdminAddress,
+        "Address of the admin API and dashboard.")
+    private static let adminTokenField: SchemaField<String?> = .optional(
+        "adminToken", .filePath,
+        "File with the admin API token, with mode 600. Use the same token on every node. If other machines "
+            + "can reach the admin address, adminToken or adminTls is required.")
+    private static let adminTlsField: SchemaField<Bool> = .optional(
+        "adminTls", .boolean, default: false,
+        "Serve the admin API over TLS 1.3 and require a node or operator certificate "
+            + "from the cluster's CA. Needs nodeCertificate. Use the same value on every node.")
+    private static let joinField: SchemaField<Bool> = .optional(
+        "join", .boolean, default: false,
+        "Join a running cluster instead of starting a new one. The node waits for `gwnode members add`. "
+            + "In peers, list this node and the current voters.")
+    private static let nodeCertificateField: SchemaField<NodeCertificateFiles?> = .optional(
+        "nodeCertificate", .nodeCertificate,
+        "Use mutual TLS 1.3 between the nodes. "
+            + "`gwnode certificates` creates the files. Default: no encryption; the nodes trust their network.")
+    private static let virtualAddressField: SchemaField<VirtualIPProviderSettings> = .optional(
+        "virtualAddress", .virtualAddressProvider, default: .none, "How this node holds the virtual addresses.")
+    private static let timingField: SchemaField<FailoverTimingProfile> = .optional(
+        "timing", .choice, default: FailoverTimingProfile.lan,
+        "Failure detection timing; use the same on every node. \"lan\": one network. \"fast\": needs real-time "
+            + "scheduling. \"calm\": mostly idle clusters. \"cautious\": busy machines. \"wan\": different sites.")
+    private static let moveConnectionsField: SchemaField<Bool> = .optional(
+        "moveConnections", .boolean, default: true,
+        "Keep client connections open when virtual addresses move to another node or this process is killed. "
+            + "Needs CAP_NET_ADMIN and nf_tables. Otherwise, a planned move closes each connection after its "
+            + "next response.")
+    private static let rebuildConnectionsField: SchemaField<Bool> = .optional(
+        "rebuildConnections", .boolean, default: true,
+        "Keep idle client connections open when a machine dies, by sharing their state with the other nodes. "
+            + "Needs moveConnections. Does not work for TLS connections.")
+    private static let gatewayFileField: SchemaField<String?> = .optional(
+        "gatewayFile", .filePath,
+        "Initial gateway file. It is applied only if the cluster has no configuration yet.")
+    private static let workersField: SchemaField<Int?> = .optional(
+        "workers", .integer(1...256), "Number of worker threads. Default: one per processor.")
+    private static let engineField: SchemaField<IOEngineKind> = .optional(
+        "engine", .choice, default: IOEngineKind.auto,
+        "I/O engine. \"auto\" uses io_uring if the kernel allows it, otherwise epoll.")
+    private static let limitsField: SchemaField<NodeLimits> = .optional(
+        "limits", .nodeLimits, default: .standard, "Connection and cache memory limits of this node.")
+    private static let accessLogField: SchemaField<AccessLogOptions?> = .optional(
+        "accessLog", .accessLog, default: nil, "Access log: one line for each request.")
+    private static let logLevelField: SchemaField<LogLevelKeyword> = .optional(
+        "logLevel", .choice, default: LogLevelKeyword.info, "Minimum level of log messages.")
 
     /// The keys of the node file, plus the rules that check the admin API's address and authentication.
     private static let withAdminRules: Schema<NodeConfiguration> =

@@ -60,6 +60,8 @@ extension ClusterTests {
             try cluster.waitFor(voters: ["b", "c", "d"], at: "d")
             try cluster.start("a")
             #expect(cluster.exit(of: "a") == .exited(status: 4), "\(cluster.logs)")
+            let removed = try cluster.run(joining(cluster, "a", host: 1, via: 2, next))
+            #expect(!removed.succeeded && removed.output.contains("a was removed"), "\(removed.output)")
 
             let authority = cluster.text(of: "b/data/tls/ca.crt")
             try cluster.ask("b", ["members", "secure", "--rotate"])
@@ -71,6 +73,19 @@ extension ClusterTests {
             for name in ["b", "c", "d"] { try cluster.start(name) }
             try cluster.waitFor(voters: ["b", "c", "d"], at: "c")
             for name in ["a", "b", "c", "d"] { #expect(!cluster.text(of: "\(name).log").contains("gwjoin_")) }
+        }
+
+        @Test func simultaneousJoinsOnLoopbackChooseDifferentAddresses() throws {
+            let cluster = try JoinedCluster()
+            let token = try JoinedCluster.token(in: found(cluster))
+            try cluster.start("a")
+            try cluster.waitUntilServing(Self.greeting)
+            let joins = try ["b", "c"].map {
+                try cluster.spawn(
+                    ["join", cluster.raft(1), token, "--directory", "\(cluster.directory)/\($0)"], log: "joins")
+            }
+            let results = joins.map { $0.wait() }
+            #expect(results.allSatisfy { $0 == .exited(status: 0) }, "\(cluster.text(of: "joins.log"))")
         }
 
         @Test func unusableTokensGetNothing() throws {

@@ -41,6 +41,8 @@ extension ClusterTests {
             #expect(outside.output.contains("/other is not granted"), "\(outside)")
             let ungranted = try cluster.runWithRetries(["config", "apply", write("main", cluster.gatewayFile())])
             #expect(ungranted.output.contains("without its grant"), "\(ungranted)")
+            let rolledBack = try cluster.runWithRetries(["config", "rollback", "--part", "main"])
+            #expect(rolledBack.output.contains("without its grant"), "\(rolledBack)")
 
             try run("config remove blog")
             try cluster.waitUntilAllWorkersRespond("/blog") { $0.body != "b2" }

@@ -33,6 +33,11 @@ struct OfflineDataDirectory: Sendable {
 
     static func hasRun(_ directory: String) -> Bool { access("\(directory)/starts", F_OK) == 0 }
 
+    /// Leaves a note for `init` and `join`, which cannot ask the cluster about an existing node.
+    static func markRemoved(_ directory: String) { try? replaceFile("\(directory)/removed", with: []) }
+
+    static func wasRemoved(_ directory: String) -> Bool { access("\(directory)/removed", F_OK) == 0 }
+
     func requireEmptyDirectory() throws(CommandError) {
         guard access(directory, F_OK) == 0 else { return }
         try CommandError.wrap { () throws(StorageError) in

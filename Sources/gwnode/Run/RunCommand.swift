@@ -69,6 +69,7 @@ enum RunCommand {
         node.stop()
         guard let failure else { return .success }
         guard failure == .removed else { throw StartupError(failure.description) }
+        OfflineDataDirectory.markRemoved(configuration.dataDirectory)
         Log.info(
             "stopped: this node was removed from cluster \(configuration.cluster); its data directory "
                 + "\(configuration.dataDirectory) can be deleted; its id can never be used again")

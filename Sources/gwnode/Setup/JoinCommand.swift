@@ -48,6 +48,42 @@ struct JoinCommand {
         let key = try OfflineDataDirectory.asOwner(of: installation.dataDirectory) { path in
             try NodeTrustFiles(dataDirectory: path).pendingKey(NodeTrustFiles.joinKeyNumber).publicKey
         }
+        let (settings, grant) = try admission(of: key, with: token)
+        let (text, node) = try installation.render(settings, id: grant.id)
+        try OfflineDataDirectory(node).prepareToJoin(grant)
+        try installation.finish(nodeFile: text)
+        for warning in settings.warnings { Terminal.writeNotice("warning: \(warning)") }
+        return node
+    }
+
+    /// Nodes that join on loopback at the same time choose the same address and name, so all but one choose again.
+    private func admission(of key: PublicKey, with token: JoinToken) throws(CommandError) -> (
+        GeneratedNodeFile, JoinGrant
+    ) {
+        var settings = try chooseSettings(for: key, with: token)
+        let choosesAddress = settings.raft.ip.isLoopback && options.machine.raft == nil && options.replaces == nil
+        let patience = min(deadline, Instant.now() + Self.attemptTimeout)
+        while true {
+            let machine = JoinRequest.Machine(
+                name: settings.name, raft: settings.raft, admin: settings.remoteAdmin, replaces: options.replaces)
+            var wasAddressFree = false
+            do throws(CommandError) {
+                let response = try settings.whileListening { () throws(CommandError) in
+                    wasAddressFree = true
+                    return try send(JoinRequest(key: key, machine: machine), token).0
+                }
+                guard case .admitted(let grant) = response else { throw Self.unexpectedResponse }
+                return (settings, grant)
+            } catch {
+                guard choosesAddress, Instant.now() < patience else { throw error }
+                if !wasAddressFree { _ = poll(nil, 0, Self.retryMilliseconds) }
+                settings = try chooseSettings(for: key, with: token)
+                if wasAddressFree, settings.raft == machine.raft, settings.name == machine.name { throw error }
+            }
+        }
+    }
+
+    private func chooseSettings(for key: PublicKey, with token: JoinToken) throws(CommandError) -> GeneratedNodeFile {
         guard case (.outline(let cluster), let source) = try send(JoinRequest(key: key, machine: nil), token) else {
             throw Self.unexpectedResponse
         }
@@ -59,17 +95,7 @@ struct JoinCommand {
             network: try .current(), hostName: GeneratedNodeFile.hostName)
         // A node file that would be invalid must not cost a use of the token.
         _ = try installation.render(settings, id: NodeID(1))
-        let machine = JoinRequest.Machine(
-            name: settings.name, raft: settings.raft, admin: settings.remoteAdmin, replaces: options.replaces)
-        let response = try settings.whileListening { () throws(CommandError) in
-            try send(JoinRequest(key: key, machine: machine), token).0
-        }
-        guard case .admitted(let grant) = response else { throw Self.unexpectedResponse }
-        let (text, node) = try installation.render(settings, id: grant.id)
-        try OfflineDataDirectory(node).prepareToJoin(grant)
-        try installation.finish(nodeFile: text)
-        for warning in settings.warnings { Terminal.writeNotice("warning: \(warning)") }
-        return node
+        return settings
     }
 
     private static let unexpectedResponse = CommandError(

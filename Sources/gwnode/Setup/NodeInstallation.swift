@@ -52,6 +52,12 @@ struct NodeInstallation {
                 "\(node.dataDirectory) has lost the data of \(node.node.name); delete \(nodeFile) and the contents of that "
                     + "directory, then join with --replace \(node.node.name)")
         }
+        guard !OfflineDataDirectory.wasRemoved(node.dataDirectory) else {
+            throw CommandError(
+                .failure,
+                "\(node.node.name) was removed from cluster \(node.cluster); delete \(nodeFile) and the contents of "
+                    + "\(node.dataDirectory), then run this command again")
+        }
         return node
     }
 

@@ -41,8 +41,14 @@ package struct ConfigurationProposal: Sendable {
             }
         }
         // Without its grant, a text that a limited token has written would be trusted like the main file.
-        guard let main = upload.files.first(where: { $0.name == PartName.main }), main.isNew else { return [] }
-        let previous = served?.main.loaded.value.partGrants.map(\.name) ?? []
+        guard upload.current.count > 1, let main = upload.files.first(where: { $0.name == PartName.main }) else {
+            return []
+        }
+        // This node may not serve the main file in force yet.
+        let inForce = upload.current[PartName.main].flatMap {
+            try? AssembledConfiguration(ConfigurationFile.stored([PartName.main: $0]), reusing: served)
+        }
+        let previous = (inForce ?? served)?.main.loaded.value.partGrants.map(\.name) ?? []
         let reviewed = upload.unchangedFiles.union(upload.names)
         return previous.filter { !granted.contains($0) && upload.current[$0] != nil && !reviewed.contains($0) }.map {
             "\(main.displayName): parts: without its grant, part \($0) could use everything; keep the grant, remove the "

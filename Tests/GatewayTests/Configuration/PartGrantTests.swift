@@ -26,6 +26,19 @@ import Testing
         try AssembledConfiguration(ConfigurationFile.stored(parts.merging(["main": main]) { $1 }), reusing: previous)
     }
 
+    @Test func partCannotDisplaceTheACMECertificatesOfOtherFiles() throws {
+        let main = """
+            { acme: {}, routes: [{ host: "www.gwnode.org", respond: {} }],
+              parts: [{ name: "shop", hosts: ["*.a.gwnode.org"] }] }
+            """
+        func exceededLimits(hosts: Int) throws -> [String] {
+            let routes = (0..<hosts).map { "{ host: 'h\($0).a.gwnode.org', respond: {} }" }.joined(separator: ",")
+            return try assemble(["shop": "{ routes: [\(routes)] }"], main: main).exceededLimits
+        }
+        #expect(try exceededLimits(hosts: GatewayLimits.managedNames - 1).isEmpty)
+        #expect(try exceededLimits(hosts: GatewayLimits.managedNames).first?.contains("ACME") == true)
+    }
+
     @Test(arguments: [
         (#"host: "example.com", respond: {}"#, "example.com/ is not granted"),
         (#"host: "example.org", respond: {}"#, "example.org/ is not granted"),

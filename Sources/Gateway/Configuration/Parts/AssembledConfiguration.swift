@@ -124,11 +124,14 @@ package struct AssembledConfiguration: Sendable {
     package var exceededLimits: [String] {
         if parts.isEmpty { return [] }
         let upstreams = ([PartName.main] + parts.keys).flatMap(upstreams(of:))
+        // Beyond the limit, the hosts of one part would cost those of other files their certificates.
+        let usesACME = main.loaded.value.listeners.contains { $0.tls?.acme != nil }
         let totals: [(what: String, count: Int, limit: Int)] = [
             ("routes", sum(\.routes.count), GatewayConfiguration.Limit.routesOfAllFiles),
             ("upstreams", upstreams.count, GatewayConfiguration.Limit.upstreams),
             ("DNS names", upstreams.reduce(0) { $0 + $1.names.count }, GatewayLimits.dnsNames),
             ("backends", upstreams.reduce(0) { $0 + $1.backends.count }, GatewayLimits.backends),
+            ("hosts with ACME certificates", usesACME ? merged.wantedNames().count : 0, GatewayLimits.managedNames),
         ]
         return totals.filter { $0.count > $0.limit }.map {
             "all files together have \($0.count) \($0.what); use at most \($0.limit)"

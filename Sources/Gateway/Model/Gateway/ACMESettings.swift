@@ -57,7 +57,10 @@ extension GatewayConfiguration {
     /// first listener's settings apply.
     ///
     /// The default ACME server is public, so it is never asked for names that are not public.
-    package func managedNames() -> [ACMEManagedName] {
+    package func managedNames() -> [ACMEManagedName] { Array(wantedNames().prefix(GatewayLimits.managedNames)) }
+
+    /// Returns the names that would get ACME certificates if their number had no limit.
+    package func wantedNames() -> [ACMEManagedName] {
         var seen: Set<String> = []
         var managed: [ACMEManagedName] = []
         for listener in listeners {
@@ -67,7 +70,7 @@ extension GatewayConfiguration {
                 managed.append(ACMEManagedName(name: name, directory: directory, settings: settings))
             }
         }
-        return Array(managed.prefix(GatewayLimits.managedNames))
+        return managed
     }
 
     /// Returns the host names for which a listener gets ACME certificates.

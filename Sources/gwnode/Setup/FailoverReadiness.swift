@@ -33,6 +33,7 @@ struct FailoverReadiness: CustomStringConvertible {
     }
 
     static func holdsWithoutQuorum(_ gatewayFile: AdminClientResponse) -> Bool {
-        (try? GatewayConfiguration.read(gatewayFile.body, file: "the gateway file"))?.withoutQuorum == .hold
+        (try? GatewayConfiguration.load(gatewayFile.body, file: "the gateway file", as: .stored))?.value.withoutQuorum
+            == .hold
     }
 }

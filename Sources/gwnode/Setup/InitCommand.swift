@@ -134,9 +134,10 @@ struct InitCommand {
             }
         }
 
+        /// A backup may have a file that only an earlier version accepted as new.
         private static func parse(_ text: String) throws(CommandError) -> GatewayConfiguration {
             do throws(ConfigurationProblems) {
-                return try GatewayConfiguration.read(Array(text.utf8), file: "the gateway file")
+                return try GatewayConfiguration.load(Array(text.utf8), file: "the gateway file", as: .stored).value
             } catch { throw CommandError(.failure, lines: error.problems.map(\.description)) }
         }
 

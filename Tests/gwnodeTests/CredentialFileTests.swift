@@ -37,12 +37,22 @@ import gwnode
     @Test(arguments: [
         "mobile,s3cret:key", "\u{feff}name;key\r\nmobile;s3cret:key\r\n",
         "\"Name\",\"API Key\"\n\"mobile\",\"s3cret:key\"",
-        "mobile\ts3cret:key\n", " mobile : s3cret:key ",
+        "mobile\ts3cret:key\n", " mobile : s3cret:key ", "client_id,client_secret\nmobile,s3cret:key",
+        "username,password\nmobile,s3cret:key", "Consumer;AccessToken\nmobile;s3cret:key",
     ])
     func readsKeysAsProgramsWriteThem(text: String) {
         let file = CredentialFile(Array(text.utf8), .keys, groups: ["apps"])
         #expect(
             file.problems == [] && file.consumers == [.init(name: "mobile", groups: ["apps"], keys: ["s3cret:key"])])
+    }
+
+    @Test(arguments: hashes) func refusesAPasswordHashAsKey(hash: String) {
+        let file = CredentialFile(Array("anna:\(hash)".utf8), .keys, groups: [])
+        #expect(file.consumers.isEmpty && file.problems.count == 1)
+    }
+
+    @Test(arguments: ["mobile,my-secret-key", "app,8f3a61c2-key"]) func keepsAFirstLineThatIsNoHeading(text: String) {
+        #expect(CredentialFile(Array(text.utf8), .keys, groups: []).consumers.count == 1)
     }
 
     @Test func refusesAThirdColumn() {

@@ -13,9 +13,8 @@ package struct CredentialFile {
     /// Each problem begins with its line number.
     package private(set) var problems: [String] = []
 
-    private static let headings: Set<String> = [
-        "key", "keys", "apikey", "api_key", "api-key", "api key", "secret", "token",
-    ]
+    private static let nameHeadings = ["name", "user", "consumer", "client", "id", "app", "email", "account", "login"]
+    private static let keyHeadings = ["key", "keys", "apikey", "secret", "token", "password", "credential", "value"]
 
     package init(_ bytes: [UInt8], _ kind: Kind, groups: [String]) {
         var text = WideTextEncoding.convertedToUTF8(bytes)[...]
@@ -30,7 +29,11 @@ package struct CredentialFile {
                 )
                 continue
             }
-            if kind == .keys, firstLines.isEmpty, Self.headings.contains(credential.lowercased()) { continue }
+            if kind == .keys, firstLines.isEmpty, Self.isHeading(name, credential) { continue }
+            if kind == .keys, credential.hasPrefix("{SHA}") || PasswordHash(importing: credential) != nil {
+                problems.append("\(number): this is a password hash; import an htpasswd file without --keys")
+                continue
+            }
             if let first = firstLines.updateValue(number, forKey: name), kind == .passwords {
                 problems.append("\(number): the same name is on line \(first); remove one of them")
                 continue
@@ -47,6 +50,14 @@ package struct CredentialFile {
                 problems.append("\(number): \(error.message); \(error.hint)")
             }
         }
+    }
+
+    /// A heading that is taken for a consumer would give it a key that anybody can guess, such as `client_secret`.
+    private static func isHeading(_ name: String, _ credential: String) -> Bool {
+        let key = credential.lowercased().filter { !" _-".contains($0) }
+        if keyHeadings.contains(key) { return true }
+        return key.allSatisfy(\.isLetter) && keyHeadings.contains { key.hasSuffix($0) }
+            && nameHeadings.contains { name.lowercased().hasSuffix($0) }
     }
 
     private static func columns(of line: Substring, _ kind: Kind) -> (name: String, credential: String)? {

@@ -20,6 +20,8 @@ package struct OIDCProviderMetadata: Sendable {
     package let endSessionEndpoint: HTTPURL?
     /// Whether the client's secret goes into the body of a token request, because the issuer lacks Basic authentication.
     package let takesSecretInBody: Bool
+    /// Whether the issuer promises the parameter `iss` in its authorization responses (RFC 9207).
+    package let namesItselfInResponses: Bool
 
     package static func location(of issuer: String) -> String {
         (issuer.hasSuffix("/") ? String(issuer.dropLast()) : issuer) + suffix
@@ -54,5 +56,7 @@ package struct OIDCProviderMetadata: Sendable {
         endSessionEndpoint = try url("end_session_endpoint")
         let methods = JWTClaims(document)?.strings("token_endpoint_auth_methods_supported") ?? []
         takesSecretInBody = methods.contains("client_secret_post") && !methods.contains("client_secret_basic")
+        namesItselfInResponses =
+            JWTClaims(document)?.strings("authorization_response_iss_parameter_supported") == ["true"]
     }
 }

@@ -35,6 +35,8 @@ import Testing
         #expect(backend.requests.last?["Cookie"] == nil)
         #expect(try client.get(fields: "Cookie: a=1; t=\(token)\r\n").status == 200)
         #expect(backend.requests.last?["Cookie"] == (forwards ? "a=1; t=\(token)" : "a=1"))
+        #expect(try client.get(fields: "Cookie: t=\"\(token)\"\r\n").status == 200)
+        #expect(backend.requests.last?["Cookie"] == (forwards ? "t=\"\(token)\"" : nil))
         let both = "Authorization: Bearer \(token)\r\nAuthorization: Bearer x.y.z\r\n"
         #expect(try client.get("/?q=x.y.z", fields: both).status == 200)
         #expect(backend.requests.last?.startLine == "GET / HTTP/1.1")

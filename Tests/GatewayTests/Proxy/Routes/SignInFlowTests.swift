@@ -104,7 +104,7 @@ import Testing
 
     @Test(arguments: [
         ("nonce", "\"other\""), ("iss", "\"http://other\""), ("aud", "\"other\""), ("azp", "\"other\""), ("exp", "1"),
-        ("sub", "\"not the one of userinfo\""),
+        ("sub", "\"not the one of userinfo\""), ("aud", #"["gateway","other"]"#),
     ])
     func refusesWrongIDToken(claim: String, value: String) throws {
         let gateway = try gateway()
@@ -121,6 +121,20 @@ import Testing
         let restarted = try finish(attempt, gateway, cookie: other.cookie)
         #expect(restarted["Location"] == "http://test/app/page?a=1&b=%20" && restarted["Set-Cookie"] == nil)
         #expect(!issuer.backend.requests.contains { $0.startLine.hasPrefix("POST") })
+    }
+
+    @Test func requiresTheIssuerParameterIfItIsPromised() throws {
+        issuer.promisesIssuerParameter.withLock { $0 = true }
+        let gateway = try gateway()
+        let attempt = try start(gateway)
+        #expect(try finish(attempt, gateway).status == 400)
+        #expect(try finish(attempt, gateway, query: "&iss=\(issuer.url)").status == 302)
+    }
+
+    @Test func acceptsOtherAudiencesIfTheTokenWasIssuedToTheGateway() throws {
+        let gateway = try gateway()
+        let session = try signIn(gateway, claims: ["aud": #"["other","gateway"]"#, "azp": #""gateway""#])
+        #expect(try status(gateway, session) == 200)
     }
 
     @Test func returnsOnlyToTheSameHost() throws {

@@ -15,6 +15,7 @@ final class TestOIDCIssuer: Sendable {
     private let server = Lock<TestBackend?>(nil)
     private let scheme: String
     let userInfoGroups = Lock(["from-userinfo"])
+    let promisesIssuerParameter = Lock(false)
 
     init(tls: TLSServerContext? = nil) throws {
         signingKey = Lock(SigningKey(key: try .generate()))
@@ -51,7 +52,9 @@ final class TestOIDCIssuer: Sendable {
                 "jwks_uri": "moved", "authorization_endpoint": "authorize", "token_endpoint": "token",
                 "userinfo_endpoint": "userinfo", "end_session_endpoint": "end",
             ]
-            body = #"{"issuer":"\#(url)",\#(names.map { #""\#($0)":"\#(url)/\#($1)""# }.joined(separator: ","))}"#
+            let endpoints = names.map { #""\#($0)":"\#(url)/\#($1)""# }.joined(separator: ",")
+            let promises = promisesIssuerParameter.withLock { $0 }
+            body = #"{"issuer":"\#(url)","authorization_response_iss_parameter_supported":\#(promises),\#(endpoints)}"#
         case "/moved": return "HTTP/1.1 301 Moved\r\nLocation: keys\r\nContent-Length: 0\r\n\r\n"
         case "/keys":
             let point = signingKey.withLock { $0.key.publicPoint }

@@ -27,6 +27,12 @@ struct PairList: Sequence, IteratorProtocol {
 }
 
 extension UnsafeRawBufferPointer {
+    /// A cookie's value may be enclosed in double quotes (RFC 6265 section 4.1.1).
+    var withoutQuotes: UnsafeRawBufferPointer {
+        guard count >= 2, first == UInt8(ascii: "\""), last == first else { return self }
+        return UnsafeRawBufferPointer(rebasing: self[1..<count - 1])
+    }
+
     /// Returns the bytes after `prefix`, or nil if the buffer does not start with it.
     @inline(__always)
     func removing(prefix: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
@@ -117,6 +123,8 @@ struct EmbeddedCredentials {
     private static func removes(_ pair: UnsafeRawBufferPointer, _ prefixes: Prefixes, _ kept: UnsafeRawBufferPointer)
         -> Bool
     {
-        prefixes.contains { pair.removing(prefix: $0).map { kept.isEmpty || !$0.equalsExactly(kept) } ?? false }
+        prefixes.contains {
+            pair.removing(prefix: $0).map { kept.isEmpty || !$0.withoutQuotes.equalsExactly(kept) } ?? false
+        }
     }
 }

@@ -19,7 +19,7 @@ struct JWTAuthenticator: ~Copyable {
         let providers = context.access.pointee.tokens.providers
         if providers.isEmpty { return .notApplicable }
         let (head, bytes) = (context.parsed.head, context.parsed.bytes)
-        // A JWT always contains a period, and a consumer's API key never does.
+        // A JWT always contains a period. An imported API key that has one is declined here and checked next.
         if let bearer = RouteTokenRules.bearerToken(in: head, bytes, fields), bearer.text.contains(.period) {
             let result = check(bearer.text, with: providers.indices, context, &state)
             if case .consumer = result, state.forwardedToken.isEmpty { fields.drop(bearer.field) }

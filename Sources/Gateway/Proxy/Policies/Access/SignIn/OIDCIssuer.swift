@@ -118,6 +118,9 @@ struct OIDCCodeExchange {
         guard claims["azp"].map({ $0.string?.equalsExactly(settings.clientID) == true }) ?? true else {
             throw SignInError(.invalidIDToken, "the ID token was issued to another client (`azp`)")
         }
+        guard claims["azp"] != nil || claims.strings("aud").allSatisfy({ $0.equalsExactly(settings.clientID) }) else {
+            throw SignInError(.invalidIDToken, "the ID token is also for other clients (`aud`), and has no `azp`")
+        }
     }
 
     /// Adds the claims of the UserInfo endpoint if the ID token lacks one that the settings name, because many issuers

@@ -71,6 +71,9 @@ struct OIDCProvider: Sendable {
         }
         return .contactIssuer {
             guard let issuer = discovery.issuer ?? discovery.discover() else { return .unavailable }
+            if issuer.metadata.namesItselfInResponses, request.parameter("iss") == nil {
+                return refuse(SignInError(.invalidState, "the response lacks the `iss` that the issuer promises"))
+            }
             do throws(SignInError) {
                 let identity = try OIDCCodeExchange(provider: name, settings: settings, issuer: issuer).identity(
                     for: code, of: attempt, redirectURI: redirectURI(for: request)

@@ -25,7 +25,7 @@ struct RouteTokenRules {
             {
                 return token
             }
-            return cookie.isEmpty ? nil : head.cookie(after: cookie, in: source, fields)
+            return cookie.isEmpty ? nil : head.cookie(after: cookie, in: source, fields)?.withoutQuotes
         }
     }
 

@@ -113,8 +113,8 @@ import Testing
         ] {
             #expect(response.contains(part), "\(part)")
         }
-        let wrongMethod = try exchange(head("DELETE /v1/config"))
-        #expect(wrongMethod.contains("\r\nAllow: GET, HEAD, PUT\r\n") && wrongMethod.contains("/v1/config"))
+        let wrongMethod = try exchange(head("POST /v1/config"))
+        #expect(wrongMethod.contains("\r\nAllow: GET, HEAD, PUT, DELETE\r\n") && wrongMethod.contains("/v1/config"))
         #expect(try exchange(head("GET /v1/status?stale=perhaps")).hasPrefix("HTTP/1.1 400 "))
     }
 

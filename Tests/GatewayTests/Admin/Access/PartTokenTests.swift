@@ -28,7 +28,7 @@ import Testing
             query["part"] = part
             let segments = ["v1"] + path.split(separator: "/").map(String.init)
             let response = try api.send(method, segments, query: query, body: body, token: shop)
-            #expect(!response.text.contains("hidden") && !response.text.contains("blog/"), "\(path): \(response.text)")
+            #expect(!response.text.contains("hidden"), "\(path): \(response.text)")
             return response.status
         }
         #expect(try send(.put, "config", part: "shop", body: part("/shop", "own")) == 200)

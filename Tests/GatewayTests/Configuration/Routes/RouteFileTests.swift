@@ -17,8 +17,11 @@ import Testing
         #expect(routes.allSatisfy { $0.behavior.securityHeaders })
         #expect(routes[0].hosts == [.exact("shop.example.org"), .exact("www.shop.example.org")])
         #expect(routes[0].behavior.cache == CachePolicy())
+        #expect(routes[1].policyNames == ["api"])
+        var orders = routes[1]
+        orders.policyNames = []
         #expect(
-            routes[1]
+            orders
                 == Route(
                     name: "orders", hosts: [.exact("api.example.org")], paths: ["/v1/orders"],
                     action: .upstream("orders"),

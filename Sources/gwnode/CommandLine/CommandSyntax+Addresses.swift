@@ -1,7 +1,7 @@
 extension CommandName {
     static let addressHoldSyntax = CommandSyntax(
         options: accessOptions,
-        summary: "Serves the virtual addresses from one node without a quorum.",
+        summary: "Lets one node serve without a quorum.",
         details: """
             The node takes each address if it reaches its router and no other machine answers for it. It serves the \
             configuration that it has, and refuses changes. Needs the provider netlink.
@@ -13,7 +13,7 @@ extension CommandName {
 
     static let addressReleaseSyntax = CommandSyntax(
         options: accessOptions,
-        summary: "Makes a node without a quorum release the virtual addresses.",
+        summary: "Ends serving without a quorum.",
         details: """
             This undoes `gwnode address hold`, and also overrides withoutQuorum: "hold". It lasts until a majority \
             returns or the node restarts.

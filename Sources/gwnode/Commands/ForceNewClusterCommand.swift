@@ -6,7 +6,8 @@ import State
 /// Implements `gwnode force-new-cluster`, which makes a stopped node or a lone holder the only member of its cluster
 /// after quorum is lost.
 enum ForceNewClusterCommand {
-    static func run(configPath: String, isConfirmed: Bool, client: ClusterAdminClient?) throws(CommandError) -> ExitCode {
+    static func run(configPath: String, isConfirmed: Bool, client: ClusterAdminClient?) throws(CommandError) -> ExitCode
+    {
         let stopped = try OfflineDataDirectory(configPath: configPath)
         let node = stopped.configuration.node
         guard OfflineDataDirectory.hasNodeData(stopped.directory) else {

@@ -90,7 +90,10 @@ def running_site(binary: str, folder: Path) -> Iterator[Site]:
 def sign_in_with_two_tabs(site: Site, log_in: Callable[[Browser], None], name: str) -> None:
     browser, targets = site.browser, ["/private/a?x=1&y=%20", "/private/b"]
     first = browser.call("GET", "/window")
-    browser.run("for (const target of arguments[0]) window.open(target, target)", targets)
+    browser.run("window.tabs = arguments[0].map(target => window.open(target, target))", targets)
+    # ChromeDriver can hang if it attaches to a tab that is loading. A tab that shows the issuer's form cannot be read.
+    has_loaded = "try { return tab.location.host && tab.document.readyState == 'complete' } catch { return true }"
+    browser.wait(lambda: browser.run(f"return tabs.every(tab => {{ {has_loaded} }})"), "the tabs do not load")
     tabs = browser.wait(lambda: len(found := browser.call("GET", "/window/handles")) == 3 and found, "no tabs")
     pages = set()
     for tab in set(tabs) - {first}:

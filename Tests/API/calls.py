@@ -1,5 +1,7 @@
 """Makes every call of the OpenAPI document and holds the answers against it, with a validator that is not ours."""
 import json
+import subprocess
+import time
 import urllib.error
 import urllib.request
 
@@ -111,6 +113,7 @@ CALLS = [
     ("putConsumerPassword", "/v1/consumers/mobile/password", {"password": "short"}, {}, 400),
     ("putConsumerPassword", "/v1/consumers/nobody/password", {"password": "correct horse"}, {}, 404),
     ("importConsumers", "/v1/consumers", {"consumers": [{"name": "mobile", "keys": ["key-of-mobile"]}]}, {}, 200),
+    ("importConsumers", "/v1/consumers", {"consumers": [{"name": "two words"}]}, {}, 400),
     ("importConsumers", "/v1/consumers", {"consumers": [{"name": "mobile", "passwordHash": "plain"}]}, {}, 400),
     ("listConsumers", "/v1/consumers", None, {}, 200),
     ("removeConsumerPassword", "/v1/consumers/mobile/password", None, {}, 200),
@@ -147,6 +150,31 @@ CALLS = [
 ]
 
 
+# These need TLS between the nodes, over which they share the encryption key.
+CALLS_WITH_TLS = [
+    ("createJoinToken", "/v1/join-tokens", {"uses": 1, "ttlSeconds": 600}, {}, 200),
+    ("listJoinTokens", "/v1/join-tokens", None, {}, 200),
+    ("revokeJoinToken", "/v1/join-tokens/THE_KEY", None, {}, 200),
+    ("putSecret", "/v1/secrets/chat", {"value": "sesame"}, {}, 200),
+    ("putSecret", "/v1/secrets/chat", {"value": ""}, {}, 400),
+    ("listSecrets", "/v1/secrets", None, {}, 200),
+    ("putCertificate", "/v1/certificates/shop", "A CERTIFICATE", {}, 200),
+    ("listCertificates", "/v1/certificates", None, {}, 200),
+    ("getEncryptionKey", "/v1/encryption-key", None, {}, 200),
+    ("exportSnapshot", "/v1/snapshot", {"passphrase": "a long passphrase"}, {}, 200),
+    ("removeSecret", "/v1/secrets/chat", None, {}, 200),
+    ("removeSecret", "/v1/secrets/chat", None, {}, 404),
+    ("removeCertificate", "/v1/certificates/shop", None, {}, 200),
+    ("rotateEncryptionKey", "/v1/encryption-key/rotate", b"", {}, 202),
+]
+
+
+def certificate_with_key():
+    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=shop.test"
+    options = ["-addext", "subjectAltName=DNS:shop.test"]
+    return subprocess.run(command.split() + options, check=True, capture_output=True, text=True).stdout
+
+
 def strict(schema):
     """The schema that knows no members but those it names: an answer with others was not described."""
     if isinstance(schema, dict):
@@ -180,11 +208,13 @@ class Caller:
         self.count = 0
         self.key = ""
 
-    def call(self, name, path, body, fields, expected):
+    def call(self, name, path, body, fields, expected, retries=0):
         # Each call goes to another node: any can be asked.
         url = self.admins[self.count % len(self.admins)] + path.replace("THE_KEY", self.key)
         self.count += 1
         method, operation = self.operations[name]
+        if body == "A CERTIFICATE":
+            body = {"pem": certificate_with_key()}
         is_json = isinstance(body, dict) and "application/json" in operation["requestBody"]["content"]
         if isinstance(body, dict):
             body = json.dumps(body).encode()
@@ -193,8 +223,11 @@ class Caller:
         elif body == "ANOTHER CONFIGURATION":
             body = self.configuration + b"// another"
         status, headers, answer = send(url, method, body, self.token | fields)
+        while status == 503 and (retries := retries - 1) >= 0:
+            time.sleep(0.1)
+            status, headers, answer = send(url, method, body, self.token | fields)
         assert status == expected, f"{method} {path}: {status} instead of {expected}: {answer.decode()}"
-        if name == "makeConsumerKey" and status == 200:
+        if name in ("makeConsumerKey", "createJoinToken") and status == 200:
             self.key = json.loads(answer)["id"]
         if is_json and status in (200, 202, 400):
             self.check_request_schema(operation, json.loads(body), status, f"{method} {path}")
@@ -213,6 +246,21 @@ class Caller:
         assert validator.is_valid(body) == (status != 400), f"{call}: the schema disagrees with {status} for {body}"
 
 
+def secure(nodes, caller):
+    """Switches the nodes to TLS, and waits until each of them has finished."""
+    caller.call("rotateAuthority", "/v1/ca/rotate", b"", {}, 202)
+    deadline = time.monotonic() + 120
+    for admin in nodes.admins:
+        while True:
+            authority = json.loads(send(f"{admin}/v1/ca", "GET", None, caller.token)[2])
+            if authority.get("certificate") and not authority.get("rotation"):
+                break
+            assert time.monotonic() < deadline, f"the nodes do not switch to TLS: {authority}"
+            time.sleep(0.05)
+    nodes.wait()
+    caller.call("getAuthority", "/v1/ca", None, {}, 200, retries=600)
+
+
 def check(nodes):
     caller = Caller(nodes.admins, nodes.authorization)
     *others, transfer = CALLS
@@ -223,8 +271,15 @@ def check(nodes):
     caller.call(*transfer)
     # It is answered before anything has moved.
     nodes.wait(former_leader=leader)
+    secure(nodes, caller)
+    # A node responds with 503 while it reconnects or waits for the key.
+    for call in CALLS_WITH_TLS:
+        caller.call(*call, retries=600)
     # These succeed only without a quorum, which Tests/NetworkTests/WithoutQuorumTests.swift covers.
     need_lost_quorum = {"holdAddresses", "releaseAddresses"}
-    forgotten = set(caller.operations) - need_lost_quorum - {name for name, *_, status in CALLS if status < 300}
+    # This needs an identity provider, which Tests/Browser/sign_in.py has.
+    need_provider = {"signOut"}
+    shown = {name for name, *_, status in CALLS + CALLS_WITH_TLS if status < 300} | {"rotateAuthority", "getAuthority"}
+    forgotten = set(caller.operations) - need_lost_quorum - need_provider - shown
     assert not forgotten, f"no call shows how {sorted(forgotten)} succeeds"
     print(f"api: {caller.count} calls of {len(caller.operations)} operations are answered as described")

@@ -10,6 +10,7 @@ import metrics
 
 # What would take the cluster apart under the test, and what never ends: these are called with care in calls.py.
 EXCLUDED = ["addMember", "removeMember", "promoteMember", "transferLeadership", "upgradeNode", "watch"]
+EXCLUDED += ["rotateAuthority", "rotateEncryptionKey"]
 
 
 def fuzz(admin, authorization, examples):

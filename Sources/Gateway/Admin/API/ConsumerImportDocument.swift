@@ -29,7 +29,10 @@ package struct ConsumerImportDocument: Codable, Equatable, Sendable, JSONSchemaA
                 "name": ["pattern": namePattern],
                 "groups": ["description": "Groups to add.", "maxItems": .integer(APIConsumers.Limit.groups)],
                 "keys": ["description": "API keys to add.", "maxItems": .integer(APIConsumers.Limit.keys)],
-                "passwordHash": ["description": "A hash from an htpasswd file: bcrypt, apr1, MD5-crypt or SHA-crypt."],
+                "passwordHash": [
+                    "description": "A hash from an htpasswd file: bcrypt, apr1, MD5-crypt or SHA-crypt.",
+                    "pattern": #"^\$(2[aby]|apr1|1|5|6)\$"#,
+                ],
             ]
         }
 

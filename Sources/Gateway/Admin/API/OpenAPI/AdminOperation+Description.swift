@@ -296,7 +296,9 @@ extension OpenAPIOperation {
                 "format", "With json, the text is converted to JSON.", ["type": "string", "enum": ["json5", "json"]]),
             .stale,
         ],
-        response: .text("application/json5", hasEntityTag: true), errorStatuses: readErrorStatuses + [404])
+        response: Response(
+            contentType: "application/json5", schema: ["type": "string"], hasEntityTag: true, mayBeJSON: true),
+        errorStatuses: readErrorStatuses + [404])
 
     fileprivate static let explanation = Self(
         tag: .routes,

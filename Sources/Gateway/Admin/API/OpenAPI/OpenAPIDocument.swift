@@ -62,9 +62,11 @@ package enum OpenAPIDocument {
 
     private static func responses(_ description: OpenAPIOperation) -> JSONValue {
         let response = description.response
+        var content: [String: JSONValue] = [response.contentType: ["schema": response.schema]]
+        if response.mayBeJSON { content["application/json"] = ["schema": ["type": "object"]] }
         var success: JSONValue = [
             "description": .string(AdminResponse.reasonPhrase(response.status)),
-            "content": .object([response.contentType: ["schema": response.schema]]),
+            "content": .object(content),
         ]
         if response.hasEntityTag {
             let tag: JSONValue = ["description": "The revision, in quotes.", "schema": ["type": "string"]]

@@ -31,6 +31,8 @@ struct OpenAPIOperation {
         var contentType = "application/json"
         var schema: JSONValue
         var hasEntityTag = false
+        /// Whether a parameter can ask for the text as a JSON object instead.
+        var mayBeJSON = false
 
         /// Describes a JSON response whose schema is derived from `type`.
         static func document(_ type: any Decodable.Type, status: UInt16 = 200, hasEntityTag: Bool = false) -> Response {

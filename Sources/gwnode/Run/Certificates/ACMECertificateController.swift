@@ -54,9 +54,11 @@ final class ACMECertificateController {
     }
 
     func adopt(_ configuration: GatewayConfiguration) {
+        // Comparing many routes is slow, and without ACME no name depends on them.
+        let usesACME = configuration.listeners.contains { $0.tls?.acme != nil }
         let isSame =
-            self.configuration?.routes == configuration.routes
-            && self.configuration?.listeners == configuration.listeners
+            self.configuration?.listeners == configuration.listeners
+            && (!usesACME || self.configuration?.routes == configuration.routes)
         self.configuration = configuration
         if !isSame { managedNames = configuration.managedNames() }
     }

@@ -36,7 +36,10 @@ LEFT_OUT = {
     r"--ca ": "it needs nodes with adminTls; ClusterTests run it",
     r"^curl .*/v1/stream": "it never ends; Tests/API reads the stream",
     r"gwnode-[\d.]+-linux": "it needs the archive; Tests/Packaging unpacks it",
-    r"^(apt|install|systemctl|make) ": "it changes the machine; Tests/Packaging does so",
+    r"^(apt|install|systemctl|make|groupadd|scp) ": "it changes the machine; Tests/Packaging does so",
+    r"^gwnode (init|join)\b|--config [ab]/": "it needs new machines; ClusterTests and Tests/Packaging run it",
+    r"--passphrase-file|^gwnode (secrets|certificates) (set|add|remove)": "it needs a secret; ClusterTests run it",
+    r"^gwnode encryption-key (import|rotate)": "it needs an encryption key; ClusterTests run it",
     r"^(?!.*\b(gwnode|curl)\b)": "it is no command of gwnode",
 }
 # These commands run until they are stopped, and listen on the port given.
@@ -89,6 +92,7 @@ def run_section(binary: Path, blocks: list[pages.Block]) -> None:
         lab.start(1, 2, 3)
         lab.wait_for_status(0)
         run_command(lab, "(cat gateway.json5; echo '// changed') | gwnode config apply -")
+        run_command(lab, "echo 'anna:$apr1$salt$0123456789012345678901' > .htpasswd; echo app,8f3a61c2d7 > keys.csv")
         if lost := LOST.get(blocks[0].heading):
             run_command(lab, "gwnode snapshot save gwnode.snapshot")
             lab.stop(*lost)

@@ -8,6 +8,8 @@ import State
 /// Whether a cluster survives the failure of a machine, as `init` and `join` report it.
 struct FailoverReadiness: CustomStringConvertible {
     let description: String
+    /// Whether enough members are running, so that the answer changes once the leader promotes one.
+    let awaitsPromotion: Bool
 
     /// Returns nil while the node is catching up, or a promotion that changes the answer is about to happen.
     init?(_ status: StatusDocument, of node: NodeID, holdsWithoutQuorum: Bool) {
@@ -19,6 +21,7 @@ struct FailoverReadiness: CustomStringConvertible {
         let (needed, running) = (holdsWithoutQuorum ? 2 : 3, members.count(where: \.alive))
         if own.member == .learner, running >= needed, voters.count < NodeConfiguration.maximumPeers { return nil }
         let tolerated = voters.count(where: \.alive) - (voters.count / 2 + 1)
+        awaitsPromotion = running >= needed && voters.count < needed
         let down = members.filter { !$0.alive }.map(\.name).joined(separator: ", ")
         description =
             if tolerated > 0 {

@@ -119,9 +119,12 @@ struct NodeInstallation {
         }
         let (client, deadline) = (try client(), Instant.now() + timeout)
         let holds = { (try? client.send(.get("/v1/config"))).map(FailoverReadiness.holdsWithoutQuorum) == true }
+        // A learner that was added as such is never promoted, so that wait is short.
+        let promotionDeadline = Instant.now() + min(.seconds(10), timeout / 2)
         while true {
             if let status = try? client.status(),
-                let readiness = FailoverReadiness(status, of: node.node.id, holdsWithoutQuorum: holds())
+                let readiness = FailoverReadiness(status, of: node.node.id, holdsWithoutQuorum: holds()),
+                !readiness.awaitsPromotion || Instant.now() >= promotionDeadline
             {
                 return Terminal.write("\(node.node.name) is running. \(readiness)\n")
             }

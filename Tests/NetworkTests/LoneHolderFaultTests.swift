@@ -8,6 +8,8 @@ import Waiting
 /// A long run of random faults with `withoutQuorum: "hold"`. It depends on timing, so it runs only on request:
 ///
 ///     GWNODE_LONE_FAULTS=300 swift test -c release --filter NetworkTests.LoneHolderFaultTests
+///
+/// `GWNODE_SEED` selects other faults.
 @Suite(.serialized, .enabled(if: faultCount > 0, "GWNODE_LONE_FAULTS is not set"))
 struct LoneHolderFaultTests {
     private enum Fault: CaseIterable {
@@ -23,7 +25,7 @@ struct LoneHolderFaultTests {
     func oneHolderIsLeftAndTheRouterPointsAtIt(nodes: Int) throws {
         let cluster = try NetworkCluster(nodes: nodes, timing: .lan, withoutQuorum: .hold)
         try cluster.network.addDefaultRoutes()
-        var random = RandomSource(seed: UInt64(nodes))
+        var random = RandomSource(seed: seed << 8 | UInt64(nodes))
         var remaining = faultCount / 2
         while remaining > 0 {
             for node in cluster.network.nodes { try cluster.waitUntilHealthy(node) }
@@ -86,3 +88,5 @@ struct LoneHolderFaultTests {
 }
 
 private let faultCount = getenv("GWNODE_LONE_FAULTS").flatMap { Int(String(cString: $0)) } ?? 0
+
+private let seed = getenv("GWNODE_SEED").flatMap { UInt64(String(cString: $0)) } ?? 0

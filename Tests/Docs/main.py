@@ -36,7 +36,7 @@ LEFT_OUT = {
     r"--ca ": "it needs nodes with adminTls; ClusterTests run it",
     r"^curl .*/v1/stream": "it never ends; Tests/API reads the stream",
     r"gwnode-[\d.]+-linux": "it needs the archive; Tests/Packaging unpacks it",
-    r"^(apt|install|systemctl|make|groupadd|scp) ": "it changes the machine; Tests/Packaging does so",
+    r"^(apt|install|systemctl|make|groupadd|scp|rm) ": "it changes the machine; Tests/Packaging does so",
     r"^gwnode (init|join)\b|--config [ab]/": "it needs new machines; ClusterTests and Tests/Packaging run it",
     r"--passphrase-file|^gwnode (secrets|certificates) (set|add|remove)": "it needs a secret; ClusterTests run it",
     r"^gwnode encryption-key (import|rotate)": "it needs an encryption key; ClusterTests run it",

@@ -29,6 +29,8 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
 
     private static let lifetimeRenewalInterval = Nanoseconds.seconds(1)
     private static let reattachInterval = Nanoseconds.seconds(1)
+    private static let maxLocalRouteWait = Nanoseconds.milliseconds(500)
+    private static let localRoutePollMicroseconds: UInt32 = 50
     /// The time allowed for the last admitted client to get its response from a fast backend, before the lease expires
     /// and the kernel drops its packets.
     private static let lastExchangeAllowance = Nanoseconds.milliseconds(2)
@@ -160,6 +162,18 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
             try attachment.addresses.add(address)
             claimed.insert(address)
             attachment.conflictMonitor.setHeld(claimed)
+        }
+        if !address.isIPv4 { waitForLocalRoute(to: address, leaseEnd: end) }
+    }
+
+    /// Waits until the kernel delivers packets for a new IPv6 address, which takes a work item that can run milliseconds
+    /// after the address was added. A SYN or neighbour advertisement lost in that time is repeated only after a second.
+    /// Half of the lease is left for its renewal.
+    private func waitForLocalRoute(to address: IPAddress, leaseEnd: Instant) {
+        let now = Instant.now()
+        let deadline = now + min(Nanoseconds((leaseEnd - now).count / 2), Self.maxLocalRouteWait)
+        while (try? netlink.isLocal(address, interface: attachment.interface)) == false, Instant.now() < deadline {
+            usleep(Self.localRoutePollMicroseconds)
         }
     }
 

@@ -37,6 +37,18 @@ package enum NetlinkRequest {
         return message.finished()
     }
 
+    /// Encodes RTM_GETROUTE for an IPv6 packet that arrives on `interface`. The kernel responds with RTM_NEWROUTE, or
+    /// with an error if it has no route.
+    package static func getRoute(to address: IPAddress, from interface: UInt32, sequence: UInt32) -> [UInt8] {
+        var message = NetlinkMessageBuilder(type: Int32(RTM_GETROUTE), flags: NLM_F_REQUEST, sequence)
+        var body = rtmsg()
+        (body.rtm_family, body.rtm_dst_len) = (UInt8(AF_INET6), 128)
+        message.append(body)
+        message.appendAttribute(UInt16(RTA_DST.rawValue), address.networkBytes)
+        message.appendAttribute(UInt16(RTA_IIF.rawValue), withUnsafeBytes(of: interface) { Array($0) })
+        return message.finished()
+    }
+
     /// Encodes RTM_GETLINK for one interface. The kernel responds with RTM_NEWLINK.
     package static func getLink(interface: UInt32, sequence: UInt32) -> [UInt8] {
         var message = NetlinkMessageBuilder(type: Int32(RTM_GETLINK), flags: NLM_F_REQUEST, sequence)
@@ -68,8 +80,8 @@ package enum NetlinkEvent: Equatable, Sendable {
     case address(InterfaceAddress)
     case addressRemoved(IPAddress, interface: UInt32)
     case link(interface: UInt32, isUp: Bool)
-    /// A route, with its gateways if it is a default route.
-    case route([DefaultGateway])
+    /// A route, with its gateways if it is a default route. A local route delivers packets to this machine.
+    case route([DefaultGateway], isLocal: Bool)
     case other
 
     /// Parses all messages in one datagram, and stops at the first one whose length is invalid.
@@ -98,7 +110,7 @@ package enum NetlinkEvent: Equatable, Sendable {
         case Int32(RTM_DELADDR):
             return parseAddress(body).map { .addressRemoved($0.address, interface: $0.interface) } ?? .other
         case Int32(RTM_NEWROUTE):
-            return .route(DefaultGateway.parse(body))
+            return .route(DefaultGateway.parse(body), isLocal: body.read(rtmsg.self)?.rtm_type == UInt8(RTN_LOCAL))
         case Int32(RTM_NEWLINK):
             guard let message = body.read(ifinfomsg.self) else { return .other }
             let lowerUp: UInt32 = 1 << 16

@@ -87,9 +87,23 @@ package struct NetlinkSocket: ~Copyable {
         while true {
             for event in try receive("list routes") {
                 switch event {
-                case .route(let gateways): found += gateways
+                case .route(let gateways, _): found += gateways
                 case .dumpDone(sequence): return found
                 case .acknowledgement(sequence, let code): throw SystemError("list routes", code: code)
+                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .other: break
+                }
+            }
+        }
+    }
+
+    /// Returns whether the kernel delivers packets for an IPv6 address on `interface` to this machine.
+    package mutating func isLocal(_ address: IPAddress, interface: UInt32) throws(SystemError) -> Bool {
+        try send(NetlinkRequest.getRoute(to: address, from: interface, sequence: nextSequence()), "query a route")
+        while true {
+            for event in try receive("query a route") {
+                switch event {
+                case .route(_, let isLocal): return isLocal
+                case .acknowledgement(sequence, _): return false
                 case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .other: break
                 }
             }

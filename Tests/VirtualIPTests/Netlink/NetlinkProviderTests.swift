@@ -41,6 +41,20 @@ struct NetlinkAsRoot {
         #expect(try !VethPair.addresses().contains("fd00:9::7"))
     }
 
+    /// The kernel adds the route by itself a little later, so a single attempt would often pass without the wait.
+    @Test func ipv6ReceivesPacketsOnceClaimed() throws {
+        let veth = try VethPair()
+        var netlink = try NetlinkSocket()
+        let interface = if_nametoindex("near0")
+        for _ in 0..<30 {
+            try veth.provider.claim(ipv6, until: later)
+            let isLocal = try netlink.isLocal(ipv6, interface: interface)
+            try veth.provider.release(ipv6)
+            let remainsLocal = try netlink.isLocal(ipv6, interface: interface)
+            #expect(isLocal && !remainsLocal)
+        }
+    }
+
     @Test func announcementsReachTheOtherEnd() throws {
         let veth = try VethPair()
         try veth.listen(ETH_P_ARP)

@@ -109,7 +109,7 @@ package enum AdminExchange {
         case .invalidResponse(let parseError): "not a gwnode admin API: \(parseError.reason)"
         case .tlsFailed(.selfSigned): "its certificate is self-signed"
         case .responseTooLarge: "not a gwnode admin API: invalid response length"
-        case .tlsSetupFailed, .system, .tlsFailed, .closedEarly: "\(failure)"
+        case .tlsSetupFailed, .system, .tlsFailed, .closedEarly, .proxy: "\(failure)"
         }
     }
 }

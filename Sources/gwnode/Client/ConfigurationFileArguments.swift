@@ -1,5 +1,6 @@
 import Admin
 import Configuration
+import HTTP
 import Model
 import Posix
 

@@ -1,6 +1,7 @@
 import Admin
 import Configuration
 import FoundationEssentials
+import HTTP
 import Model
 import Posix
 import State

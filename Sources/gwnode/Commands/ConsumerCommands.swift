@@ -1,4 +1,5 @@
 import Admin
+import HTTP
 import Posix
 
 enum ConsumerCommands {

@@ -1,5 +1,6 @@
 import Admin
 import FoundationEssentials
+import HTTP
 import Posix
 import State
 

@@ -1,4 +1,5 @@
 import Admin
+import HTTP
 import Testing
 
 @Suite struct PercentEncodingTests {

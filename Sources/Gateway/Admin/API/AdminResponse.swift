@@ -1,4 +1,5 @@
 import FoundationEssentials
+import HTTP
 
 package struct AdminResponse: Sendable {
     package var status: UInt16

@@ -121,7 +121,7 @@ extension HealthProbeResult {
             case .tlsFailed(let fault): .tlsFailed(fault)
             case .timedOut(let limit): .timedOut(after: limit)
             case .closedEarly: .closedWithoutResponse
-            case .unknownHost, .invalidResponse, .responseTooLarge: .notHTTP
+            case .unknownHost, .invalidResponse, .responseTooLarge, .proxy: .notHTTP
             }
     }
 }

@@ -20,17 +20,19 @@ public struct HTTPClient: Sendable {
 
     private let caFile: String?
     private let limits: Limits
+    private let proxy: OutboundProxy?
     private let lookUp: HostResolver.LookUp
 
     /// Creates a client.
     ///
     /// - Parameter caFile: A file with the CA certificates that verify servers, or nil to use the system's trust store.
     public init(
-        caFile: String? = nil, limits: Limits = Limits(),
+        caFile: String? = nil, limits: Limits = Limits(), proxy: OutboundProxy? = .environment,
         lookUp: @escaping HostResolver.LookUp = HostResolver.system
     ) {
         self.caFile = caFile
         self.limits = limits
+        self.proxy = proxy
         self.lookUp = lookUp
     }
 
@@ -51,35 +53,49 @@ public struct HTTPClient: Sendable {
 
     /// Sends the request and blocks until the response is complete. Redirects are returned, not followed.
     public func send(_ request: HTTPClientRequest) throws(HTTPClientError) -> HTTPClientResponse {
-        let host = request.url.hostPort.host
-        let (addresses, problem) = IPAddress(host).map { ([$0], "") } ?? lookUp(host)
-        guard !addresses.isEmpty else { throw .unknownHost(host, reason: problem.isEmpty ? "no address" : problem) }
-        let deadline = Instant.now() + limits.timeout
-        for ip in addresses.dropLast() {
-            do throws(HTTPClientError) {
-                return try send(request, at: ip, until: min(deadline, .now() + Self.connectTimeout), deadline)
-            } catch { guard case .unreachable = error else { throw error } }
-        }
-        return try send(request, at: addresses[addresses.count - 1], until: deadline, deadline)
-    }
-
-    /// Sends the request to one IP address of the host. The connection must be established by `connectDeadline`.
-    private func send(
-        _ request: HTTPClientRequest, at ip: IPAddress, until connectDeadline: Instant, _ deadline: Instant
-    ) throws(HTTPClientError) -> HTTPClientResponse {
-        let address = SocketAddress(ip: ip, port: request.url.hostPort.port)
-        let connection = try HTTPClientConnection(
-            HTTPClientSocket(to: address), until: connectDeadline, deadline: deadline, timeout: limits.timeout)
-        if request.url.isHTTPS { try connection.startTLS(try makeTLSSession(with: request.url.hostPort.host, at: ip)) }
+        let connection = try connect(for: request.url)
+        if request.url.isHTTPS { try connection.startTLS(try makeTLSSession(with: request.url.hostPort.host)) }
         try connection.send(request.serialized)
         return try connection.receiveResponse(to: request.method, bodyLimit: limits.maxBodyBytes)
     }
 
-    private func makeTLSSession(with host: String, at ip: IPAddress) throws(HTTPClientError) -> InMemoryTLSConnection {
+    private func connect(for url: HTTPURL) throws(HTTPClientError) -> HTTPClientConnection {
+        guard let proxy, let address = try proxy.address(for: url) else { return try connect(to: url.hostPort) }
+        do throws(HTTPClientError) {
+            let connection = try connect(to: address)
+            try proxy.openTunnel(to: url.hostPort, on: connection)
+            return connection
+        } catch {
+            if case .proxy = error { throw error }
+            throw .proxy("\(error)")
+        }
+    }
+
+    /// Tries the addresses of `server` in turn.
+    private func connect(to server: HostPort) throws(HTTPClientError) -> HTTPClientConnection {
+        let (addresses, problem) = IPAddress(server.host).map { ([$0], "") } ?? lookUp(server.host)
+        guard let last = addresses.last else {
+            throw .unknownHost(server.host, reason: problem.isEmpty ? "no address" : problem)
+        }
+        let deadline = Instant.now() + limits.timeout
+        func connect(to ip: IPAddress, until connectDeadline: Instant) throws(HTTPClientError) -> HTTPClientConnection {
+            try HTTPClientConnection(
+                HTTPClientSocket(to: SocketAddress(ip: ip, port: server.port)), until: connectDeadline,
+                deadline: deadline, timeout: limits.timeout)
+        }
+        for ip in addresses.dropLast() {
+            if let connection = try? connect(to: ip, until: min(deadline, .now() + Self.connectTimeout)) {
+                return connection
+            }
+        }
+        return try connect(to: last, until: deadline)
+    }
+
+    private func makeTLSSession(with host: String) throws(HTTPClientError) -> InMemoryTLSConnection {
         let name = IPAddress(host) == nil ? host : nil
         do throws(TLSError) {
             let client = try TLSClientContext(TLSClientSettings(authority: caFile, serverName: name))
-            return try InMemoryTLSConnection(connectingTo: ip.description, as: client)
+            return try InMemoryTLSConnection(connectingTo: host, as: client)
         } catch { throw .tlsSetupFailed(error) }
     }
 }

@@ -24,11 +24,13 @@ public enum HTTPClientError: Error, Equatable, Sendable, CustomStringConvertible
     case invalidResponse(HTTPError)
     case closedEarly
     case responseTooLarge(limit: Int)
+    /// The outbound proxy opened no tunnel to the server, for the given reason.
+    case proxy(String)
 
     public var source: ErrorSource {
         switch self {
         case .tlsSetupFailed, .system: .local
-        case .unknownHost, .unreachable, .connectionLost, .timedOut: .network
+        case .unknownHost, .unreachable, .connectionLost, .timedOut, .proxy: .network
         case .tlsFailed, .invalidResponse, .closedEarly, .responseTooLarge: .server
         }
     }
@@ -45,6 +47,7 @@ public enum HTTPClientError: Error, Equatable, Sendable, CustomStringConvertible
         case .invalidResponse(let fault): "the server's response is not valid HTTP: \(fault.reason)"
         case .closedEarly: "the server closed the connection before the response was complete"
         case .responseTooLarge(let limit): "the response is larger than \(limit) bytes"
+        case .proxy(let reason): "cannot use the outbound proxy: \(reason)"
         }
     }
 }

@@ -1,4 +1,5 @@
 import Admin
+import HTTP
 import Model
 import Testing
 

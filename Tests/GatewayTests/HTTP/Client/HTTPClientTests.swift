@@ -20,6 +20,7 @@ import Testing
     ) -> HTTPClient {
         HTTPClient(
             caFile: secrets?.authorityFile, limits: HTTPClient.Limits(timeout: timeout, maxBodyBytes: bodyBytes),
+            proxy: nil,
             lookUp: { $0 == Self.name ? ([IPAddress("127.0.0.1")!], "") : ([], "no such name") })
     }
 

@@ -1,4 +1,3 @@
-import HTTP
 import Posix
 
 /// Percent-encodes and decodes a single URL component (RFC 3986, section 2.1).
@@ -24,7 +23,7 @@ package enum PercentEncoding {
     }
 
     /// Returns nil if an escape is malformed or the decoded bytes are not UTF-8.
-    static func decode(_ text: some StringProtocol) -> String? {
+    package static func decode(_ text: some StringProtocol) -> String? {
         var bytes: [UInt8] = []
         var rest = text.utf8[...]
         while let byte = rest.popFirst() {

@@ -23,6 +23,7 @@ from lab import BACKENDS, ROOT, Lab
 from process import TIMEOUT
 
 NAMESPACES = ["unshare", "--user", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+SYSTEM_DIRECTORIES = ["/etc", "/home", "/opt", "/root", "/run", "/srv", "/usr", "/var"]
 
 # Another test runs the commands of these pages.
 ELSEWHERE = {"docs/quick-start.md": "Tests/Packaging/quick-start runs it on three machines"}
@@ -82,6 +83,15 @@ def ending_all() -> Iterator[None]:
                 os.wait()
 
 
+def protect_machine(scratch: str) -> None:
+    """Makes the system's directories read-only in this mount namespace, because the commands run as root."""
+    for directory in filter(os.path.isdir, SYSTEM_DIRECTORIES):
+        if Path(scratch).is_relative_to(directory):
+            continue
+        subprocess.run(["mount", "--rbind", directory, directory], check=True)
+        subprocess.run(["mount", "-o", "remount,bind,ro", directory], check=True)
+
+
 def run_section(binary: Path, blocks: list[pages.Block]) -> None:
     """Runs inside the namespaces, and exits with a message on the first failure."""
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
@@ -89,6 +99,7 @@ def run_section(binary: Path, blocks: list[pages.Block]) -> None:
         host = address.partition(":")[0]
         subprocess.run(["ip", "address", "add", f"{host}/32", "dev", "lo"], check=True)
     with tempfile.TemporaryDirectory() as folder, ending_all(), Lab(binary, Path(folder)) as lab:
+        protect_machine(folder)
         lab.start(1, 2, 3)
         lab.wait_for_status(0)
         run_command(lab, "(cat gateway.json5; echo '// changed') | gwnode config apply -")

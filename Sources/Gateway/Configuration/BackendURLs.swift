@@ -129,7 +129,7 @@ extension JSON5Value {
     }
 
     /// Returns this object with a new value for `key`. A key that is added takes the object's source position.
-    fileprivate func setting(_ key: String, to content: Content) -> JSON5Value {
+    func setting(_ key: String, to content: Content) -> JSON5Value {
         guard case .object(var members) = self.content else { return self }
         if let index = members.firstIndex(where: { $0.key == key }) {
             members[index].value.content = content

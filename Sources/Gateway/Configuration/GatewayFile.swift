@@ -32,9 +32,10 @@ extension GatewayConfiguration {
             "Ports that serve clients, on the virtual addresses and on each node's own addresses."
         ).required(unless: "acme"),
         .acme, .rateLimits, .authProviders, .policies, .routeDefaults,
-        .required(
-            "routes", .routes,
-            "Rules that match requests and say how to serve them. The most specific route wins."),
+        .optional(
+            "routes", .routes, default: [],
+            "Rules that match requests and say how to serve them. The most specific route wins. Required if a "
+                + "listener serves HTTP."),
         .upstreams,
         .optional(
             "clients", .clientPolicy, default: .standard, "Limits and timeouts for clients, and trusted proxies."),
@@ -48,16 +49,16 @@ extension GatewayConfiguration {
             var gateway = GatewayConfiguration(
                 virtualAddresses: addresses, spreadsAddresses: spreads, listeners: listeners, routes: routes,
                 upstreams: upstreams.withDistinctStickyCookies
-                    + GatewayConfiguration.upstreams(namedByAddressIn: routes), clients: clients,
+                    + GatewayConfiguration.upstreams(namedByAddressIn: routes, listeners), clients: clients,
                 tracing: tracing, rateLimits: limits, authProviders: providers)
             gateway.withoutQuorum = withoutQuorum
             gateway.partGrants = grants
             gateway.unmatchedBehavior = defaults.behavior.forUnmatchedRequests
             return gateway
         }
-    ).preprocessed(BackendURLs.resolve).preprocessed(RouteInheritance.resolve).preprocessed(
-        DefaultACMEListeners.resolve
-    ).rule(
+    ).withForwardingRules.preprocessed(TCPForwardingSchema.resolve).preprocessed(BackendURLs.resolve).preprocessed(
+        RouteInheritance.resolve
+    ).preprocessed(DefaultACMEListeners.resolve).rule(
         at: "spreadVirtualAddresses", { !$0.spreadsAddresses || $0.virtualAddresses.count > 1 },
         message: "needs at least two virtual addresses", hint: "add addresses, or remove it"
     ).rule(
@@ -67,7 +68,9 @@ extension GatewayConfiguration {
         at: "listeners",
         { gateway in
             gateway.listeners.allSatisfy { listener in
-                !gateway.listeners.contains { $0.name == listener.redirectTo && $0.tls == nil }
+                !gateway.listeners.contains {
+                    $0.name == listener.redirectTo && $0.tls == nil && $0.forwarding?.isPassthrough != true
+                }
             }
         }, message: "redirectTo names a listener that has no tls", hint: "use the name of a listener with tls"
     ).withRoutingRules
@@ -97,6 +100,9 @@ extension Schema where Value == GatewayConfiguration {
         ).rule(
             at: "routes", \.neverMirrorsWithProxyProtocol, message: "a route mirrors to an upstream with proxyProtocol",
             hint: "mirror to an upstream without it"
+        ).rule(
+            at: "routes", \.hasNoRouteOnForwardingListener, message: "a route names a listener that forwards TCP",
+            hint: "name only listeners without forwardTo"
         ).rule(
             at: "routes", \.neverEditsRequestIDHeader, message: "a route changes the request ID header",
             hint: "configure the header in tracing instead"
@@ -133,29 +139,6 @@ extension Schema where Value == IPAddress {
             { !$0.isUnspecified && !$0.isMulticast },
             message: "not a unicast address", hint: "use an unused unicast address on the nodes' network")
     }
-}
-
-extension Schema where Value == Listener {
-    fileprivate static let listener = object(
-        .required("name", .name.distinct(), "Name of the listener, used in routes, node files and messages."),
-        .required("port", .port.distinct(), "TCP port of the listener."),
-        .optional("tls", .listenerTLS, "Serve HTTPS. Default: plain HTTP."),
-        .optional(
-            "redirectTo", .name.reference(to: "listeners[].name", "listener"),
-            "Redirect every request to HTTPS (status 308) on the listener with this name, which must have tls."),
-        .optional(
-            "proxyProtocolFrom", .array(of: .proxyNetwork, count: 0...ClientPolicy.maximumTrustedProxies), default: [],
-            "Networks of load balancers that send a PROXY header (version 1 or 2) with the client's address. "
-                + "Connections from other addresses are reset. Default: no PROXY protocol."),
-        .optional(
-            "http2", .boolean,
-            "Serve HTTP/2. With tls it is negotiated by ALPN; without tls, clients need prior knowledge (h2c). "
-                + "Default: true with tls, otherwise false."
-        ).since(.second),
-        make: Listener.init
-    ).rule(
-        at: "redirectTo", { $0.tls == nil || $0.redirectTo == nil },
-        message: "a listener with tls cannot redirect", hint: "use it on a listener without tls")
 }
 
 extension SchemaField where Value == ACMESettings? {

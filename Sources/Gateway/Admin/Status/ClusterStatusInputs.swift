@@ -77,7 +77,7 @@ package struct ClusterStatusInputs: Sendable {
     }
 
     func documentWithoutProblems() -> StatusDocument {
-        let routed = Set(configuration?.routes.flatMap(\.upstreams) ?? [])
+        let routed = configuration.map { $0.forwardedUpstreams.union($0.routes.flatMap(\.upstreams)) } ?? []
         let reports = aliveReports
         var document = StatusDocument(
             cluster: cluster, term: localReport.term.number, leader: leader?.number, quorum: hasQuorum,

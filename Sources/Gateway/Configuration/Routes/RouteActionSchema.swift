@@ -122,9 +122,10 @@ extension Schema where Value == String {
 }
 
 extension GatewayConfiguration {
-    /// Returns the implicit single-backend upstreams for routes that give an address instead of an upstream name.
-    static func upstreams(namedByAddressIn routes: [Route]) -> [Upstream] {
-        let names = Set(routes.flatMap(\.upstreamsAndMirror))
+    /// Returns the implicit single-backend upstreams for routes and listeners that give an address instead of an
+    /// upstream name.
+    static func upstreams(namedByAddressIn routes: [Route], _ listeners: [Listener] = []) -> [Upstream] {
+        let names = Set(routes.flatMap(\.upstreamsAndMirror) + listeners.flatMap { $0.forwarding?.upstreams ?? [] })
         return names.sorted().compactMap { name in
             if let socket = try? UnixSocketPath(address: name) {
                 return Upstream(name: name, backends: [Backend(socket: socket)])

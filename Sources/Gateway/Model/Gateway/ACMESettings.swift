@@ -98,7 +98,7 @@ extension GatewayConfiguration {
     /// The ACME challenge types that the configured listeners can respond to, in order of preference.
     package var supportedChallenges: [ACMEChallenge.Kind] {
         var kinds: [ACMEChallenge.Kind] = []
-        if listeners.contains(where: { $0.tls == nil && $0.proxyProtocolSources.isEmpty }) { kinds.append(.http) }
+        if httpListeners.contains(where: { $0.tls == nil && $0.proxyProtocolSources.isEmpty }) { kinds.append(.http) }
         if listeners.contains(where: { $0.tls?.acme != nil && $0.proxyProtocolSources.isEmpty }) { kinds.append(.tls) }
         return kinds
     }

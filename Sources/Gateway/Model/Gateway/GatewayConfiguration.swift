@@ -72,7 +72,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
 package struct Listener: Equatable, Sendable {
     package var name: String
     package var port: UInt16
-    /// The TLS settings, or nil for plain HTTP.
+    /// The TLS settings, or nil if the gateway does not terminate TLS.
     package var tls: ListenerTLS?
     /// The name of a TLS listener to which this listener redirects its requests, or nil to serve them.
     package var redirectTo: String?
@@ -81,11 +81,13 @@ package struct Listener: Equatable, Sendable {
     package var proxyProtocolSources: [IPNetwork]
     /// Whether the listener serves HTTP/2. If nil, it does so only with TLS.
     package var http2: Bool?
+    /// Where the listener's TCP connections go, or nil if it serves HTTP.
+    package var forwarding: TCPForwarding?
 
     package init(
         name: String, port: UInt16, tls: ListenerTLS? = nil, redirectTo: String? = nil,
         proxyProtocolSources: [IPNetwork] = [],
-        http2: Bool? = nil
+        http2: Bool? = nil, forwarding: TCPForwarding? = nil
     ) {
         self.name = name
         self.port = port
@@ -93,7 +95,8 @@ package struct Listener: Equatable, Sendable {
         self.redirectTo = redirectTo
         self.proxyProtocolSources = proxyProtocolSources
         self.http2 = http2
+        self.forwarding = forwarding
     }
 
-    package var supportsHTTP2: Bool { http2 ?? (tls != nil) }
+    package var supportsHTTP2: Bool { http2 ?? (tls != nil && forwarding == nil) }
 }

@@ -1,0 +1,197 @@
+import HTTP
+import Model
+import Posix
+
+/// The keys of a listener that forwards TCP connections, and what they mean for the rest of the gateway file.
+enum TCPForwardingSchema {
+    private static let forwardTo = SchemaField<TCPForwarding.Destination?>.optional(
+        "forwardTo", Schema<TCPForwarding.Destination>.destination,
+        "Forward TCP connections to this upstream or backend instead of serving HTTP. An object maps TLS server names "
+            + "(SNI) such as \"db.example.org\", \"*.example.org\" or \"*\" to upstreams, and passes TLS through."
+    ).since(.third).example("\"10.0.0.21:5432\"")
+
+    private static let allow = SchemaField<[IPNetwork]>.optional(
+        "allow", .networks, default: [],
+        "With forwardTo: client networks to allow. Other connections are reset. Default: all that deny does not match."
+    ).since(.third).example("[\"10.0.0.0/8\"]")
+
+    private static let deny = SchemaField<[IPNetwork]>.optional(
+        "deny", .networks, default: [],
+        "With forwardTo: client networks to reset. If allow and deny both match, the more specific network wins."
+    ).since(.third).example("[\"10.9.0.0/16\"]")
+
+    static let group: SchemaFieldGroup<TCPForwarding?> = {
+        let group = SchemaFieldGroup<TCPForwarding?>(forwardTo, allow, deny) { destination, allow, deny in
+            destination.map { TCPForwarding($0, allow: allow, deny: deny) }
+        }
+        return SchemaFieldGroup(group.fields) { members, reader in
+            let forwards = members[forwardTo.key] != nil
+            for key in forwards ? ["redirectTo", "http2"] : [allow.key, deny.key] {
+                guard let value = members[key] else { continue }
+                let (message, hint) =
+                    forwards
+                    ? ("is for HTTP, but the listener forwards TCP", "remove it, or remove forwardTo")
+                    : ("is for listeners with forwardTo", "for HTTP, set it on routes or in routeDefaults")
+                reader.inside(key: key) { $0.report(at: value.offset, message, hint) }
+            }
+            return group.read(members, &reader)
+        }
+    }()
+
+    /// Requires `routes` if a listener serves them, and makes least connections the default algorithm of the upstreams
+    /// that get TCP connections, which last too long and too unevenly for round robin.
+    static func resolve(_ file: JSON5Value, _ reader: inout SchemaReadingContext) -> JSON5Value {
+        guard case .object = file.content else { return file }
+        let listeners = file["listeners"]?.elements ?? []
+        let destinations = listeners.compactMap { $0[forwardTo.key] }
+        let servesRoutes = listeners.contains { $0[forwardTo.key] == nil && $0["redirectTo"] == nil }
+        if file["routes"] == nil, servesRoutes || destinations.isEmpty {
+            reader.inside(key: "routes") {
+                $0.report(at: file.offset, "missing", "use \(Schema<[Route]>.routes.shape.summary)")
+            }
+        }
+        guard !destinations.isEmpty, let upstreams = file["upstreams"]?.elements else { return file }
+        let names = Set(
+            destinations.flatMap { destination -> [String?] in
+                guard case .object(let members) = destination.content else { return [destination.string] }
+                return members.map(\.value.string)
+            })
+        let algorithm = JSON5Value.Content.string(BalancingAlgorithm.leastConnections.rawValue)
+        let resolved = upstreams.map { upstream in
+            upstream["algorithm"] == nil && names.contains(upstream["name"]?.string)
+                ? upstream.setting("algorithm", to: algorithm) : upstream
+        }
+        return file.setting("upstreams", to: .array(resolved))
+    }
+}
+
+extension Schema where Value == TCPForwarding.Destination {
+    fileprivate static var destination: Schema {
+        byServerName.orShorthand(upstream, since: .third) { .upstream($0) }
+    }
+
+    private static var upstream: Schema<String> {
+        let upstream = Schema<String>.upstreamName
+        let shape = SchemaShape.scalar("the name of an upstream, or a backend's host and port or Unix socket")
+        return Schema<String>(shape, write: upstream.write) { node, reader in
+            guard node.urlText == nil else {
+                reader.report(
+                    at: node.offset, "a TCP backend has no URL",
+                    "use its host and port; for TLS to the backend, define an upstream with tls")
+                return nil
+            }
+            return upstream.read(node, &reader)
+        }
+    }
+
+    private static var byServerName: Schema {
+        let entries = Schema<[SchemaDictionaryEntry<String>]>.entries(
+            of: upstream, maximumCount: TCPForwarding.maximumServerNames,
+            key: { text throws(SchemaValueError) in
+                guard HostPattern(serverName: text) != nil else {
+                    throw SchemaValueError(
+                        message: "\(quoted(text)) is not a server name",
+                        hint: "use a name such as \"example.org\" or \"*.example.org\", or \"*\" for all other clients")
+                }
+            })
+        return entries.rule(
+            { !$0.isEmpty }, message: "there is no server name", hint: "add one, as in { \"example.org\": \"web\" }"
+        ).rule(
+            { Set($0.map { $0.key.lowercased() }).count == $0.count },
+            message: "a server name is listed twice", hint: "remove one; letter case does not matter"
+        ).map { entries in
+            let pairs = entries.compactMap { entry in HostPattern(serverName: entry.key).map { ($0, entry.value) } }
+            return .byServerName(Dictionary(uniqueKeysWithValues: pairs))
+        }
+    }
+}
+
+extension HostPattern {
+    /// Clients send no IP address as a server name (RFC 6066 section 3), so none is accepted here.
+    fileprivate init?(serverName text: String) {
+        let lower = text.lowercased()
+        if lower == "*" {
+            self = .any
+        } else if lower.hasPrefix("*."), isHostName(lower.dropFirst(2)) {
+            self = .wildcard(String(lower.dropFirst(2)))
+        } else if isHostName(lower[...]), IPAddress(lower) == nil {
+            self = .exact(lower)
+        } else {
+            return nil
+        }
+    }
+}
+
+extension Schema where Value == GatewayConfiguration {
+    /// The schema with the rules about the upstreams that get TCP connections.
+    var withForwardingRules: Schema {
+        Schema(shape, write: write) { node, reader in
+            guard let gateway = read(node, &reader) else { return nil }
+            let forwarded = gateway.forwardedUpstreams
+            if forwarded.isEmpty { return gateway }
+            let routed = Set(gateway.routes.flatMap(\.upstreamsAndMirror))
+            let passedThrough = Set(
+                gateway.listeners.compactMap(\.forwarding).filter(\.isPassthrough).flatMap(\.upstreams))
+            let elements = node["upstreams"]?.elements ?? []
+            for (index, (upstream, element)) in zip(gateway.upstreams, elements).enumerated()
+            where forwarded.contains(upstream.name) {
+                reader.inside(key: "upstreams") { reader in
+                    reader.inside(index: index) { reader in
+                        reader.checkForwarded(upstream, element, isPassthrough: passedThrough.contains(upstream.name))
+                        if !routed.contains(upstream.name) { reader.warnAboutHTTPSettings(in: element) }
+                    }
+                }
+            }
+            if gateway.httpListeners.isEmpty, !gateway.routes.isEmpty, let routes = node["routes"] {
+                reader.inside(key: "routes") {
+                    $0.warn(
+                        at: routes.offset, "have no effect, because every listener forwards TCP",
+                        "add a listener without forwardTo")
+                }
+            }
+            return gateway
+        }
+    }
+}
+
+extension SchemaReadingContext {
+    fileprivate mutating func checkForwarded(_ upstream: Upstream, _ node: JSON5Value, isPassthrough: Bool) {
+        if upstream.version != .http1, let value = node["protocol"] {
+            inside(key: "protocol") {
+                $0.report(
+                    at: value.offset, "is for HTTP, but a listener forwards TCP to this upstream",
+                    "remove it, or give the listener an upstream of its own")
+            }
+        }
+        if isPassthrough, upstream.tls != nil {
+            report(
+                at: (node["tls"] ?? node).offset,
+                "the upstream uses TLS, but a listener passes its clients' own TLS through to it",
+                "remove tls, and write backends as host and port; health checks have a tls key of their own")
+        }
+    }
+
+    fileprivate mutating func warnAboutHTTPSettings(in upstream: JSON5Value) {
+        let message = "has no effect on TCP connections"
+        if let sticky = upstream["sticky"] {
+            inside(key: "sticky") { $0.warn(at: sticky.offset, message, "use algorithm: \"ip-hash\"") }
+        }
+        let unused = [
+            ("timeouts", ["response", "idle", "keepAlive", "total"], "use clients.timeouts.tunnel"),
+            ("retryPolicy", ["statuses", "grpcStatuses", "tryTimeout", "hedgeDelay"], "remove it"),
+        ]
+        for (object, keys, hint) in unused {
+            for key in keys {
+                guard let value = upstream[object]?[key] else { continue }
+                inside(key: object) { $0.inside(key: key) { $0.warn(at: value.offset, message, hint) } }
+            }
+        }
+    }
+}
+
+extension GatewayConfiguration {
+    var hasNoRouteOnForwardingListener: Bool {
+        let names = Set(listeners.filter { $0.forwarding != nil }.map(\.name))
+        return names.isEmpty || routes.allSatisfy { names.isDisjoint(with: $0.listeners) }
+    }
+}

@@ -98,6 +98,8 @@ CALLS = [
     ("putFiles", "/v1/config/files", PART, {}, 200),
     ("putFiles", "/v1/config/files", {"files": [{"part": "shop", "text": "{ listeners: [] }"}]}, {}, 422),
     ("listParts", "/v1/config/parts", None, {}, 200),
+    ("listListeners", "/v1/listeners", None, {}, 200),
+    ("listRateLimits", "/v1/rate-limits", None, {}, 200),
     ("listRoutes", "/v1/routes", None, {}, 200),
     ("listRoutes", "/v1/routes?part=blog", None, {}, 404),
     ("getHistory", "/v1/config/history", None, {}, 200),

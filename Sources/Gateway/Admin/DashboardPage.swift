@@ -3,16 +3,15 @@ import Dashboard
 /// The dashboard at `/` of the admin address: a single HTML page with inline style and script and no external
 /// resources.
 enum DashboardPage {
-    private static let markup = String(cString: dashboard_html())
-    private static let style = String(cString: dashboard_css())
-    private static let script = String(cString: dashboard_js())
+    /// The page, split where the nonce goes. Anyone may request it, so a request must not cost a search of its text.
+    private static let pieces = String(cString: dashboard_html()).split(separator: "{{nonce}}").map { piece in
+        String(piece).replacing("{{style}}", with: String(cString: dashboard_css()))
+            .replacing("{{script}}", with: String(cString: dashboard_js()))
+    }
 
     /// Renders the page. The alphanumeric `nonce` marks the inline style and script that the Content Security Policy
     /// allows.
-    static func html(nonce: String) -> String {
-        markup.replacing("{{style}}", with: style).replacing("{{script}}", with: script)
-            .replacing("{{nonce}}", with: nonce)
-    }
+    static func html(nonce: String) -> String { pieces.joined(separator: nonce) }
 
     /// Returns a Content Security Policy (level 3) that allows only the page's own style and script and same-origin
     /// requests, and forbids framing.

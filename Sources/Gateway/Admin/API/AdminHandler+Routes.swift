@@ -23,6 +23,17 @@ extension AdminHandler {
         }
     }
 
+    /// Passes the merged files in force to `makeResponse`, or nil if none have been applied.
+    func withConfiguration(
+        _ consistency: AdminServices.Consistency, _ respond: @escaping @Sendable (AdminResponse) -> Void,
+        _ makeResponse: @escaping @Sendable (GatewayConfiguration?) -> AdminResponse
+    ) {
+        withState(consistency, respond) { [services] state throws(Rejection) in
+            if state.configuration == nil { return makeResponse(nil) }
+            return makeResponse(try Self.activeFiles(state, services).merged)
+        }
+    }
+
     /// Explains how `request` would be routed, given the backends that are currently usable.
     ///
     /// - Parameters:

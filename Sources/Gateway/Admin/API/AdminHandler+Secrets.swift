@@ -27,9 +27,8 @@ extension AdminHandler {
         case .listSecrets(let consistency):
             services.readState(consistency) { respond(Self.response($0) { .json(SecretsDocument($0.secrets)) }) }
         case .listCertificates(let consistency):
-            services.readState(consistency) { result in
-                respond(Self.response(result) { .json(StoredCertificatesDocument($0.secrets)) })
-            }
+            let loaded = services.metrics().certificates
+            withState(consistency, respond) { .json(StoredCertificatesDocument($0, loaded: loaded)) }
         case .describeKey(let consistency):
             services.readState(consistency) { respond(Self.response($0) { .json(EncryptionKeyDocument($0)) }) }
         case .edit(let edit):

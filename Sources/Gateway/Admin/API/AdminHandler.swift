@@ -97,6 +97,12 @@ package struct AdminHandler: Sendable {
             respondWithStatus(consistency, respond) { .json(BackendsDocument(upstreams: $0.upstreams)) }
         case .upstreams(let name?, let consistency):
             respondWithStatus(consistency, respond) { .upstream(name, in: $0) }
+        case .listeners(let consistency):
+            withConfiguration(consistency, respond) { .json(ListenersDocument($0?.listeners ?? [])) }
+        case .rateLimits(let consistency):
+            withConfiguration(consistency, respond) {
+                .json(RateLimitsDocument($0?.rateLimits ?? [], routes: $0?.routes ?? []))
+            }
         case .members(let consistency):
             respondWithStatus(consistency, respond) { .json(MembersDocument(members: $0.nodes)) }
         case .registrations(let upstream, let consistency):

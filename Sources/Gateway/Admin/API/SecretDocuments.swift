@@ -43,10 +43,23 @@ package struct StoredCertificatesDocument: Codable, Sendable {
         package var author: String
     }
 
-    package var certificates: [Entry]
+    package struct File: Codable, Sendable {
+        package var path: String
+        package var expiresAt: String
+    }
 
-    init(_ state: ReplicatedSecrets) {
-        certificates = state.certificates.sorted { $0.key < $1.key }.map { name, stored in
+    package var certificates: [Entry]
+    /// The certificate and CA files that the responding node has loaded, sorted by path. Older versions omit this key.
+    package var files: [File]?
+
+    /// - Parameter loaded: All certificates that the node has loaded, from files or not.
+    init(_ state: ClusterState, loaded: [CertificateExpiry]) {
+        let fromFiles = loaded.filter {
+            state.certificates.entries[$0.file] == nil && !$0.file.hasPrefix("certificate ")
+        }
+        files = Dictionary(fromFiles.map { ($0.file, $0.seconds) }, uniquingKeysWith: min).sorted { $0.key < $1.key }
+            .map { File(path: $0.key, expiresAt: WallTime(secondsSince1970: $0.value).description) }
+        certificates = state.secrets.certificates.sorted { $0.key < $1.key }.map { name, stored in
             let leaf = (try? Certificate.readAll(stored.chain))?.first
             return Entry(
                 name: name, hosts: leaf?.serverNames ?? [],

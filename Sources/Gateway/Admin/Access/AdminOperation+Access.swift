@@ -14,7 +14,7 @@ extension AdminOperation {
         case .setBackendMode, .putRouteWeight, .purgeCache: .role(.operate)
         case .holdAddresses, .releaseAddresses: .role(.operate)
         case .drainMember, .undrainMember, .transferLeadership: .role(.operate)
-        case .getAuthority: .role(.read)
+        case .getAuthority, .listListeners, .listRateLimits: .role(.read)
         case .listJoinTokens, .createJoinToken, .revokeJoinToken, .rotateAuthority: .role(.admin)
         // The text of a gateway file and the headers in an explanation can contain credentials.
         case .getConfiguration, .getDifference, .explainRequest, .explainFiles: .roleOrPart(.configure)

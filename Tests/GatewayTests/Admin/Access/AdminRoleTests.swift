@@ -40,7 +40,7 @@ import Testing
         (reading, "getMetrics getNode getStatus getHealth getLive watch listEvents"),
         (reading.union([.ownPart]), "getHistory listParts listRoutes"),
         (reading, "listUpstreams getUpstream listBackends listMembers getLeader"),
-        (reading, "getAuthority"),
+        (reading, "getAuthority listListeners listRateLimits"),
         ([.admin], "listJoinTokens createJoinToken revokeJoinToken rotateAuthority"),
         (reading.union([.register, .ownUpstream]), "listRegistrations"),
         (configuring.union([.register, .ownUpstream]), "putRegistration deleteRegistration"),

@@ -149,6 +149,10 @@ extension AdminOperation {
             .readOperation(
                 .routes, "The routes in force, with their traffic.", RoutesDocument.self, [.part],
                 errorStatuses: [404, 409])
+        case .listListeners:
+            .readOperation(.configuration, "The listeners in force.", ListenersDocument.self, errorStatuses: [409])
+        case .listRateLimits:
+            .readOperation(.configuration, "The rate limits in force.", RateLimitsDocument.self, errorStatuses: [409])
         case .explainFiles:
             .init(
                 tag: .routes, summary: "Explains how a request would be handled if the given files were applied.",

@@ -21,6 +21,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         removeConsumerPassword
     case importConsumers, signOut
     case purgeCache
+    case listListeners, listRateLimits
     case holdAddresses, releaseAddresses
 
     package var endpoint: AdminRouteTemplate {
@@ -58,6 +59,8 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .explainRequest: .init(.get, "/v1/explain")
         case .explainFiles: .init(.post, "/v1/explain")
         case .listRoutes: .init(.get, "/v1/routes")
+        case .listListeners: .init(.get, "/v1/listeners")
+        case .listRateLimits: .init(.get, "/v1/rate-limits")
         case .putRouteWeight: .init(.put, "/v1/routes/{route}/weights/{upstream}")
         case .listRegistrations: .init(.get, "/v1/upstreams/{upstream}/registrations")
         case .putRegistration: .init(.put, "/v1/upstreams/{upstream}/registrations/{name}")

@@ -24,6 +24,8 @@ package enum ParsedAdminOperation: Sendable {
     /// Lists the named upstream, or all upstreams if the name is nil.
     case upstreams(named: String?, AdminServices.Consistency)
     case backends(AdminServices.Consistency)
+    case listeners(AdminServices.Consistency)
+    case rateLimits(AdminServices.Consistency)
     case setMode(BackendKey, BackendAdminMode)
     /// Edits the configuration's source text. Unless `expected` is nil, the active revision must be among its elements.
     case edit(ConfigurationEdit, expected: [ConfigurationRevision]?)
@@ -80,6 +82,8 @@ package enum ParsedAdminOperation: Sendable {
         case .removePart: try configuration(partRemoval(request), request)
         case .listParts: try configuration(.listParts, request)
         case .listRoutes: try configuration(.listRoutes, request)
+        case .listListeners: .listeners(try consistency(request))
+        case .listRateLimits: .rateLimits(try consistency(request))
         case .getHistory: try configuration(.history, request)
         case .getDifference:
             try configuration(.diff(from: revision(in: request, "from"), to: revision(in: request, "to")), request)

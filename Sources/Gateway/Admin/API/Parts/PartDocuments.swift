@@ -64,6 +64,14 @@ package struct RoutesDocument: Codable, Sendable {
         package var policies: [String]
         package var auth: [String]
         package var rateLimits: [String]
+        /// The listeners to which the route is limited. Absent if it applies to all.
+        package var listeners: [String]?
+        /// The consumers and groups to which the route is limited. Absent if there is no such limit.
+        package var consumers: [String]?
+        /// The other keys that are in effect, such as `cache`, without their values. Absent if there are none.
+        package var features: [String]?
+        /// The weight of each of `upstreams`. Absent unless the action is `split`.
+        package var weights: [Int]?
         /// The number of requests on the responding node since the route was added or the node started.
         package var requests: UInt64
         /// The current rates of the whole cluster. Absent unless the route is among the busiest.
@@ -83,6 +91,11 @@ package struct RoutesDocument: Codable, Sendable {
                 }
             (upstreams, policies) = (route.upstreams, route.policyNames)
             (auth, rateLimits) = (route.behavior.auth.map(\.description), route.behavior.rateLimits)
+            let keys = route.behavior.featureKeys
+            features = keys.isEmpty ? nil : keys
+            listeners = route.listeners.isEmpty ? nil : route.listeners
+            consumers = route.behavior.consumers.isEmpty ? nil : route.behavior.consumers
+            if case .split(let shares) = route.action { weights = shares.map(\.weight) }
             self.requests = requests[route.label] ?? 0
             self.traffic = traffic[route.label]
         }

@@ -1,0 +1,52 @@
+import Model
+import Posix
+import TLS
+
+/// The response body of `GET /v1/listeners`, in file order.
+package struct ListenersDocument: Codable, Sendable {
+    package struct Entry: Codable, Sendable {
+        package var name: String
+        package var port: UInt16
+        package var http2: Bool
+        /// The name of the listener to which this one redirects its requests. Absent if it serves them.
+        package var redirectTo: String?
+        /// The networks that must send a PROXY header. It is empty if the PROXY protocol is off.
+        package var proxyProtocol: [String]
+        /// Absent for a listener without TLS.
+        package var tls: TLSSettings?
+    }
+
+    package struct TLSSettings: Codable, Sendable {
+        package var minimumVersion: String
+        /// The paths of certificate files, followed by the names of stored certificates.
+        package var certificates: [String]
+        /// Whether the listener also gets certificates through ACME.
+        package var acme: Bool
+        /// `optional` or `required`. Absent if clients are not asked for a certificate.
+        package var clientCertificates: String?
+    }
+
+    package var listeners: [Entry]
+
+    package init(_ listeners: [Listener]) { self.listeners = listeners.map(Entry.init) }
+}
+
+extension ListenersDocument.Entry {
+    fileprivate init(_ listener: Listener) {
+        self.init(
+            name: listener.name, port: listener.port, http2: listener.supportsHTTP2, redirectTo: listener.redirectTo,
+            proxyProtocol: listener.proxyProtocolSources.map(\.description),
+            tls: listener.tls.map(ListenersDocument.TLSSettings.init))
+    }
+}
+
+extension ListenersDocument.TLSSettings {
+    fileprivate init(_ tls: ListenerTLS) {
+        let settings = tls.settings
+        let minimumVersion = settings.profile == .modern ? .tls13 : settings.minimumVersion
+        self.init(
+            minimumVersion: minimumVersion.rawValue,
+            certificates: settings.certificates.map(\.certificate) + tls.storedCertificates.map(\.name),
+            acme: tls.acme != nil, clientCertificates: settings.clientCertificates?.mode.rawValue)
+    }
+}

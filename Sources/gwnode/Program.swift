@@ -63,8 +63,8 @@ package enum Program {
                 return try RunCommand.start(configPath: configPath)
             case .proxy(let listen, let targets, let directory, let prints):
                 return try ProxyCommand.run(listen: listen, to: targets, directory: directory, printsOnly: prints)
-            case .demo(let directory, let basePort):
-                return try DemoCommand.start(directory: directory, basePort: basePort)
+            case .demo(let directory, let basePort, let sendsTraffic):
+                return try DemoCommand.start(directory: directory, basePort: basePort, sendsTraffic: sendsTraffic)
             case .demoBackend(let listen, let name):
                 return try DemoBackendServer.serve(on: listen, name: name)
             case .validate(let files, let part):

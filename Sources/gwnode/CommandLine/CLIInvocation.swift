@@ -19,7 +19,7 @@ package enum CLIInvocation: Equatable, Sendable {
     case setup(SetupInvocation)
     case run(configPath: String)
     case proxy(listen: SocketAddress, to: [HostPort], directory: String?, prints: Bool)
-    case demo(directory: String?, basePort: UInt16)
+    case demo(directory: String?, basePort: UInt16, sendsTraffic: Bool)
     case demoBackend(listen: SocketAddress, name: String)
     case validate(files: [String], part: String? = nil)
     case status(AdminClientOptions, OutputFormat, AdminServices.Consistency, watch: Bool, wide: Bool)
@@ -119,7 +119,10 @@ package enum CLIInvocation: Equatable, Sendable {
         case .joinTokensGenerate: .setup(.generateToken)
         case .membersSecure: .setup(.secure(try access(parsed), rotates: parsed.has("--rotate")))
         case .proxy: try proxy(parsed)
-        case .demo: .demo(directory: parsed.value("--directory"), basePort: try basePort(parsed))
+        case .demo:
+            .demo(
+                directory: parsed.value("--directory"), basePort: try basePort(parsed),
+                sendsTraffic: !parsed.has("--no-traffic"))
         case .demoBackend: try demoBackend(parsed)
         case .validate: .validate(files: parsed.operands, part: try part(parsed))
         case .status:

@@ -179,12 +179,14 @@ extension CommandName {
         options: [
             .value("--directory", "DIR", "Directory for data and configuration. Default: a temporary directory."),
             .value("--base-port", "N", "Port of the virtual address, 1024 to 65502. Default: 8080."),
+            .flag("--no-traffic", "Send no sample requests."),
         ],
         summary: "Runs a three-node demo cluster on this machine.",
         details: """
             Starts three nodes and three sample backends, until ^C. With base port N, the virtual address is \
             127.0.0.100:N. The nodes' own addresses are 127.0.0.1:N+1 to N+3, their admin APIs N+11 to N+13, Raft N+21 \
-            to N+23, and the backends N+31 to N+33.
+            to N+23, and the backends N+31 to N+33. /api needs an API key and has a rate limit, and /shop is cached. \
+            The demo sends both a few requests a second, of which some are refused on purpose.
             """,
         examples: [("gwnode demo --base-port 9000", "Use 127.0.0.100:9000 as the virtual address")])
 

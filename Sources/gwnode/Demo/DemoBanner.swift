@@ -46,6 +46,9 @@ enum DemoBanner {
             description: "Set the addresses of the nodes.", command: "export GWNODE_ADMIN=\(admins)")
         return (usesDefaultPorts ? [] : [preparation]) + [
             TourStep(description: "Send a few requests. The backends take turns.", command: curl),
+            TourStep(
+                description: "Call the API with a key. Without one you get 401, and if you are too fast, 429.",
+                command: "curl -i -H 'apikey: \(DemoTraffic.Consumer.guest.key)' http://\(layout.virtualAddress)/api"),
             TourStep(description: "Show the nodes and the backends.", command: "\(program) status"),
             TourStep(
                 description:

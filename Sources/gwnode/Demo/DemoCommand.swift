@@ -11,16 +11,16 @@ enum DemoCommand {
     private static let activePeriod = Nanoseconds.seconds(3)
 
     /// Starts the demo cluster and runs it until the user presses ^C.
-    static func start(directory: String?, basePort: UInt16) throws(CommandError) -> ExitCode {
+    static func start(directory: String?, basePort: UInt16, sendsTraffic: Bool) throws(CommandError) -> ExitCode {
         do throws(DemoError) {
-            try run(directory: directory, basePort: basePort)
+            try run(directory: directory, basePort: basePort, sendsTraffic: sendsTraffic)
             return .success
         } catch {
             throw CommandError(.failure, error.description)
         }
     }
 
-    private static func run(directory: String?, basePort: UInt16) throws(DemoError) {
+    private static func run(directory: String?, basePort: UInt16, sendsTraffic: Bool) throws(DemoError) {
         let signals = try stopSignals()
         if let occupied = DemoPortsAndPaths.occupiedAddress(basePort: basePort) {
             throw DemoError("\(occupied); stop that listener or choose other ports with --base-port N")
@@ -44,6 +44,7 @@ enum DemoCommand {
         }
         try processes.startAll()
         guard let status = try waitUntilServing(layout, &processes, signals) else { return }
+        if sendsTraffic { try DemoTraffic.start(to: layout.virtualAddress) }
         Terminal.write(DemoBanner.text(layout, processes, status, program: processes.shellCommand))
 
         let cluster = layout.client
@@ -64,8 +65,8 @@ enum DemoCommand {
         }
     }
 
-    /// Waits until all demo nodes are up and one of them holds the virtual address. Returns nil if the user interrupts
-    /// the start.
+    /// Waits until all demo nodes are up, one of them holds the virtual address, and the consumers exist. Returns nil if
+    /// the user interrupts the start.
     private static func waitUntilServing(
         _ layout: DemoPortsAndPaths, _ processes: inout DemoProcesses, _ signals: borrowing SignalDescriptor
     ) throws(DemoError) -> StatusDocument? {
@@ -78,7 +79,9 @@ enum DemoCommand {
             }
             guard let status = try? layout.client.status(.stale) else { continue }
             let isHeld = status.virtualAddresses.contains { $0.holder != nil }
-            if isHeld && status.nodes.allSatisfy(\.alive) { return status }
+            guard isHeld && status.nodes.allSatisfy(\.alive) else { continue }
+            // A new cluster refuses an import until its nodes have agreed on their feature level.
+            if (try? DemoTraffic.addConsumers(layout.client)) != nil { return status }
         }
         throw DemoError("the cluster did not come up within \(startTimeout); see the logs in \(layout.directory)")
     }

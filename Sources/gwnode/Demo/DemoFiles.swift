@@ -45,16 +45,24 @@ extension DemoPortsAndPaths {
             "        { path: \"/\(algorithm.rawValue)\", upstream: \"\(algorithm.rawValue)\" },\n"
         }
         return """
-            // One route and one upstream for each load balancing algorithm, and a default.
+            // A protected API, a cached shop, a route and an upstream for each load balancing algorithm, and a default.
             {
                 virtualAddresses: ["\(virtualAddress.ip)"],
                 listeners: [{ name: "web", port: \(virtualAddress.port) }],
 
+                rateLimits: [{ name: "per-consumer", requests: 180, per: "1m", burst: 5, by: "consumer" }],
+
                 routes: [
+                    // Create a key with `gwnode consumers add NAME` and `gwnode consumers key NAME`.
+                    { name: "api", path: "/api", upstream: "api", auth: ["key"], rateLimits: ["per-consumer"] },
+                    // The sample backends send no Cache-Control, so the route sets a lifetime.
+                    { name: "shop", path: "/shop", upstream: "shop", cache: { lifetime: "10s" } },
             \(routes.joined())        { path: "/", upstream: "default" },
                 ],
 
                 upstreams: [
+                    { name: "api", backends: ["\(backend(1))", "\(backend(2))"] },
+                    { name: "shop", backends: ["\(backend(2))", "\(backend(3))"] },
             \(BalancingAlgorithm.allCases.map(upstream).joined())        {
                         // Everything else has its default: round robin, and a health check every second.
                         name: "default",

@@ -39,13 +39,14 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
                     HostPort(host: "127.0.0.1", port: 3002),
                 ], directory: nil, prints: true)
         ),
-        ("demo", .demo(directory: nil, basePort: 8080)),
+        ("demo", .demo(directory: nil, basePort: 8080, sendsTraffic: true)),
+        ("demo --no-traffic", .demo(directory: nil, basePort: 8080, sendsTraffic: false)),
         ("drill", .drill(defaultOptions, .transfer, count: 5, isConfirmed: false, .table)),
         (
             "drill --kind kill --count 30 --yes --format json",
             .drill(defaultOptions, .kill, count: 30, isConfirmed: true, .json)
         ),
-        ("demo --directory d --base-port=9000", .demo(directory: "d", basePort: 9000)),
+        ("demo --directory d --base-port=9000", .demo(directory: "d", basePort: 9000, sendsTraffic: true)),
         (
             "demo-backend --listen 127.0.0.1:9001 --name b1",
             .demoBackend(listen: SocketAddress("127.0.0.1:9001")!, name: "b1")

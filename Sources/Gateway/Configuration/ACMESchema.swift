@@ -1,5 +1,6 @@
 import HTTP
 import Model
+import Posix
 
 extension Schema where Value == ACMESettings {
     static let acmeSettings = object(
@@ -20,6 +21,11 @@ extension Schema where Value == ACMESettings {
                 + "Default: the system's CA certificates."),
         .optional(
             "externalAccount", .externalAccount, "External account binding (EAB), for CAs that require it."),
+        .optional(
+            "dns", Schema<DNSChallengeSettings>.dnsChallenge,
+            "Prove control of the names with DNS records (dns-01), as wildcards require: by dynamic updates, or "
+                + "\"hook\" to run the node file's dnsHook. Default: the listeners answer the challenges."
+        ).since(.third).example("{ server: \"192.0.2.53\", keyName: \"acme\", key: \"${secret:tsig}\" }"),
         make: Value.init)
 }
 

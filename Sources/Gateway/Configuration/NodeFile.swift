@@ -24,6 +24,7 @@ extension NodeConfiguration {
         if let hook = configuration.scalingHook {
             configuration.scalingHook?.path = resolve(hook.path, relativeTo: file)
         }
+        if let hook = configuration.dnsHook { configuration.dnsHook?.path = resolve(hook.path, relativeTo: file) }
         if case .unix(let socket) = configuration.admin {
             configuration.admin = .unix(path: resolve(socket, relativeTo: file))
         }
@@ -49,7 +50,8 @@ extension NodeConfiguration {
         adminTlsField, remoteAdminField, peersField, joinField, nodeCertificateField, encryptionKeyField,
         virtualAddressField, witnessField, timingField, moveTimeoutField, upgradeTimeoutField, moveConnectionsField,
         rebuildConnectionsField, gatewayFileField, workersField, engineField, limitsField, bufferingField,
-        accessLogField, scalingHookField, nameServersField, socketRootsField, logLevelField, logFormatField,
+        accessLogField, scalingHookField, dnsHookField, nameServersField, socketRootsField, logLevelField,
+        logFormatField,
         fileRootsField,
         make: NodeConfiguration.assemble)
 
@@ -192,10 +194,15 @@ extension NodeConfiguration {
     private static let bufferingField: SchemaField<NodeBufferingSettings> = .optional(
         "buffering", .nodeBuffering, default: .standard, "Memory and disk space for the bodies that routes buffer.")
 
-    private static let scalingHookField: SchemaField<ScalingHook?> = .optional(
-        "scalingHook", .scalingHook,
+    private static let scalingHookField: SchemaField<Hook?> = .optional(
+        "scalingHook", .hook(defaultTimeout: .seconds(30)),
         "Program that starts or stops backends for autoscaling. The leader runs it with the upstream name, the "
             + "desired backend count and the decision number as arguments. Use the same program on every node.")
+
+    private static let dnsHookField: SchemaField<Hook?> = .optional(
+        "dnsHook", .hook(defaultTimeout: .seconds(120)),
+        "Program that sets TXT records for listeners with acme.dns: \"hook\". The leader runs it with present or "
+            + "cleanup, the record's name and its value as arguments. Use the same program on every node.")
 
     private static let encryptionKeyField: SchemaField<String?> = .optional(
         "encryptionKey", .filePath,
@@ -205,7 +212,7 @@ extension NodeConfiguration {
 
     private static let nameServersField: SchemaField<[SocketAddress]> = .optional(
         "nameServers", .array(of: .nameServer.distinct(), count: 0...8), default: [],
-        "DNS servers that resolve the names of backends and peers. Default: those in /etc/resolv.conf.")
+        "DNS servers for all names that the node resolves. Default: those in /etc/resolv.conf.")
 
     private static let socketRootsField: SchemaField<[String]?> = .optional(
         "socketRoots", Schema<[String]>.array(of: .absoluteDirectory.distinct(), count: 0...64),
@@ -249,7 +256,8 @@ extension NodeConfiguration {
         rebuildsConnections: Bool,
         gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits,
         buffering: NodeBufferingSettings, accessLog: AccessLogOptions?,
-        scalingHook: ScalingHook?, nameServers: [SocketAddress], socketRoots: [String]?, logLevel: LogLevelKeyword,
+        scalingHook: Hook?, dnsHook: Hook?, nameServers: [SocketAddress], socketRoots: [String]?,
+        logLevel: LogLevelKeyword,
         logFormat: LogFormat, fileRoots: [String]
     ) -> NodeConfiguration {
         NodeConfiguration(
@@ -263,7 +271,7 @@ extension NodeConfiguration {
             upgradeTimeout: upgradeTimeout, movesConnections: movesConnections,
             rebuildsConnections: rebuildsConnections, gatewayFile: gatewayFile,
             workers: workers, engine: engine, limits: limits, buffering: buffering, accessLog: accessLog,
-            scalingHook: scalingHook,
+            scalingHook: scalingHook, dnsHook: dnsHook,
             nameServers: nameServers, socketRoots: socketRoots, logLevel: logLevel.level,
             logFormat: logFormat, fileRoots: fileRoots)
     }
@@ -282,14 +290,15 @@ extension Schema where Value == NodeConfiguration.Identity {
         make: NodeConfiguration.Identity.init)
 }
 
-extension Schema where Value == NodeConfiguration.ScalingHook {
-    fileprivate static let scalingHook = object(
-        .required("path", .filePath, "Path of the program. It runs without a shell."),
-        timeout, make: NodeConfiguration.ScalingHook.init)
-
-    private static let timeout: SchemaField<Nanoseconds> = .optional(
-        "timeout", .duration(from: .seconds(1), to: .seconds(600)), default: .seconds(30),
-        "Time after which the program and its child processes are killed.")
+extension Schema where Value == NodeConfiguration.Hook {
+    fileprivate static func hook(defaultTimeout: Nanoseconds) -> Schema {
+        let timeout: SchemaField<Nanoseconds> = .optional(
+            "timeout", .duration(from: .seconds(1), to: .seconds(600)), default: defaultTimeout,
+            "Time after which the program and its child processes are killed.")
+        return object(
+            .required("path", .filePath, "Path of the program. It runs without a shell."),
+            timeout, make: NodeConfiguration.Hook.init)
+    }
 }
 
 extension Schema where Value == NodeConfiguration.Peer {

@@ -158,12 +158,13 @@ enum RunCommand {
                 + "if no other node is left")
     }
 
-    /// Verifies at startup that the scaling hook is executable, so that the error does not wait for the first scaling
-    /// decision.
+    /// Verifies at startup that the hooks are executable, so that the error does not wait for their first use.
     private static func checkHook(_ configuration: NodeConfiguration) throws(StartupError) {
-        guard let hook = configuration.scalingHook, access(hook.path, X_OK) != 0 else { return }
-        let error = SystemError("run", hook.path)
-        throw StartupError("scalingHook.path: \(error); \(error.hint)")
+        for (key, hook) in [("scalingHook", configuration.scalingHook), ("dnsHook", configuration.dnsHook)] {
+            guard let hook, access(hook.path, X_OK) != 0 else { continue }
+            let error = SystemError("run", hook.path)
+            throw StartupError("\(key).path: \(error); \(error.hint)")
+        }
     }
 
     /// Loads the gateway file that seeds the cluster's first configuration. An unusable file is fatal for a new node,

@@ -18,7 +18,7 @@ package struct DNSConfigurationSources: Sendable {
         self.hostsFile = hostsFile
     }
 
-    fileprivate func read() -> (ResolvConf, HostsFile) {
+    func read() -> (ResolvConf, HostsFile) {
         var resolvConf = ResolvConf(parsing: (try? readFile(resolverFile, limit: ResolvConf.Limit.bytes)) ?? [])
         if !servers.isEmpty { resolvConf.servers = servers }
         return (resolvConf, HostsFile(parsing: (try? readFile(hostsFile, limit: HostsFile.maxFileBytes)) ?? []))
@@ -41,13 +41,7 @@ final class DNSEventLoop {
     private let poller: Poller
     private let timer: TimerDescriptor
     private(set) var resolver: DNSResolver
-    private var exchanges: [UInt64: RunningExchange] = [:]
-
-    /// Boxes a noncopyable `InFlightDNSQuery` so that it can be stored in a dictionary.
-    private final class RunningExchange {
-        var exchange: InFlightDNSQuery
-        init(_ exchange: consuming InFlightDNSQuery) { self.exchange = exchange }
-    }
+    private var exchanges: [UInt64: (exchange: DNSExchange, question: DNSQuestion)] = [:]
 
     init(_ sources: DNSConfigurationSources) throws(SystemError) {
         self.sources = sources
@@ -108,28 +102,31 @@ final class DNSEventLoop {
     }
 
     private func start(_ query: DNSResolver.Query) {
-        do throws(SystemError) {
-            let running = RunningExchange(try InFlightDNSQuery(query))
-            try poller.add(running.exchange.descriptor, running.exchange.interest, token: query.id)
-            exchanges[query.id] = running
+        do throws(DNSExchange.Failure) {
+            let exchange = try DNSExchange.asking(
+                query.question, of: query.server, usesTCP: query.usesTCP, usesEDNS: false)
+            do throws(SystemError) { try poller.add(exchange.descriptor, exchange.interest, token: query.id) } catch {
+                throw DNSExchange.Failure(code: error.code)
+            }
+            exchanges[query.id] = (exchange, query.question)
         } catch {
-            resolver.fail(query.id, SystemError.message(for: error.code).lowercased(), at: .now())
+            resolver.fail(query.id, error.description, at: .now())
         }
     }
 
     private func advance(_ id: UInt64) {
-        guard let running = exchanges[id] else { return }
-        let before = running.exchange.interest
-        switch running.exchange.advance() {
-        case .pending:
-            let interest = running.exchange.interest
-            if interest != before { try? poller.modify(running.exchange.descriptor, interest, token: id) }
-        case .done(let response):
+        guard let (exchange, question) = exchanges[id] else { return }
+        let interest = exchange.interest
+        do throws(DNSExchange.Failure) {
+            if let message = try exchange.advance() {
+                exchanges[id] = nil
+                resolver.finish(id, DNSResponse(message, to: question), at: .now())
+            } else if exchange.interest != interest {
+                try? poller.modify(exchange.descriptor, exchange.interest, token: id)
+            }
+        } catch {
             exchanges[id] = nil
-            resolver.finish(id, response, at: .now())
-        case .failed(let reason):
-            exchanges[id] = nil
-            resolver.fail(id, reason, at: .now())
+            resolver.fail(id, error.description, at: .now())
         }
     }
 }

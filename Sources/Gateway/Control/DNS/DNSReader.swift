@@ -4,11 +4,15 @@ import Posix
 struct DNSReader {
     struct MalformedError: Error {}
 
-    struct Record {
-        enum RecordData {
+    struct Record: Sendable {
+        enum RecordData: Equatable, Sendable {
             case address(IPAddress)
             case cname(String)
+            case nameServer(String)
             case service(SRVRecord)
+            /// The strings of a TXT record, concatenated.
+            case text([UInt8])
+            case startOfAuthority
             case other
         }
 
@@ -16,15 +20,18 @@ struct DNSReader {
         var type: UInt16
         var ttl: UInt32
         var content: RecordData
+        /// The position of the whole record in the message.
+        var range: Range<Int>
+        /// The position of the record's data in the message.
+        var dataRange: Range<Int>
     }
 
-    private static let cnameType: UInt16 = 5
     private static let pointerBits: UInt8 = 0xC0
 
     private let bytes: [UInt8]
     private(set) var offset = 0
 
-    init(_ bytes: [UInt8]) { self.bytes = bytes }
+    init(_ bytes: [UInt8], at offset: Int = 0) { (self.bytes, self.offset) = (bytes, offset) }
 
     /// Returns true if the byte can occur in a lowercase host name, including the dots between labels.
     static func isHostByte(_ byte: UInt8) -> Bool {
@@ -40,6 +47,12 @@ struct DNSReader {
         guard bytes.count - offset >= 2 else { throw MalformedError() }
         defer { offset += 2 }
         return UInt16(bytes[offset]) << 8 | UInt16(bytes[offset + 1])
+    }
+
+    mutating func read(count: Int) throws(MalformedError) -> ArraySlice<UInt8> {
+        guard bytes.count - offset >= count else { throw MalformedError() }
+        defer { offset += count }
+        return bytes[offset..<offset + count]
     }
 
     private mutating func read32() throws(MalformedError) -> UInt32 {
@@ -83,21 +96,34 @@ struct DNSReader {
     }
 
     mutating func readRecord() throws(MalformedError) -> Record {
+        let start = offset
         let owner = try readName()
         let (type, recordClass) = (try read16(), try read16())
         let rawTTL = try read32()
         let end = Int(try read16()) + offset
         guard end <= bytes.count else { throw MalformedError() }
+        let dataRange = offset..<end
         let content = recordClass == DNSQuestion.internetClass ? try readContent(type, end: end) : .other
         guard offset <= end else { throw MalformedError() }
         offset = end
         // A TTL with its top bit set is treated as zero (RFC 2181 section 8).
-        return Record(owner: owner, type: type, ttl: rawTTL > Int32.max ? 0 : rawTTL, content: content)
+        return Record(
+            owner: owner, type: type, ttl: rawTTL > Int32.max ? 0 : rawTTL, content: content, range: start..<end,
+            dataRange: dataRange)
     }
 
     private mutating func readContent(_ type: UInt16, end: Int) throws(MalformedError) -> Record.RecordData {
-        if type == Self.cnameType { return .cname(try readName()) }
         switch DNSQuestion.RecordType(rawValue: type) {
+        case .alias: return .cname(try readName())
+        case .nameServer: return .nameServer(try readName())
+        case .startOfAuthority: return .startOfAuthority
+        case .text:
+            var text: [UInt8] = []
+            while offset < end {
+                let length = Int(bytes[offset])
+                text += try read(count: 1 + length).dropFirst()
+            }
+            return .text(text)
         case .ipv4:
             guard end - offset == 4 else { throw MalformedError() }
             return .address(IPAddress(v4: try read32()))

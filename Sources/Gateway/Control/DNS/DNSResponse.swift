@@ -23,6 +23,9 @@ package struct DNSAnswer: Equatable, Sendable {
     /// The addresses of SRV targets that the response included as additional records, by target name.
     package var targetAddresses: [String: [IPAddress]] = [:]
     package var minimumTTL = UInt32.max
+    /// Whether the response is so large that a datagram might have had no room for further records. Consul drops the
+    /// records that would not fit without compression, and does not always mark the response as truncated.
+    package var mayBeTrimmed = false
 
     package init() {}
 }
@@ -42,65 +45,28 @@ extension DNSResponse {
     /// Parses a DNS response. Returns nil if the message does not match the ID and question, in which case the caller
     /// must ignore it.
     package init?(_ bytes: [UInt8], to question: DNSQuestion, id: UInt16) {
-        var reader = DNSReader(bytes)
-        guard let header = try? Header(&reader), header.id == id, header.isQueryResponse else { return nil }
-        // A server that did not understand the query may omit the question section.
-        if header.questions == 0, header.rcode != 0 {
-            self = .serverError(code: header.rcode)
-            return
-        }
-        guard header.questions == 1, (try? reader.readName()) == question.name,
-            (try? reader.read16()) == question.recordType.rawValue, (try? reader.read16()) == DNSQuestion.internetClass
-        else { return nil }
-        switch header.rcode {
-        case 0: break
-        case 3:
+        guard let message = DNSMessage(bytes, to: question, id: id) else { return nil }
+        self.init(message, to: question)
+    }
+
+    init(_ message: DNSMessage, to question: DNSQuestion) {
+        if message.code == .noSuchName {
             self = .noRecords(nameExists: false)
-            return
-        case let code:
-            self = .serverError(code: code)
-            return
-        }
-        if header.isTruncated {
+        } else if message.code != .success {
+            self = .serverError(code: message.code.rawValue)
+        } else if message.isTruncated {
             self = .truncated
-            return
-        }
-        do throws(DNSReader.MalformedError) {
-            let answer = try Self.answer(to: question, header, &reader)
+        } else if let records = message.answers {
+            let answer = Self.answer(to: question, records, message)
             self = answer.addresses.isEmpty && answer.services.isEmpty ? .noRecords(nameExists: true) : .found(answer)
-        } catch {
+        } else {
             self = .malformed
         }
     }
 
-    private struct Header {
-        let id: UInt16
-        let flags: UInt16
-        let questions: UInt16
-        let answers: UInt16
-        let authorities: UInt16
-        let additionals: UInt16
-
-        init(_ reader: inout DNSReader) throws(DNSReader.MalformedError) {
-            id = try reader.read16()
-            flags = try reader.read16()
-            questions = try reader.read16()
-            answers = try reader.read16()
-            authorities = try reader.read16()
-            additionals = try reader.read16()
-        }
-
-        /// Whether the QR bit is set and the opcode is that of a standard query.
-        var isQueryResponse: Bool { flags >> 11 == 0b10000 }
-        var isTruncated: Bool { flags & 1 << 9 != 0 }
-        var rcode: UInt16 { flags & 0xF }
-    }
-
-    private static func answer(
-        to question: DNSQuestion, _ header: Header, _ reader: inout DNSReader
-    ) throws(DNSReader.MalformedError) -> DNSAnswer {
-        var records: [DNSReader.Record] = []
-        for _ in 0..<header.answers { records.append(try reader.readRecord()) }
+    private static func answer(to question: DNSQuestion, _ records: [DNSReader.Record], _ message: DNSMessage)
+        -> DNSAnswer
+    {
         var answer = DNSAnswer()
         let owners = names(of: question, in: records, &answer.minimumTTL)
         for record in records where record.type == question.recordType.rawValue && owners.contains(record.owner) {
@@ -109,22 +75,17 @@ extension DNSResponse {
             // An SRV target of "." means that the service is not available (RFC 2782).
             case .service(let service) where !service.target.isEmpty && service.port > 0:
                 answer.services.append(service)
-            case .address, .service, .cname, .other: continue
+            case .address, .service, .cname, .nameServer, .text, .startOfAuthority, .other: continue
             }
             answer.minimumTTL = min(answer.minimumTTL, record.ttl)
         }
-        if answer.services.isEmpty { return answer }
-        // Additional records are optional, so the answer remains valid even if they cannot be parsed.
         let targetNames = Set(answer.services.map(\.target))
-        for _ in 0..<Int(header.authorities) + Int(header.additionals) {
-            guard let record = try? reader.readRecord() else { break }
-            guard case .address(let address) = record.content, address.isUsable, targetNames.contains(record.owner)
-            else {
-                continue
-            }
+        for record in message.authorities + message.additionals where targetNames.contains(record.owner) {
+            guard case .address(let address) = record.content, address.isUsable else { continue }
             answer.targetAddresses[record.owner, default: []].append(address)
             answer.minimumTTL = min(answer.minimumTTL, record.ttl)
         }
+        answer.mayBeTrimmed = message.uncompressedSize > DNSQuestion.ednsPayloadBytes / 2
         return answer
     }
 

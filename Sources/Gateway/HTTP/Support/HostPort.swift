@@ -49,3 +49,6 @@ public func isHostName(_ text: Substring) -> Bool {
             && label.allSatisfy { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
     }
 }
+
+/// Returns a DNS name without the final dot that marks it as absolute.
+public func withoutTrailingDot(_ name: String) -> Substring { name.hasSuffix(".") ? name.dropLast() : name[...] }

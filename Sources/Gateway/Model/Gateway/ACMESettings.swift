@@ -24,16 +24,19 @@ package struct ACMESettings: Equatable, Sendable {
     /// The path of a file with the CA certificates that verify the ACME server, or nil for the system's trust store.
     package var caFile: String?
     package var externalAccount: ExternalAccount?
+    /// How to answer dns-01 challenges, or nil if the listeners answer the challenges themselves.
+    package var dns: DNSChallengeSettings?
 
     package init(
         email: String? = nil, directory: String? = nil, names: [String] = [], caFile: String? = nil,
-        externalAccount: ExternalAccount? = nil
+        externalAccount: ExternalAccount? = nil, dns: DNSChallengeSettings? = nil
     ) {
         self.email = email
         self.directory = directory
         self.names = names
         self.caFile = caFile
         self.externalAccount = externalAccount
+        self.dns = dns
     }
 
     package static let defaultDirectory = "https://acme-v02.api.letsencrypt.org/directory"

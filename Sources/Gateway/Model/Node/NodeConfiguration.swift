@@ -65,7 +65,9 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// The access log settings, or nil if requests are not logged. A file path is resolved like `dataDirectory`.
     package var accessLog: AccessLogOptions?
     /// The program that the leader runs once for each autoscaling decision, if any.
-    package var scalingHook: ScalingHook?
+    package var scalingHook: Hook?
+    /// The program that the leader runs to add and remove the TXT records of dns-01 challenges, if any.
+    package var dnsHook: Hook?
     /// The DNS servers to query. If the list is empty, the system's name servers are used.
     package var nameServers: [SocketAddress]
     /// The directories below which the Unix sockets of backends must lie, or nil if they may lie anywhere.
@@ -116,7 +118,8 @@ package struct NodeConfiguration: Equatable, Sendable {
         rebuildsConnections: Bool = true, gatewayFile: String? = nil,
         workers: Int? = nil, engine: IOEngineKind = .auto, limits: NodeLimits = .standard,
         buffering: NodeBufferingSettings = .standard,
-        accessLog: AccessLogOptions? = nil, scalingHook: ScalingHook? = nil, nameServers: [SocketAddress] = [],
+        accessLog: AccessLogOptions? = nil, scalingHook: Hook? = nil, dnsHook: Hook? = nil,
+        nameServers: [SocketAddress] = [],
         socketRoots: [String]? = nil, logLevel: Log.Level = .info,
         logFormat: LogFormat = .text, fileRoots: [String] = FileRootPolicy.defaultAllowed
     ) {
@@ -147,6 +150,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.buffering = buffering
         self.accessLog = accessLog
         self.scalingHook = scalingHook
+        self.dnsHook = dnsHook
         self.nameServers = nameServers
         self.socketRoots = socketRoots
         self.logLevel = logLevel
@@ -162,11 +166,10 @@ package struct NodeConfiguration: Equatable, Sendable {
     package static let defaultUpgradeTimeout = Nanoseconds.seconds(3600)
     package static let maxMoveTimeout = Nanoseconds.seconds(60)
 
-    package struct ScalingHook: Equatable, Sendable {
-        /// The path of the program that is run for each autoscaling decision. A relative path has been resolved against
-        /// the directory of the node file.
+    package struct Hook: Equatable, Sendable {
+        /// The path of the program. A relative path has been resolved against the directory of the node file.
         package var path: String
-        /// The time after which the program that is run for an autoscaling decision is killed.
+        /// The time after which the program is killed.
         package var timeout: Nanoseconds
 
         package init(path: String, timeout: Nanoseconds = .seconds(30)) {

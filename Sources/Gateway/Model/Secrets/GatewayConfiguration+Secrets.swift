@@ -7,6 +7,9 @@ extension GatewayConfiguration {
         for index in authProviders.indices where authProviders[index].oidc != nil {
             authProviders[index].resolveSecrets(with: &resolver)
         }
+        for index in listeners.indices where listeners[index].tls?.acme?.dns != nil {
+            listeners[index].tls?.acme?.dns?.resolveSecrets(with: &resolver)
+        }
         for index in upstreams.indices {
             guard var text = upstreams[index].sticky?.secretReference else { continue }
             resolver.resolve(&text)

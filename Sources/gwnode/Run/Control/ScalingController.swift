@@ -23,7 +23,7 @@ final class ScalingController {
     private struct ActiveHook {
         let upstream: String
         let number: UInt64
-        var process: ScalingHookProcess?
+        var process: HookProcess?
         var result: ScalingHookResult?
     }
 
@@ -105,7 +105,7 @@ final class ScalingController {
             if mayStillRun { continue }
             var started = ActiveHook(upstream: upstream, number: record.number)
             do throws(SystemError) {
-                started.process = try ScalingHookProcess(
+                started.process = try HookProcess(
                     hook.path, [upstream, "\(record.desired)", "\(record.number)"], until: now + hook.timeout)
             } catch {
                 started.result = ScalingHookResult(hasSucceeded: false, text: "\(error)")
@@ -140,7 +140,7 @@ final class ScalingController {
             about: activeHook.upstream)
     }
 
-    private func logOutcome(_ outcome: ScalingHookOutcome, _ activeHook: ActiveHook) {
+    private func logOutcome(_ outcome: HookOutcome, _ activeHook: ActiveHook) {
         let fields: [LogField] = [
             .event(outcome.hasSucceeded ? "scaling-hook-ended" : "scaling-hook-failed"), .upstream(activeHook.upstream),
             .reason(outcome.text),

@@ -1,28 +1,28 @@
 import Glibc
 import Posix
 
-/// One execution of the operator's scaling hook, with a deadline and a limit on the captured output.
-final class ScalingHookProcess {
+/// One execution of an operator's hook, with a deadline and a limit on the captured output.
+package final class HookProcess {
     private static let maxOutputBytes = 4096
 
-    let deadline: Instant
+    package let deadline: Instant
     private let captured: OutputCapturingProcess
     private var hasTimedOut = false
 
-    init(_ path: String, _ arguments: [String], until deadline: Instant) throws(SystemError) {
+    package init(_ path: String, _ arguments: [String], until deadline: Instant) throws(SystemError) {
         captured = try OutputCapturingProcess(path, arguments, keeping: Self.maxOutputBytes)
         self.deadline = deadline
     }
 
     /// Kills the hook's process group. Call it only while `poll` has not returned an outcome.
-    func kill() {
+    package func kill() {
         captured.process.signalGroup(SIGKILL)
         _ = captured.process.wait()
     }
 
-    /// Returns the scaling hook's outcome, or nil while it is running. After the deadline, the hook's entire process
+    /// Returns the hook's outcome, or nil while it is running. After the deadline, the hook's entire process
     /// group is killed.
-    func poll(at now: Instant) -> ScalingHookOutcome? {
+    package func poll(at now: Instant) -> HookOutcome? {
         captured.read()
         guard let termination = captured.process.poll() else {
             if now >= deadline, !hasTimedOut {
@@ -34,16 +34,16 @@ final class ScalingHookProcess {
         captured.read()
         let lines = String(decoding: captured.output, as: UTF8.self).split(separator: "\n").map(String.init)
         if hasTimedOut {
-            return ScalingHookOutcome(hasSucceeded: false, text: "killed after its timeout", output: lines)
+            return HookOutcome(hasSucceeded: false, text: "killed after its timeout", output: lines)
         }
-        return ScalingHookOutcome(
+        return HookOutcome(
             hasSucceeded: termination == .exited(status: 0),
             text: termination == .exited(status: 0) ? "done" : "\(termination)", output: lines)
     }
 }
 
-struct ScalingHookOutcome {
-    let hasSucceeded: Bool
-    let text: String
-    let output: [String]
+package struct HookOutcome {
+    package let hasSucceeded: Bool
+    package let text: String
+    package let output: [String]
 }

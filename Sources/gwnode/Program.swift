@@ -101,6 +101,7 @@ package enum Program {
                 return try EventsCommand.run(client(access), format, consistency, follow: follow)
             case .listBackends(let access, let format):
                 return try BackendCommands.list(client(access), format)
+            case .selectBackend(let access, let backend): return try BackendCommands.select(client(access), backend)
             case .setMode(let access, let mode, let upstream, let address, let isConfirmed):
                 return try BackendCommands.setMode(
                     client(access), mode, upstream: upstream, address, isConfirmed: isConfirmed)

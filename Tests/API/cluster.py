@@ -26,7 +26,7 @@ GATEWAY = """// what the cluster serves
             backends: [{ address: "127.0.0.1:1" }, { address: "127.0.0.1:2", weight: 2 }],
             health: { type: "none" },
         },
-        { name: "spare", backends: [{ address: "127.0.0.1:6" }], health: { type: "none" } },
+        { name: "spare", algorithm: "failover", backends: [{ address: "127.0.0.1:6" }], health: { type: "none" } },
     ],
 }
 """

@@ -42,16 +42,18 @@ extension GatewayConfiguration {
         // one TLS client context for each distinct set of settings.
         var clients: [TLSClientSettings: Result<TLSClientContext, TLSError>] = [:]
         for (index, upstream) in upstreams.enumerated() {
-            guard let settings = upstream.tls else { continue }
-            let client = clients[settings] ?? Result { () throws(TLSError) in try TLSClientContext(settings) }
-            clients[settings] = client
-            let keyPath = "upstreams[\(index)].tls"
-            switch client {
-            case .success(let client):
-                for expiry in client.expiries { diagnostics.warn(expiry.warning(at: now), keyPath) }
-            case .failure(let failure):
-                let previousSettings = previous?.upstreams.first { $0.name == upstream.name }?.tls
-                diagnostics.add("\(keyPath): \(failure)", isAlreadyInUse: previousSettings == settings)
+            for (key, settings) in upstream.tlsSettings {
+                let client = clients[settings] ?? Result { () throws(TLSError) in try TLSClientContext(settings) }
+                clients[settings] = client
+                let keyPath = "upstreams[\(index)].\(key)"
+                switch client {
+                case .success(let client):
+                    for expiry in client.expiries { diagnostics.warn(expiry.warning(at: now), keyPath) }
+                case .failure(let failure):
+                    let inUse = previous?.upstreams.first { $0.name == upstream.name }?.tlsSettings ?? []
+                    diagnostics.add(
+                        "\(keyPath): \(failure)", isAlreadyInUse: inUse.contains { $0.settings == settings })
+                }
             }
         }
         return diagnostics

@@ -1,6 +1,7 @@
 import HTTP
 import Model
 import Posix
+import TLS
 
 /// The values of a health check's `type` key.
 private enum HealthCheckKind: String, CaseIterable {
@@ -23,43 +24,75 @@ extension Schema where Value == HealthCheck? {
         return [JSON5Member(implied: "type", http), JSON5Member(implied: "path", path)]
     }
 
-    private static let tcp = Schema.object(
-        kindField, interval, timeout, rise, fall,
-        make: { _, interval, timeout, rise, fall in
-            HealthCheck(probe: .tcp, interval: interval, timeout: timeout, rise: rise, fall: fall)
-        }
-    ).requiringTimeoutWithinInterval
+    private static let tcp = check(
+        SchemaFieldGroup(.healthCheckSend, .healthCheckExpect) { (send: HealthCheck.Payload?, expect: [UInt8]?) in
+            send == nil && expect == nil ? .tcp : .sendExpect(.init(send: send ?? .binary([]), expect: expect ?? []))
+        })
 
-    private static let http = Schema.object(
-        kindField, interval, timeout, rise, fall,
-        .optional("path", .requestTarget, default: defaultProbe.path, "Path and query of the health check request."),
+    private static let http = check(
+        SchemaFieldGroup(path, host, statuses) { path, host, statuses in
+            .http(HealthCheck.HTTPProbe(path: path, host: host, statuses: statuses))
+        })
+
+    private static let grpc = check(SchemaFieldGroup(service) { .grpc(HealthCheck.GRPCProbe(service: $0)) })
+        .requiring(.second)
+
+    private static func check(_ probe: SchemaFieldGroup<HealthCheck.Probe>) -> Schema {
+        let common = SchemaFieldGroup<HealthCheck>(kindField, interval, timeout, rise, fall, port, tls) {
+            _, interval, timeout, rise, fall, port, security in
+            HealthCheck(interval: interval, timeout: timeout, rise: rise, fall: fall, port: port, security: security)
+        }
+        return Schema.object(of: common, probe) { (common: HealthCheck, probe: HealthCheck.Probe) in
+            var check = common
+            check.probe = probe
+            return check
+        }.requiringTimeoutWithinInterval
+    }
+
+    private static var path: SchemaField<String> {
+        .optional("path", .requestTarget, default: defaultProbe.path, "Path and query of the health check request.")
+    }
+
+    private static var host: SchemaField<String?> {
         .optional(
             "host", .hostField,
-            "Host header of the request. Default: tls.serverName, otherwise the backend's DNS name or address."),
-        .optional("statuses", .statuses, default: defaultProbe.statuses, "Status codes that count as healthy."),
-        make: { _, interval, timeout, rise, fall, path, host, statuses in
-            let probe = HealthCheck.HTTPProbe(path: path, host: host, statuses: statuses)
-            return HealthCheck(probe: .http(probe), interval: interval, timeout: timeout, rise: rise, fall: fall)
-        }
-    ).requiringTimeoutWithinInterval
+            "Host header of the request. Default: tls.serverName, otherwise the backend's DNS name or address.")
+    }
 
-    private static let grpc = Schema.object(
-        kindField, interval, timeout, rise, fall,
+    private static var statuses: SchemaField<ClosedRange<Int>> {
+        .optional("statuses", .statuses, default: defaultProbe.statuses, "Status codes that count as healthy.")
+    }
+
+    private static var service: SchemaField<String> {
         .optional(
             "service", .grpcServiceName, default: "",
-            "Name of the gRPC service to check, such as \"shop.Orders\". Default: the server as a whole."),
-        make: { _, interval, timeout, rise, fall, service in
-            let probe = HealthCheck.GRPCProbe(service: service)
-            return HealthCheck(probe: .grpc(probe), interval: interval, timeout: timeout, rise: rise, fall: fall)
-        }
-    ).requiringTimeoutWithinInterval.requiring(.second)
+            "Name of the gRPC service to check, such as \"shop.Orders\". Default: the server as a whole.")
+    }
+
+    private static var port: SchemaField<UInt16?> {
+        .optional(
+            "port", Schema<UInt16>.port,
+            "Port to check. The upstream's tls, proxyProtocol and protocol do not apply to it. "
+                + "Default: the backend's port."
+        ).since(.third).example("8008")
+    }
+
+    private static var tls: SchemaField<HealthCheck.Security?> {
+        let security = Schema<TLSClientSettings>.upstreamTLS.map { HealthCheck.Security.tls($0) }
+            .orShorthand(.boolean) { $0 ? .tls(TLSClientSettings()) : .plain }
+        return .optional(
+            "tls", security,
+            "TLS for health checks, with the same keys as the upstream's tls. Default: the upstream's, unless port is set."
+        ).since(.third).documentedElsewhere.example("{ authority: \"/etc/gwnode/backends-ca.crt\" }")
+    }
 
     private static let defaultProbe = HealthCheck.HTTPProbe()
 
     private static var kindField: SchemaField<HealthCheckKind> {
         .optional(
             "type", .choice, default: .tcp,
-            "Type of health check. \"tcp\": open a connection. \"http\": send a GET request. "
+            "Type of health check. \"tcp\": open a connection, and optionally send and expect bytes. "
+                + "\"http\": send a GET request. "
                 + "\"grpc\": call the gRPC health service. \"none\": disable health checks."
         )
     }

@@ -16,15 +16,21 @@ extension Schema where Value == Upstream {
         switch algorithm {
         case .weighted: upstream(of: .explicitlyWeightedBackend)
         case .roundRobin, .random, .leastConnections, .leastRequestP2C, .peakEWMA, .ipHash: upstream(of: .backend)
+        case .failover: upstream(of: .backend).warningAboutFailover
         }
     }
+
+    private static var algorithm: Schema<BalancingAlgorithm> { .choice.requiring(.third) { $0 == .failover } }
+
+    private static let algorithmDescription =
+        "Load balancing algorithm. \"weighted\" is \"round-robin\" with a required weight for each backend. "
+        + "\"failover\" uses one backend at a time."
 
     private static func upstream(of backend: Schema<BackendAddressOrDNSName>) -> Schema {
         object(
             .required("name", .name.distinct(), "Name of the upstream, used in routes, commands and messages."),
             .optional(
-                "algorithm", .choice, default: BalancingAlgorithm.roundRobin,
-                "Load balancing algorithm. \"weighted\" is \"round-robin\" with a required weight for each backend."),
+                "algorithm", algorithm, default: BalancingAlgorithm.roundRobin, algorithmDescription),
             .required(
                 "backends", .array(of: backend, count: 0...GatewayConfiguration.Limit.backendsPerUpstream),
                 "Servers of this upstream, by address or DNS name. More can register through the admin API."),
@@ -40,7 +46,7 @@ extension Schema where Value == Upstream {
                 "ejection", .ejection, default: .standard,
                 "Outlier detection: when to temporarily eject a backend that fails requests."),
             .optional("limits", .loadLimits, default: .standard, "Limits on concurrent and queued requests."),
-            .slowStart, .sticky, .scaling,
+            .closeConnectionsAfter, .slowStart, .sticky, .scaling,
             .optional(
                 "proxyProtocol", Schema<ProxyHeaderVersion>.choice,
                 "Send a PROXY header with the client's address to the backends. Each request then uses a new "
@@ -53,6 +59,9 @@ extension Schema where Value == Upstream {
             ).since(.second),
             .backendHTTP2,
             make: Upstream.init
+        ).rule(
+            at: "health", { $0.health?.port == nil || !$0.backends.contains(where: \.address.isUnix) },
+            message: "a Unix socket has no other port to check", hint: "remove health.port"
         ).rule(
             at: "protocol", { $0.version == .http1 || $0.proxyProtocol == nil },
             message: "requests of several clients cannot share a connection with a PROXY header",

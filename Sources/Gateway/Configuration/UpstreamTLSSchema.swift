@@ -4,12 +4,12 @@ extension SchemaField where Value == TLSClientSettings? {
     static var upstreamTLS: SchemaField {
         .optional(
             "tls", Schema<TLSClientSettings>.upstreamTLS,
-            "Connect to backends with TLS, including for health checks. Default: plain HTTP.")
+            "Connect to backends with TLS, including for health checks on the same port. Default: no TLS.")
     }
 }
 
 extension Schema where Value == TLSClientSettings {
-    fileprivate static let upstreamTLS = object(
+    static let upstreamTLS = object(
         .optional(
             "authority", Schema<String>.absolutePath,
             "PEM file with the trusted CA certificates. Must exist on every node. Default: the system's CA certificates."

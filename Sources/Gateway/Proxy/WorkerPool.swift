@@ -108,6 +108,8 @@ package final class WorkerPool: Sendable {
     }
 
     /// Makes the workers route new requests with `table`. In-flight requests keep their current table.
+    package func closeTunnelsOfLostBackends() { post(.closeTunnelsOfLostBackends) }
+
     package func publish(_ table: RoutingTable) {
         precondition(table.workers >= workers.count, "the routing table needs counters for every worker")
         tokenKeys.setIssuers(table.issuers.values)

@@ -48,6 +48,8 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     case backendModeChanged(BackendKey, BackendAdminMode, author: String)
     /// The cluster's combined health verdict for the backend changed.
     case backendHealthChanged(BackendKey, HealthVerdict)
+    /// A `failover` upstream uses this backend from now on. There is no author if the cluster decided by itself.
+    case backendSelected(BackendKey, author: String?)
     case memberDescribed(NodeID, name: String, version: String)
     case memberAdded(NodeID, name: String, author: String)
     case memberPromoted(NodeID, author: String)
@@ -98,6 +100,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .secretChanged: .configuration
         case .trustChanged: .nodes
         case .filesApplied: .configuration
+        case .backendSelected: .backends
         case .scalingDecided, .scalingHookEnded: .scaling
         case .adminTokenCreated, .adminTokenRevoked: .configuration
         }
@@ -112,6 +115,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .configurationApplied, .filesApplied: "configuration-applied"
         case .backendModeChanged: "backend-mode-changed"
         case .backendHealthChanged: "backend-health-changed"
+        case .backendSelected: "backend-selected"
         case .memberDescribed: "member-described"
         case .memberAdded: "member-added"
         case .memberPromoted: "member-promoted"
@@ -148,6 +152,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .filesApplied(let revision, let files, let author):
             "configuration \(revision) (\(files)) applied by \(author)"
         case .backendModeChanged(let backend, let mode, let author): "backend \(backend) \(mode.rawValue) by \(author)"
+        case .backendSelected(let backend, let author): "backend \(backend) selected by \(author ?? "the cluster")"
         case .backendHealthChanged(let backend, let verdict):
             "backend \(backend) \(verdict.status.rawValue): \(verdict.reason)"
         case .memberDescribed(let node, let name, let version): "node \(node) is \(name), version \(version)"

@@ -9,6 +9,7 @@ extension ClusterState {
         case .applyConfiguration(let change): apply(change)
         case .applyFiles(let change): apply(change)
         case .setBackendMode(let change): apply(change)
+        case .selectBackend(let change): apply(change)
         case .reportHealth(let change): apply(change)
         case .leaderElected(let record): apply(record)
         case .virtualAddressesMoved(let record): apply(record)

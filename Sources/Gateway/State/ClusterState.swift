@@ -15,6 +15,8 @@ package struct ClusterState: Equatable, Sendable {
     /// The records of exactly those backends that are in the active configuration, have registered themselves, or were
     /// resolved from DNS names.
     package internal(set) var backends: [BackendKey: ReplicatedBackendState] = [:]
+    /// The backend in use in each upstream with the algorithm `failover`, by the upstream's name.
+    package internal(set) var selectedBackends: [String: BackendAddress] = [:]
     package internal(set) var registrations = BackendRegistrations()
     package internal(set) var resolvedBackends = ResolvedBackends()
     package internal(set) var consumers = APIConsumers()

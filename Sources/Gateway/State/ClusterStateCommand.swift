@@ -9,6 +9,7 @@ package enum ClusterStateCommand: Equatable, Sendable {
     case applyConfiguration(ConfigurationChange)
     case applyFiles(ConfigurationFilesChange)
     case setBackendMode(BackendModeChange)
+    case selectBackend(BackendSelectionChange)
     case reportHealth(HealthReportChange)
     case leaderElected(LeaderRecord)
     case virtualAddressesMoved(VirtualAddressHolderRecord)

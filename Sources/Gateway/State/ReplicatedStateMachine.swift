@@ -72,7 +72,7 @@ extension ClusterStateCommand {
         case .changeSecrets: true
         case .signOut, .importConsumers: true
         case .changeAdminToken: true
-        case .applyFiles: true
+        case .applyFiles, .selectBackend: true
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,
             .rotateTicketKeys, .setStickySecret, .register, .deregister:
             true

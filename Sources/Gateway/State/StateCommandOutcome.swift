@@ -22,6 +22,8 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
     case keyConflict(KeyValueKey, current: KeyValueRevision?)
     case unknownBackend(BackendKey)
     case unknownUpstream(String)
+    /// The backend cannot be selected, because it is down or not enabled.
+    case unusableBackend(BackendKey, state: String)
     case staleTerm(Term, current: Term)
     case member(MemberChangeRefusal)
     case secret(SecretChangeRefusal)
@@ -41,7 +43,7 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
         case .trust(let refusal): refusal.isRetryable
         case .member(let refusal): refusal.isRetryable
         case .secret: false
-        case .adminToken: false
+        case .adminToken, .unusableBackend: false
         case .revisionConflict, .keyConflict, .unknownBackend, .unknownUpstream, .staleTerm, .registration, .tooMany,
             .consumer, .beyondLimit, .unsupportedByMembers:
             false
@@ -56,6 +58,8 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
             current.map { "the key \(key) exists, at revision \($0)" } ?? "there is no key \(key)"
         case .unknownBackend(let backend):
             "upstream \(backend.upstream) has no backend \(backend.address)"
+        case .unusableBackend(let backend, let state):
+            "backend \(backend) is \(state); only a healthy, enabled backend can be selected"
         case .unknownUpstream(let name):
             "there is no upstream \(name)"
         case .staleTerm(let term, let current):

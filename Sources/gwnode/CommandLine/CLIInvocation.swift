@@ -44,6 +44,7 @@ package enum CLIInvocation: Equatable, Sendable {
     case limits(AdminClientOptions, OutputFormat)
     case events(AdminClientOptions, OutputFormat, AdminServices.Consistency, follow: Bool)
     case listBackends(AdminClientOptions, OutputFormat)
+    case selectBackend(AdminClientOptions, BackendKey)
     case setMode(AdminClientOptions, BackendAdminMode, upstream: String?, BackendAddress, isConfirmed: Bool)
     /// Adds a backend or changes its weight. A nil weight keeps the current weight, or means 1 for a new backend.
     case putBackend(AdminClientOptions, BackendKey, weight: Int?, mustExist: Bool, ifRevision: ConfigurationRevision?)
@@ -198,6 +199,9 @@ package enum CLIInvocation: Equatable, Sendable {
         case .forceNewCluster:
             .forceNewCluster(configPath: try configPath(parsed), isConfirmed: parsed.has("--yes"))
         case .backendList: .listBackends(try access(parsed), try format(parsed))
+        case .backendSelect:
+            .selectBackend(
+                try access(parsed), BackendKey(upstream: parsed.operands[0], address: try address(parsed.operands[1])))
         case .backendEnable: try modeChange(parsed, .enabled)
         case .backendUndrain: try modeChange(parsed, .enabled)
         case .backendAdd, .backendWeight, .backendRemove: try backendEdit(parsed)

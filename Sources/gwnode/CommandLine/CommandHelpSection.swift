@@ -30,7 +30,7 @@ extension CommandName {
         case .routes, .routeList: .observe
         case .configParts, .configRemove: .configure
         case .backendList, .backendEnable, .backendDrain, .backendUndrain, .backendDisable, .backendAdd, .backendWeight,
-            .backendRegister, .backendDeregister, .backendRemove:
+            .backendRegister, .backendDeregister, .backendRemove, .backendSelect:
             .backends
         case .membersList, .membersAdd, .membersPromote, .membersRemove, .leaderTransfer, .nodeDrain, .nodeUndrain:
             .nodes

@@ -65,6 +65,7 @@ package enum CommandName: String, CaseIterable, Sendable {
     case snapshotRestore = "snapshot restore"
     case forceNewCluster = "force-new-cluster"
     case backendList = "backend list"
+    case backendSelect = "backend select"
     case backendEnable = "backend enable"
     case backendDrain = "backend drain"
     case backendUndrain = "backend undrain"

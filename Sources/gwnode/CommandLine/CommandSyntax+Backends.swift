@@ -44,6 +44,13 @@ extension CommandName {
         details: "Run it before the backend stops, so that no request reaches a closed port.",
         examples: [("gwnode backend deregister app web-7", "Remove web-7 now instead of when its TTL expires")])
 
+    static let backendSelectSyntax = CommandSyntax(
+        operands: "UPSTREAM ADDRESS", operandCount: 2...2, options: accessOptions,
+        summary: "Switches a failover upstream to a backend.",
+        details: "The backend must be healthy and enabled, and stays selected for as long as it is. Connections to the "
+            + "previous backend are closed, as the upstream's closeConnectionsAfter says.",
+        examples: [("gwnode backend select db 10.0.0.21:5432", "Return to a backend that has been repaired")])
+
     static let backendRemoveSyntax = CommandSyntax(
         operands: "UPSTREAM ADDRESS", operandCount: 2...2, options: accessOptions + [ifRevision, yesOption],
         summary: "Removes a backend from an upstream.",

@@ -112,6 +112,7 @@ extension CommandName {
                 "Returns a drained or disabled backend to service.", "enable", options: [])
         case .backendUndrain:
             Self.modeSyntax("Alias for `backend enable`.", "undrain", options: [])
+        case .backendSelect: Self.backendSelectSyntax
         case .backendAdd: Self.backendAddSyntax
         case .backendWeight: Self.backendWeightSyntax
         case .backendRegister: Self.backendRegisterSyntax

@@ -42,6 +42,13 @@ enum BackendCommands {
         return .success
     }
 
+    static func select(_ client: ClusterAdminClient, _ backend: BackendKey) throws(CommandError) -> ExitCode {
+        let body = MemberCommands.encoded(SelectedBackendDocument(address: backend.address.description))
+        _ = try client.send(.put("/v1/upstreams/\(PercentEncoding.encode(backend.upstream))/selected-backend", body))
+        Terminal.write(printable("\(backend) is selected") + "\n")
+        return .success
+    }
+
     static func put(
         _ client: ClusterAdminClient, _ backend: BackendKey, weight: Int?, mustExist: Bool,
         ifRevision: ConfigurationRevision?

@@ -41,7 +41,7 @@ extension DemoPortsAndPaths {
     }
 
     package var gatewayFile: String {
-        let routes = BalancingAlgorithm.allCases.map { algorithm in
+        let routes = Self.algorithms.map { algorithm in
             "        { path: \"/\(algorithm.rawValue)\", upstream: \"\(algorithm.rawValue)\" },\n"
         }
         return """
@@ -63,7 +63,7 @@ extension DemoPortsAndPaths {
                 upstreams: [
                     { name: "api", backends: ["\(backend(1))", "\(backend(2))"] },
                     { name: "shop", backends: ["\(backend(2))", "\(backend(3))"] },
-            \(BalancingAlgorithm.allCases.map(upstream).joined())        {
+            \(Self.algorithms.map(upstream).joined())        {
                         // Everything else has its default: round robin, and a health check every second.
                         name: "default",
                         backends: [
@@ -74,6 +74,9 @@ extension DemoPortsAndPaths {
 
             """
     }
+
+    /// The algorithms that spread the load over the demo's backends.
+    private static let algorithms = BalancingAlgorithm.allCases.filter { $0 != .failover }
 
     private func upstream(_ algorithm: BalancingAlgorithm) -> String {
         """
@@ -105,6 +108,7 @@ extension DemoPortsAndPaths {
         case .leastRequestP2C: "Of two random backends, the one with fewer open requests."
         case .peakEWMA: "Of two random backends, the one that should respond first."
         case .ipHash: "The same client always gets the same backend."
+        case .failover: "One backend at a time."
         }
     }
 }

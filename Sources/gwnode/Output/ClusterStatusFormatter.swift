@@ -96,11 +96,12 @@ package enum ClusterStatusFormatter {
     }
 
     private static func mode(of backend: StatusDocument.Backend) -> TextTable.Cell {
-        .init(backend.mode, backend.mode == BackendAdminMode.enabled.rawValue ? .plain : .faint)
+        guard backend.mode == BackendAdminMode.enabled.rawValue else { return .init(backend.mode, .faint) }
+        return .init(backend.selected.map { $0 ? "selected" : "standby" } ?? backend.mode, .plain)
     }
 
     private static func health(of backend: StatusDocument.Backend) -> TextTable.Cell {
-        .init(backend.healthy ? "up" : "down", backend.healthy ? .good : .bad)
+        .init(backend.healthy ? "up" : "down", backend.healthy ? .good : backend.isDecliningStandby ? .faint : .bad)
     }
 
     private static func reason(of backend: StatusDocument.Backend) -> String {

@@ -87,6 +87,7 @@ struct RequestGenerator {
         case .getDifference: return [path + "?from=<number:1>&to=<number:1>"]
         case .rollBack: return [path + #" {"revision": <number:1>}"#] + [path]
         case .setBackendMode: return [path + #" {"mode": "<text:enabled>"}"#]
+        case .selectBackend: return [path + #" {"address": "<text:\#(backend)>"}"#]
         case .putBackend: return [path.replacing(backend, with: "127.0.0.1:<number:9>") + #" {"weight": <number:1>}"#]
         case .removeBackend: return [path.replacing(backend, with: "127.0.0.1:<number:9>")]
         case .explainRequest: return [path + "?url=http://<text:host>/<text:path>&method=<text:GET>"]

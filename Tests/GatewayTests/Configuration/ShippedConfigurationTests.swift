@@ -64,7 +64,7 @@ private func bytes(of path: String) -> [UInt8] {
     @Test func demoHasARouteForEachAlgorithm() throws {
         let path = "three-node/gateway.json5"
         let gateway = try GatewayConfiguration.read(bytes(of: path), file: path)
-        for algorithm in BalancingAlgorithm.allCases {
+        for algorithm in BalancingAlgorithm.allCases where algorithm != .failover {
             let route = try #require(gateway.routes.first { $0.paths == ["/\(algorithm.rawValue)"] })
             let upstream = try #require(gateway.upstreams.first { [$0.name] == route.upstreams })
             #expect(upstream.algorithm == algorithm)

@@ -118,6 +118,7 @@ final class FakeNode: Sendable {
                 self.storage.withLock { $0.modes[key] = mode }
                 completion(.success(()))
             },
+            selectBackend: { _, completion in completion(.success(())) },
             changeMember: { change, completion in
                 self.storage.withLock { $0.memberRequests.append(change.request) }
                 if change.request == .remove(NodeID(9)) {

@@ -32,6 +32,30 @@ import Testing
         #expect(gateway.activeRequests(backend.address) == 1)
     }
 
+    @Test func webSocketsOfALostBackendAreClosedOnlyIfAskedFor() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage(hasBody: false)
+            try socket.send(TunnelTests.switching)
+            while true { try socket.send(try socket.readBytes(count: 4)) }
+        }
+        let gateway = try TestGateway([backend.address])
+        let registered = gateway.registry.runtime(BackendKey(upstream: "main", address: backend.address))
+        let runtime = try #require(registered)
+        runtime.counters.pointee.closeTunnels(startedBefore: .distantFuture, includingWebSockets: false)
+        let client = try gateway.connect()
+        try client.send(TunnelTests.upgrade + "ping")
+        _ = try client.readMessage(hasBody: false)
+        #expect(try client.readBytes(count: 4) == Array("ping".utf8))
+
+        runtime.counters.pointee.closeTunnels(startedBefore: .distantFuture, includingWebSockets: true)
+        gateway.pool.closeTunnelsOfLostBackends()
+        #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
+        #expect((try? client.readBytes(count: 1)) == nil)
+        let late = try gateway.connect()
+        try late.send(TunnelTests.upgrade)
+        #expect((try? late.readMessage(hasBody: false)) == nil)
+    }
+
     @Test func eachDirectionClosesIndependently() throws {
         let backend = try TestBackend { socket, _ in
             _ = try socket.readMessage(hasBody: false)

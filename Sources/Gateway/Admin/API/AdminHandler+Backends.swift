@@ -29,6 +29,30 @@ extension AdminHandler {
         }
     }
 
+    func select(_ backend: BackendKey, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void) {
+        services.status(.linearizable) { [services] result in
+            let upstreams: [StatusDocument.Upstream]
+            switch result {
+            case .success(let status): upstreams = status.upstreams
+            case .failure(let failure): return respond(Self.response(failure))
+            }
+            guard let upstream = upstreams.first(where: { $0.name == backend.upstream }) else {
+                return respond(.unknown(upstream: backend.upstream, known: upstreams.map(\.name)))
+            }
+            guard upstream.algorithm == BalancingAlgorithm.failover.rawValue else {
+                return respond(
+                    .problem(
+                        409, "upstream \(upstream.name) uses all of its backends",
+                        hint: "set its algorithm to \"failover\", or drain the other backends"))
+            }
+            let (address, known) = (backend.address.description, upstream.backends.map(\.address))
+            guard known.contains(address) else { return respond(.unknown(backend, known: known)) }
+            services.selectBackend(.manual(backend, author: author, at: .now())) { result in
+                respond(Self.response(result) { .json(SelectedBackendDocument(address: address)) })
+            }
+        }
+    }
+
     /// Edits the source text of the file that defines the upstream or route. `expected` lists the revisions that the
     /// client allows to be active. If it is nil, the edit is retried after a revision conflict instead of failing.
     func edit(

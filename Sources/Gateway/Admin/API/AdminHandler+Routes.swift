@@ -91,7 +91,7 @@ extension AdminHandler {
 
     /// A backend that only an uploaded file has counts as usable, as it would until its first health check.
     private static func usableBackends(known: [StatusDocument.Backend], uploaded: Upstream?) -> [String] {
-        let usable = known.filter { $0.healthy && $0.mode == BackendAdminMode.enabled.rawValue }.map(\.address)
+        let usable = known.filter { $0.isUsable && $0.selected != false }.map(\.address)
         guard let configured = uploaded?.backends.map(\.address.description), !configured.isEmpty else { return usable }
         let unusable = Set(known.map(\.address)).subtracting(usable)
         return configured.filter { !unusable.contains($0) }

@@ -126,6 +126,7 @@ package struct AdminHandler: Sendable {
             services.readState(consistency) { result in
                 respond(Self.response(result) { .json(EventsDocument($0.journal, after: sequence)) })
             }
+        case .selectBackend(let backend): select(backend, author: author, respond)
         case .setMode(let backend, let mode):
             setMode(backend, mode, author: author, respond)
         case .edit(let edit, let expected):
@@ -223,7 +224,7 @@ package struct AdminHandler: Sendable {
         case .adminToken(.exists): 409
         case .revisionConflict, .keyConflict: 412
         case .trust(.unknownToken): 404
-        case .trust: 409
+        case .trust, .unusableBackend: 409
         case .unknownBackend, .unknownUpstream, .registration(.unknown), .consumer: 404
         case .registration(.alreadyConfigured), .registration(.alreadyRegistered), .registration(.notGranted): 409
         case .staleTerm, .member, .tooMany, .unsupportedByMembers: 409

@@ -26,6 +26,7 @@ package struct AdminServices: Sendable {
     package var explain: Explain
     package var apply: @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void
     package var setMode: @Sendable (BackendKey, BackendAdminMode, _ author: String, @escaping Completion<Void>) -> Void
+    package var selectBackend: @Sendable (BackendSelectionChange, @escaping Completion<Void>) -> Void
     /// Proposes a change of cluster membership. Completes when the request is committed, not when the leader has
     /// carried it out.
     package var changeMember: @Sendable (MemberChangeCommand, @escaping Completion<Void>) -> Void
@@ -107,6 +108,7 @@ package struct AdminServices: Sendable {
         explain: @escaping Explain,
         apply: @escaping @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void,
         setMode: @escaping @Sendable (BackendKey, BackendAdminMode, String, @escaping Completion<Void>) -> Void,
+        selectBackend: @escaping @Sendable (BackendSelectionChange, @escaping Completion<Void>) -> Void,
         changeMember: @escaping @Sendable (MemberChangeCommand, @escaping Completion<Void>) -> Void,
         trust: TrustServices,
         transferLeadership: @escaping @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void,
@@ -133,6 +135,7 @@ package struct AdminServices: Sendable {
         self.explain = explain
         self.apply = apply
         self.setMode = setMode
+        self.selectBackend = selectBackend
         self.changeMember = changeMember
         self.trust = trust
         self.transferLeadership = transferLeadership

@@ -7,6 +7,13 @@ package struct BackendModeDocument: Codable, Sendable {
     package init(mode: BackendAdminMode) { self.mode = mode }
 }
 
+/// The body of `PUT /v1/upstreams/{upstream}/selected-backend` and of its response.
+package struct SelectedBackendDocument: Codable, Sendable {
+    package var address: String
+
+    package init(address: String) { self.address = address }
+}
+
 /// The body of `PUT /v1/upstreams/{upstream}/backends/{address}`.
 package struct BackendWeightDocument: Codable, Sendable, JSONSchemaAnnotated {
     /// The backend's weight. If omitted, an existing backend keeps its weight and a new one gets 1.

@@ -11,7 +11,7 @@ extension AdminOperation {
         case .getHistory, .listParts, .listRoutes: .roleOrPart(.read)
         case .listRegistrations: .roleOrUpstream(.read)
         case .putRegistration, .deleteRegistration: .roleOrUpstream(.register)
-        case .setBackendMode, .putRouteWeight, .purgeCache: .role(.operate)
+        case .setBackendMode, .selectBackend, .putRouteWeight, .purgeCache: .role(.operate)
         case .holdAddresses, .releaseAddresses: .role(.operate)
         case .drainMember, .undrainMember, .transferLeadership: .role(.operate)
         case .getAuthority, .listListeners, .listRateLimits: .role(.read)

@@ -194,6 +194,13 @@ package struct NodeMetrics: Sendable {
                 }
             })
         page.family(
+            "gwnode_backend_selected", .gauge, "1 for the backend that a failover upstream uses, 0 for its standbys.",
+            document.upstreams.flatMap { upstream in
+                upstream.backends.filter { $0.selected != nil }.map { backend in
+                    .init(backend.selected == true ? 1 : 0, ("upstream", upstream.name), ("backend", backend.address))
+                }
+            })
+        page.family(
             "gwnode_backend_enabled", .gauge, "1 if the backend is neither draining nor disabled.",
             document.upstreams.flatMap { upstream in
                 upstream.backends.map { backend in

@@ -14,7 +14,7 @@ package enum ClusterProblemEvaluator {
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
         quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, certificateFiles,
         managedCertificates,
-        unavailableUpstreams, downBackends,
+        unavailableUpstreams, upstreamsWithoutSelection, downBackends,
     ]
 
     /// A problem that a rule has detected in the cluster status. It has no start time, because the status does not
@@ -201,11 +201,25 @@ package enum ClusterProblemEvaluator {
         }
     }
 
+    @Sendable private static func upstreamsWithoutSelection(_ status: StatusDocument) -> [Finding] {
+        status.upstreams.filter { $0.routed != false && $0.lacksSelection }.map { upstream in
+            Finding(
+                subject: "upstream \(upstream.name)", severity: .outage,
+                summary: "upstream \(upstream.name) has no selected backend: "
+                    + (status.quorum
+                        ? "the cluster is waiting for health checks"
+                        : "without a quorum, a node chooses only if exactly one backend is healthy"),
+                effect: "its clients are refused", command: "gwnode backend list")
+        }
+    }
+
     /// Returns the upstreams that are degraded by unhealthy backends. Disabled backends are skipped because the
     /// operator already knows that they get no requests.
     @Sendable private static func downBackends(_ status: StatusDocument) -> [Finding] {
         status.upstreams.compactMap { upstream in
-            let down = upstream.backends.filter { !$0.healthy && $0.mode != BackendAdminMode.disabled.rawValue }
+            let down = upstream.backends.filter {
+                !$0.healthy && $0.mode != BackendAdminMode.disabled.rawValue && !$0.isDecliningStandby
+            }
             let usable = upstream.backends.count(where: \.isUsable)
             guard !down.isEmpty, usable > 0 || upstream.routed == false else { return nil }
             let reasons = down.map { "\($0.address) is down (\($0.reason))" }
@@ -213,7 +227,10 @@ package enum ClusterProblemEvaluator {
                 subject: "backends of \(upstream.name)", severity: .degraded,
                 summary: "\(upstream.name) \(list(reasons))",
                 effect: usable == 0
-                    ? "no route uses it" : "\(usable) of \(upstream.backends.count) backends get its requests",
+                    ? "no route uses it"
+                    : down[0].selected != nil
+                        ? "it cannot take over if the selected backend fails"
+                        : "\(usable) of \(upstream.backends.count) backends get its requests",
                 command: "gwnode backend list")
         }
     }

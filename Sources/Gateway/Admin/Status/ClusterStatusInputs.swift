@@ -12,8 +12,11 @@ package struct ClusterStatusInputs: Sendable {
         package var verdict: HealthVerdict
         /// The reason why passive health checking currently avoids the backend, or nil if it does not.
         package var avoidance: BackendAvoidanceReason?
+        /// Whether this node has selected the backend in a `failover` upstream.
+        package var isSelected: Bool
 
-        package init(verdict: HealthVerdict, avoidance: BackendAvoidanceReason? = nil) {
+        package init(verdict: HealthVerdict, avoidance: BackendAvoidanceReason? = nil, isSelected: Bool = false) {
+            self.isSelected = isSelected
             self.verdict = verdict
             self.avoidance = avoidance
         }
@@ -89,7 +92,7 @@ package struct ClusterStatusInputs: Sendable {
             upstreams: (configuration?.upstreams ?? []).map { upstream in
                 StatusDocument.Upstream(
                     name: upstream.name, algorithm: upstream.algorithm.rawValue,
-                    backends: upstream.backends.map { describe($0, of: upstream.name, reports) },
+                    backends: upstream.backends.map { describe($0, of: upstream, reports) },
                     queue: queue(of: upstream), scaling: scalingDocument(of: upstream),
                     routed: routed.contains(upstream.name), names: dnsNameDocuments(of: upstream))
             })
@@ -148,17 +151,20 @@ package struct ClusterStatusInputs: Sendable {
     }
 
     private func describe(
-        _ backend: Backend, of upstream: String, _ reports: [(node: NodeID, report: NodeReport)]
+        _ backend: Backend, of upstream: Upstream, _ reports: [(node: NodeID, report: NodeReport)]
     ) -> StatusDocument.Backend {
-        let key = BackendKey(upstream: upstream, address: backend.address)
+        let key = BackendKey(upstream: upstream.name, address: backend.address)
         let record = state.backends[key] ?? ReplicatedBackendState()
         let (isHealthy, reason) = effectiveHealth(of: key, record)
+        let isSelected =
+            hasQuorum ? state.selectedBackends[key.upstream] == key.address : localBackends[key]?.isSelected == true
         return StatusDocument.Backend(
             address: backend.address.description, weight: backend.weight, mode: record.mode.rawValue,
             healthy: isHealthy,
             activeRequests: reports.reduce(0) { $0 + $1.report.activeRequests(at: key) },
             reason: reason + remoteEjections(ejected: key, reports),
-            registration: state.registrations.key(of: backend.address, in: upstream)?.id)
+            registration: state.registrations.key(of: backend.address, in: upstream.name)?.id,
+            selected: upstream.algorithm == .failover ? isSelected : nil)
     }
 
     private func queue(of upstream: Upstream) -> StatusDocument.Queue? {

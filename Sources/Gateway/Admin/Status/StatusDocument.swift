@@ -151,6 +151,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var reason: String
         /// The name under which the backend registered itself. Absent for a configured backend.
         package var registration: String?
+        /// Whether the upstream uses this backend. Absent unless its algorithm is `failover`.
+        package var selected: Bool?
     }
 }
 

@@ -109,8 +109,8 @@ struct PartGrantCheck {
 
     private func violations(of upstream: Upstream) -> [Violation] {
         var found = backendViolations(of: upstream, at: "backends")
-        if upstream.tls?.authority != nil || upstream.tls?.certificate != nil {
-            found.append(refusal("tls", "read files"))
+        for (key, tls) in upstream.tlsSettings where tls.authority != nil || tls.certificate != nil {
+            found.append(refusal(String(key.prefix { $0 != "." }), "read files"))
         }
         if upstream.scaling != nil { found.append(refusal("scaling", "run the nodes' scaling hook")) }
         return found

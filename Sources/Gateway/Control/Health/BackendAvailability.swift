@@ -12,9 +12,12 @@ package struct BackendAvailability: Equatable, Sendable {
         /// The cluster's combined health verdict is that the backend is down. `nodes` is the number of nodes that say
         /// so, and `of` the number that report on it.
         case clusterVerdict(HealthVerdict, nodes: Int, of: Int)
+        /// The upstream uses one backend at a time, and this one is not selected.
+        case standby
 
         package var description: String {
             switch self {
+            case .standby: "it is a standby"
             case .mode(let mode): "it is \(mode.rawValue)"
             case .localVerdict(let verdict): "down for this node: \(verdict.reason)"
             case .clusterVerdict(let verdict, let nodes, let all):
@@ -42,9 +45,10 @@ package struct BackendAvailability: Equatable, Sendable {
     /// - Parameters:
     ///   - local: The verdicts of this node's own health checks.
     ///   - hasQuorum: If false, the cluster's verdicts may be stale and are ignored.
+    ///   - selected: The backend to use in each upstream with the algorithm `failover`.
     package init(
         _ configuration: GatewayConfiguration, _ records: [BackendKey: ReplicatedBackendState],
-        local: [BackendKey: HealthVerdict], hasQuorum: Bool
+        local: [BackendKey: HealthVerdict], hasQuorum: Bool, selected: [String: BackendAddress] = [:]
     ) {
         for upstream in configuration.upstreams {
             let keys = upstream.backends.map { BackendKey(upstream: upstream.name, address: $0.address) }
@@ -54,7 +58,18 @@ package struct BackendAvailability: Equatable, Sendable {
                     heedsCluster: Self.heedsCluster(on: key, hasQuorum))
             }
             let healthy = keys.filter { avoidanceReasons[$0] == nil }
-            usable.formUnion(healthy.isEmpty ? lastResorts(of: keys, records, hasQuorum) : healthy)
+            guard upstream.algorithm == .failover else {
+                usable.formUnion(healthy.isEmpty ? lastResorts(of: keys, records, hasQuorum) : healthy)
+                continue
+            }
+            // There is no last resort here, because a backend that is down may be a former primary that accepts writes.
+            for key in healthy {
+                if key.address == selected[key.upstream] {
+                    usable.insert(key)
+                } else {
+                    avoidanceReasons[key] = .standby
+                }
+            }
         }
     }
 
@@ -75,13 +90,13 @@ package struct BackendAvailability: Equatable, Sendable {
 
     /// Returns the backends to try when there is a reason to avoid every backend of an upstream. Health checks notice a
     /// recovery only seconds later, so requests act as probes instead of being rejected needlessly. A backend that
-    /// responded to its check with an unexpected status is excluded, because it has declined traffic explicitly.
+    /// responds to its checks but declines traffic is excluded.
     private func lastResorts(
         of keys: [BackendKey], _ records: [BackendKey: ReplicatedBackendState], _ hasQuorum: Bool
     ) -> [BackendKey] {
         let unresponsive = keys.filter { key in
             let agreed = Self.heedsCluster(on: key, hasQuorum) ? records[key]?.agreedVerdict : nil
-            return avoidanceReasons[key]?.isUnresponsive == true && agreed?.hasUnexpectedStatus != true
+            return avoidanceReasons[key]?.isUnresponsive == true && agreed?.isDeclining != true
         }
         // After a network outage, a node may hold the virtual addresses before its own checks succeed again, so prefer
         // the backends that other nodes reach.
@@ -114,17 +129,11 @@ package struct BackendAvailability: Equatable, Sendable {
 }
 
 extension BackendAvailability.AvoidanceReason {
-    /// Whether the backend is down because its health checks failed for a reason other than an unexpected HTTP status.
+    /// Whether the backend is down because its health checks got no valid response.
     fileprivate var isUnresponsive: Bool {
         switch self {
-        case .mode: false
-        case .localVerdict(let verdict), .clusterVerdict(let verdict, _, _): !verdict.hasUnexpectedStatus
+        case .mode, .standby: false
+        case .localVerdict(let verdict), .clusterVerdict(let verdict, _, _): !verdict.isDeclining
         }
     }
-}
-
-extension HealthVerdict {
-    /// Whether the backend is down because it responded to its health checks with an unexpected status. This relies on
-    /// the wording of `HealthProbeResult.description`.
-    fileprivate var hasUnexpectedStatus: Bool { status == .down && reason.hasPrefix("status ") }
 }

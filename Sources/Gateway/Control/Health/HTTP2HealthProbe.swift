@@ -31,7 +31,7 @@ struct HTTP2HealthProbe {
         ]
         var body: [UInt8] = []
         switch check {
-        case .tcp: break
+        case .tcp, .sendExpect: break
         case .http(let probe): fields[3].1 = probe.path
         case .grpc(let probe):
             (fields[0].1, fields[3].1) = ("POST", "/grpc.health.v1.Health/Check")
@@ -179,7 +179,7 @@ struct HTTP2HealthProbe {
     private var result: HealthProbeResult? {
         guard let status else { return isEnded ? .closedWithoutResponse : nil }
         switch check {
-        case .tcp: return .connected
+        case .tcp, .sendExpect: return .connected
         case .http(let probe): return .status(status, isExpected: probe.statuses.contains(status))
         case .grpc:
             guard isEnded else { return nil }

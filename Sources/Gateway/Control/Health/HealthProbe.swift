@@ -4,7 +4,7 @@ import Model
 import Posix
 import TLS
 
-/// One health check in flight: a connection, a TLS handshake if the backend uses TLS, and for HTTP a request and the
+/// One health check in flight: a connection, a TLS handshake if the backend uses TLS, and possibly a request and the
 /// start of its response.
 struct HealthProbe: ~Copyable {
     private let socket: HTTPClientSocket
@@ -17,7 +17,7 @@ struct HealthProbe: ~Copyable {
 
     /// Starts a non-blocking connect to the backend.
     init(_ target: HealthProbeTarget) throws(HTTPClientError) {
-        let address = target.backend.address
+        let address = target.address
         let proxyHeader = target.proxyProtocol.map(ProxyHeaderWriter.localHeader) ?? []
         let socket =
             switch address {
@@ -56,20 +56,27 @@ struct HealthProbe: ~Copyable {
             }
             repeat {
                 if let result = try parseResult(fields) { return result }
-                if socket.isAtEOF { return socket.input.isEmpty ? .closedWithoutResponse : .notHTTP }
+                if socket.isAtEOF { return resultAtEnd ?? (socket.input.isEmpty ? .closedWithoutResponse : .notHTTP) }
             } while try socket.receive()
             return nil
         } catch {
             // An HTTP status that arrived before the connection failed still decides the health check.
-            return (hasSentRequest ? try? parseResult(fields) : nil) ?? HealthProbeResult(error)
+            return (hasSentRequest ? try? parseResult(fields) : nil) ?? resultAtEnd ?? HealthProbeResult(error)
         }
     }
 
-    /// Builds the health check's HTTP request, or returns nil if the check only tests the TCP connection.
+    /// The result if nothing more arrives, or nil if the received bytes do not decide it.
+    var resultAtEnd: HealthProbeResult? {
+        guard hasSentRequest, case .sendExpect(let probe) = kind else { return nil }
+        return probe.result(of: socket.input, isComplete: true)
+    }
+
+    /// Builds the health check's request, or returns nil if the check only tests the TCP connection.
     private mutating func request() -> [UInt8]? {
         let host: String
         switch kind {
         case .tcp: return nil
+        case .sendExpect(let probe): return probe.send.bytes
         case .http(let probe):
             host = probe.host ?? address.description
             let isHTTP2 = socket.session?.applicationProtocol.map { $0 == .http2 } ?? (version == .http2)
@@ -92,6 +99,7 @@ struct HealthProbe: ~Copyable {
             try socket.send(http2Probe?.takeOutput() ?? [])
             return nil
         }
+        if case .sendExpect(let probe) = kind { return probe.result(of: socket.input, isComplete: false) }
         guard case .http(let probe) = kind else { return nil }
         do throws(HTTPError) {
             guard let code = try ResponseParser.finalStatus(in: &socket.input, fields: fields) else { return nil }
@@ -129,7 +137,7 @@ extension HealthProbeResult {
 extension HealthCheck.Probe {
     fileprivate func alpnOffer(_ version: BackendHTTPVersion) -> ApplicationProtocol.Offer {
         switch (self, version) {
-        case (.tcp, _), (.http, .http1): .none
+        case (.tcp, _), (.sendExpect, _), (.http, .http1): .none
         case (.grpc, _), (.http, .http2): .http2
         case (.http, .auto): .both
         }

@@ -7,6 +7,10 @@ import TLS
 package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     case connected
     case status(Int, isExpected: Bool)
+    /// The reply contained the expected bytes.
+    case expectedReply
+    /// The reply lacked the expected bytes. The value is its first line, or nil if that could reveal a secret.
+    case unexpectedReply(String?)
     /// The backend's gRPC health service responded with this serving status.
     case grpcHealth(isServing: Bool)
     /// The call to the gRPC health service failed with this gRPC status.
@@ -25,6 +29,12 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     case notHTTP
     /// This machine ran out of file descriptors, ports or memory, so the probe says nothing about the backend.
     case inconclusive(Int32)
+    /// This node lacks a secret that the probe must send, so the probe says nothing about the backend.
+    case missingSecret
+
+    fileprivate static let statusPrefix = "status "
+    fileprivate static let unexpectedReplyPrefix = "unexpected reply"
+    fileprivate static let notServing = "not serving"
 
     /// Classifies the errno of a failed system call on a probe's socket.
     package init(failure code: Int32) {
@@ -37,13 +47,14 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     /// Whether the probe succeeded, or nil if it was inconclusive.
     package var isSuccess: Bool? {
         switch self {
-        case .connected: true
+        case .connected, .expectedReply: true
+        case .unexpectedReply: false
         case .status(_, let isExpected): isExpected
         case .grpcHealth(let isServing): isServing
         case .grpcFailed, .failed, .unixConnectFailed, .tlsFailed, .unusableTLSFiles, .timedOut, .closedWithoutResponse,
             .notHTTP:
             false
-        case .inconclusive: nil
+        case .inconclusive, .missingSecret: nil
         }
     }
 
@@ -51,8 +62,11 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .connected: "connected"
-        case .status(let code, _): "status \(code)"
-        case .grpcHealth(let isServing): isServing ? "serving" : "not serving"
+        case .status(let code, _): "\(Self.statusPrefix)\(code)"
+        case .expectedReply: "expected reply"
+        case .unexpectedReply(let line): Self.unexpectedReplyPrefix + (line.map { " \"\($0)\"" } ?? "")
+        case .missingSecret: "a secret in health.send is not available"
+        case .grpcHealth(let isServing): isServing ? "serving" : Self.notServing
         case .grpcFailed(12): "no gRPC health service"
         case .grpcFailed(5): "gRPC service unknown"
         case .grpcFailed(let status): "gRPC status \(status)"
@@ -66,5 +80,16 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
         case .closedWithoutResponse: "closed without a response"
         case .notHTTP: "no HTTP response"
         }
+    }
+}
+
+extension HealthVerdict {
+    /// Whether the backend responds to its health checks, but declines traffic. Nodes replicate only the description of
+    /// a probe's result, so this depends on its wording.
+    package var isDeclining: Bool {
+        let prefixes = [
+            HealthProbeResult.statusPrefix, HealthProbeResult.unexpectedReplyPrefix, HealthProbeResult.notServing,
+        ]
+        return status == .down && prefixes.contains(where: reason.hasPrefix)
     }
 }

@@ -106,12 +106,16 @@ package struct HealthProbeScheduler: Sendable {
     }
 
     /// Abandons the probes that have timed out and starts those that are due.
-    package mutating func turn(at now: Instant) -> [Action] {
+    ///
+    /// - Parameter partialResult: Returns the result of a probe that has timed out, if its incomplete reply decides it.
+    package mutating func turn(at now: Instant, partialResult: (HealthProbeID) -> HealthProbeResult? = { _ in nil })
+        -> [Action]
+    {
         var actions: [Action] = []
         while let probe = timeouts.popDue(at: now) {
             guard let timeout = running[probe]?.check.timeout else { continue }
             actions.append(.abandon(probe))
-            actions += finish(probe, .timedOut(after: timeout), at: now).map { .report($0) }
+            actions += finish(probe, partialResult(probe) ?? .timedOut(after: timeout), at: now).map { .report($0) }
         }
         while running.count < HealthProbeScheduler.maximumRunning, let key = starts.popDue(at: now) {
             guard let state = targetStates[key] else { continue }

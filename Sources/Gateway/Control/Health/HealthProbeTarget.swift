@@ -26,6 +26,12 @@ package struct HealthProbeTarget: Hashable, Sendable {
         self.socketPolicy = socketPolicy
     }
 
+    /// The address that the health check connects to.
+    var address: BackendAddress {
+        guard let port = check.port, let ip = backend.address.socketAddress?.ip else { return backend.address }
+        return .tcp(SocketAddress(ip: ip, port: port))
+    }
+
     /// The target without its upstream name. Upstreams that check the same address in the same way have equal keys and
     /// share probes.
     var sharingKey: HealthProbeTarget {
@@ -42,12 +48,14 @@ extension GatewayConfiguration {
     ) -> [HealthProbeTarget] {
         upstreams.flatMap { upstream -> [HealthProbeTarget] in
             guard let check = upstream.health else { return [] }
+            let (tls, isOwnPort) = (upstream.healthCheckTLS, check.port == nil)
             return upstream.backends.map { backend in
                 HealthProbeTarget(
                     backend: BackendKey(upstream: upstream.name, address: backend.address),
-                    check: check.defaultingHost(to: upstream.tls?.serverName ?? backend.serverName),
-                    proxyProtocol: upstream.proxyProtocol,
-                    security: securities.security(of: upstream, named: backend.serverName), version: upstream.version,
+                    check: check.defaultingHost(to: tls?.serverName ?? backend.serverName),
+                    proxyProtocol: isOwnPort ? upstream.proxyProtocol : nil,
+                    security: securities.security(for: tls, named: backend.serverName),
+                    version: isOwnPort ? upstream.version : .http1,
                     socketPolicy: socketPolicy)
             }
         }
@@ -59,7 +67,7 @@ extension HealthCheck {
     fileprivate func defaultingHost(to name: String?) -> HealthCheck {
         var check = self
         switch probe {
-        case .tcp: break
+        case .tcp, .sendExpect: break
         case .http(var probe):
             probe.host = probe.host ?? name
             check.probe = .http(probe)

@@ -109,7 +109,7 @@ private final class HealthProberEventLoop {
                 case let number: advance(number)
                 }
             }
-            perform(schedule.turn(at: .now()))
+            perform(schedule.turn(at: .now()) { probes[$0.number]?.probe.resultAtEnd })
         }
     }
 
@@ -134,6 +134,9 @@ private final class HealthProberEventLoop {
 
     private func start(_ id: HealthProbeID, _ target: HealthProbeTarget) {
         if case .unusable(let reason) = target.security { return finish(id, .unusableTLSFiles(reason)) }
+        if case .sendExpect(let probe) = target.check.probe, probe.send.bytes == nil {
+            return finish(id, .missingSecret)
+        }
         let running: RunningProbe
         do throws(HTTPClientError) { running = RunningProbe(try HealthProbe(target)) } catch {
             return finish(id, HealthProbeResult(error, connectingTo: target.backend.address))

@@ -13,8 +13,10 @@ package struct UpstreamReachability: Sendable {
 
     private var upstreams: [String: Nodes] = [:]
 
-    package init(_ records: [BackendKey: ReplicatedBackendState]) {
+    /// - Parameter selected: The backend in use in each `failover` upstream. Reaching its standbys serves no client.
+    package init(_ records: [BackendKey: ReplicatedBackendState], selected: [String: BackendAddress] = [:]) {
         for (backend, record) in records where record.mode == .enabled && !record.reports.isEmpty {
+            guard selected[backend.upstream] ?? backend.address == backend.address else { continue }
             let reaching = record.reports.lazy.filter { $0.verdict.status == .up }.map(\.node)
             upstreams[backend.upstream, default: Nodes()].reporting.formUnion(record.reports.lazy.map(\.node))
             upstreams[backend.upstream, default: Nodes()].reaching.formUnion(reaching)

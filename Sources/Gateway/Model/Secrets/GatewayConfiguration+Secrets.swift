@@ -11,6 +11,7 @@ extension GatewayConfiguration {
             listeners[index].tls?.acme?.dns?.resolveSecrets(with: &resolver)
         }
         for index in upstreams.indices {
+            upstreams[index].health?.resolveSecrets(with: &resolver)
             guard var text = upstreams[index].sticky?.secretReference else { continue }
             resolver.resolve(&text)
             upstreams[index].sticky?.secret = text.value

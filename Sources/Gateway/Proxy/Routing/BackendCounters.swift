@@ -27,6 +27,9 @@ package struct BackendCounters: ~Copyable, Sendable {
     /// samples make up for the loss.
     private let latencyBits = Atomic<UInt64>(0)
     private let latencyObservedAt = Atomic<UInt64>(0)
+    /// Tunnels that started before these times must be closed.
+    private let tcpCutoff = Atomic<UInt64>(0)
+    private let webSocketCutoff = Atomic<UInt64>(0)
 
     init() {}
 
@@ -38,6 +41,19 @@ package struct BackendCounters: ~Copyable, Sendable {
     package borrowing func availableSince() -> Instant {
         let (usable, ejected) = (usableSince.load(ordering: .relaxed), ejectedUntil.load(ordering: .relaxed))
         return Instant(nanoseconds: max(usable, ejected))
+    }
+
+    package borrowing func closeTunnels(startedBefore cutoff: Instant, includingWebSockets: Bool) {
+        tcpCutoff.store(cutoff.nanoseconds, ordering: .sequentiallyConsistent)
+        webSocketCutoff.store(includingWebSockets ? cutoff.nanoseconds : 0, ordering: .sequentiallyConsistent)
+    }
+
+    borrowing func mustCloseTunnel(isTCP: Bool, startedAt start: Instant) -> Bool {
+        let cutoff =
+            isTCP
+            ? tcpCutoff.load(ordering: .sequentiallyConsistent)
+            : webSocketCutoff.load(ordering: .sequentiallyConsistent)
+        return start.nanoseconds < cutoff
     }
 
     package borrowing func latency() -> PeakEWMA {

@@ -37,6 +37,8 @@ extension CompiledUpstream {
         case .leastRequestP2C: choice = pickBetterOfTwo(&random, tried, now) { load(of: $0) }
         case .peakEWMA: choice = pickBetterOfTwo(&random, tried, now) { latencyCost(of: $0, at: now) }
         case .ipHash: choice = pickByHash(clientHash, tried, now)
+        // Only the selected backend is usable, and the scan below finds it.
+        case .failover: choice = nil
         }
         if let choice { return choice }
         let start = algorithm == .ipHash ? mix(clientHash) : random.next()

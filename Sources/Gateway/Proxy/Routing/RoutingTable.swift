@@ -203,7 +203,7 @@ extension CompiledUpstream {
                 sum += UInt32(weight)
                 cumulative.append(sum)
             }
-        case .leastConnections, .leastRequestP2C, .peakEWMA: break
+        case .leastConnections, .leastRequestP2C, .peakEWMA, .failover: break
         case .ipHash:
             slots = MaglevTable.build(
                 keys: upstream.backends.map(\.address.stableHash),

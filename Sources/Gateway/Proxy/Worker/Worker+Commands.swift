@@ -11,6 +11,7 @@ extension Worker where E: ~Copyable {
         for command in handle.mailbox.drain() {
             switch command {
             case .publish(let table): adoptRoutingTable(table)
+            case .closeTunnelsOfLostBackends: closeTunnelsOfLostBackends()
             case .addListener(let listener, let descriptor, let settings): addListener(listener, descriptor, settings)
             case .setSettings(let listener, let settings): listeners.setSettings(listener, settings)
             case .removeListener(let listener): removeListener(listener)

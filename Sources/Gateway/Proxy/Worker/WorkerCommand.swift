@@ -5,6 +5,7 @@ import VirtualIP
 enum WorkerCommand: Sendable {
     /// Routes new requests with this routing table.
     case publish(RoutingTable)
+    case closeTunnelsOfLostBackends
     /// Starts accepting on a listening socket. The worker takes ownership of the descriptor.
     case addListener(ListenerID, descriptor: Int32, ListenerSettings)
     /// Applies new settings to the connections that a listener accepts from now on.

@@ -26,7 +26,7 @@ extension ClusterStateCommand {
         case .purgeCache(let change): change.purge.requiredLevel
         case .changeTrust: TrustChange.requirement.level
         case .applyConfiguration(let change): change.levelRequirement?.level ?? .released
-        case .applyFiles: .third
+        case .applyFiles, .selectBackend: .third
         case .setBackendMode(let change): change.backend.address.requiredLevel
         case .reportHealth(let report): report.changes.lazy.map(\.backend.address.requiredLevel).max() ?? .released
         case .leaderElected, .virtualAddressesMoved, .describeMember,
@@ -47,6 +47,7 @@ extension ClusterStateCommand {
         case .applyConfiguration(let change): writer.write(Kind.applyConfiguration, change)
         case .applyFiles(let change): writer.write(Kind.applyFiles, change)
         case .setBackendMode(let change): writer.write(Kind.setBackendMode, change)
+        case .selectBackend(let change): writer.write(Kind.selectBackend, change)
         case .reportHealth(let change): writer.write(Kind.reportHealth, change)
         case .leaderElected(let record): writer.write(Kind.leaderElected, record)
         case .virtualAddressesMoved(let record): writer.write(Kind.virtualAddressesMoved, record)
@@ -107,6 +108,7 @@ extension ClusterStateCommand {
         case .applyConfiguration: self = .applyConfiguration(try reader.read())
         case .applyFiles: self = .applyFiles(try reader.read())
         case .setBackendMode: self = .setBackendMode(try reader.read())
+        case .selectBackend: self = .selectBackend(try reader.read())
         case .reportHealth: self = .reportHealth(try reader.read())
         case .leaderElected: self = .leaderElected(try reader.read())
         case .virtualAddressesMoved: self = .virtualAddressesMoved(try reader.read())
@@ -155,6 +157,7 @@ extension ClusterStateCommand {
         case applyConfiguration = 1
         case applyFiles = 75
         case setBackendMode = 2
+        case selectBackend = 130
         case reportHealth = 3
         case leaderElected = 4
         case virtualAddressesMoved = 5

@@ -34,6 +34,10 @@ extension ClusterEvent: BinaryCodable {
                 try reader.read(), try reader.readEnum("mode"),
                 author: try reader.readString("author", limit: textLimit))
         case 6: self = .backendHealthChanged(try reader.read(), try reader.read())
+        case 130:
+            self = .backendSelected(
+                try reader.read(),
+                author: try reader.readBool("has author") ? reader.readString("author", limit: textLimit) : nil)
         case 7:
             self = .memberDescribed(
                 try reader.read(), name: try reader.readString("node name", limit: textLimit),
@@ -132,6 +136,11 @@ extension ClusterEvent: BinaryCodable {
             writer.write(UInt8(4))
             writer.write(revision)
             writer.write(author)
+        case .backendSelected(let backend, let author):
+            writer.write(UInt8(130))
+            writer.write(backend)
+            writer.write(author != nil)
+            if let author { writer.write(author) }
         case .backendModeChanged(let backend, let mode, let author):
             writer.write(UInt8(5))
             writer.write(backend)

@@ -20,6 +20,7 @@ private enum SnapshotSectionTag: UInt8 {
     case adminTokens = 60
     case trust = 80
     case parts = 75
+    case selectedBackends = 130
     case cachePurges = 2
     case signOuts = 51
     case certificates = 3
@@ -64,7 +65,7 @@ extension ClusterState {
         let hasParts = parts != ConfigurationParts()
         let hasConsumers =
             !signOuts.serials.isEmpty || hasPurges || hasCertificates || hasSecrets || hasIssuerKeys
-            || hasTrust || hasAdminTokens || !consumers.entries.isEmpty
+            || hasTrust || hasAdminTokens || !selectedBackends.isEmpty || !consumers.entries.isEmpty
         let hasNames = hasParts || hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(resolvedBackends) }
@@ -84,6 +85,10 @@ extension ClusterState {
         if hasParts {
             writer.write(SnapshotSectionTag.parts.rawValue)
             writer.write(parts)
+        }
+        if !selectedBackends.isEmpty {
+            writer.write(SnapshotSectionTag.selectedBackends.rawValue)
+            writer.write(list: selectedBackends.map { BackendKey(upstream: $0.key, address: $0.value) }.sorted())
         }
         if hasPurges {
             writer.write(SnapshotSectionTag.cachePurges.rawValue)
@@ -164,6 +169,10 @@ extension ClusterState {
         case .adminTokens: adminTokens = try reader.read()
         case .trust: trust = try reader.read()
         case .parts: parts = try reader.read()
+        case .selectedBackends:
+            for backend in try reader.readList(of: BackendKey.self, "selected backends", limit: .max) {
+                selectedBackends[backend.upstream] = backend.address
+            }
         case .cachePurges: cachePurges = try reader.read()
         case .signOuts: signOuts = try reader.read()
         case .certificates: certificates = try reader.read()

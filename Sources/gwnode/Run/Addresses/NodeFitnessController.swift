@@ -53,7 +53,11 @@ final class NodeFitnessController {
         nextEvaluation = now + Self.interval
         checkForSkippedChanges(view)
         addressProblems.update(held: view.heldAddresses, configured: dataPlane.configuration?.virtualAddresses ?? [])
-        if reach.applied != view.raft.applied { reach = (view.raft.applied, UpstreamReachability(view.state.backends)) }
+        if reach.applied != view.raft.applied {
+            reach = (
+                view.raft.applied, UpstreamReachability(view.state.backends, selected: view.state.selectedBackends)
+            )
+        }
         let fitness = NodeFitnessComparison(of: view, reach.nodes, node, dataPlane, at: now)
         evaluator.evaluate(fitness.nodes, candidates: fitness.candidates, leader: view.raft.leader, at: now)
         reportingEvaluator.evaluate(fitness.nodes, candidates: fitness.voters, leader: view.raft.leader, at: now)

@@ -16,12 +16,13 @@ final class UpstreamTLSController {
     private var serverNames: [TLSClientSettings: Set<String>] = [:]
 
     func adopt(_ gateway: GatewayConfiguration) {
-        files.setSources(Set(gateway.upstreams.compactMap(\.tls)))
+        files.setSources(Set(gateway.upstreams.flatMap(\.tlsSettings).map(\.settings)))
         serverNames = [:]
         for upstream in gateway.upstreams {
-            guard let settings = upstream.tls, settings.serverName == nil else { continue }
-            serverNames[settings, default: []].formUnion(
-                upstream.names.map(\.serverName) + upstream.backends.compactMap(\.serverName))
+            for (_, settings) in upstream.tlsSettings where settings.serverName == nil {
+                serverNames[settings, default: []].formUnion(
+                    upstream.names.map(\.serverName) + upstream.backends.compactMap(\.serverName))
+            }
         }
     }
 

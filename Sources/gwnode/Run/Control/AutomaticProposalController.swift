@@ -18,6 +18,7 @@ import TLS
 final class AutomaticProposalController {
     enum Kind: Int, CaseIterable, Sendable {
         case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
+        case backendSelection
     }
 
     private static let proposalTimeout = Nanoseconds.seconds(2)
@@ -137,6 +138,7 @@ final class AutomaticProposalController {
         case .expire: return isLeader ? expireRegistrations() : nil
         case .ticketKey: return isLeader ? rotateTicketKeysCommand(view) : nil
         case .stickySecret: return isLeader ? stickySecretCommand(view.state) : nil
+        case .backendSelection: return dataPlane.backendSelectionCommand(view)
         case .names: return isLeader ? names.nextCommand(view) : nil
         case .issuerKeys: return isLeader ? issuerKeys.command(view.state) : nil
         case .forget: return isLeader ? removeReportsOfAbsentNodes(view) : nil

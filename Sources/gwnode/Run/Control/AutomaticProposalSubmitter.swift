@@ -55,6 +55,7 @@ extension ClusterStateCommand {
         switch self {
         case .applyConfiguration, .applyFiles: "the gateway file"
         case .changeAdminToken: "a token"
+        case .selectBackend: "the selection of a backend"
         case .reportHealth, .removeHealthReports: "the results of health checks"
         case .changeResolvedBackends: "the addresses of DNS names"
         case .changeSecrets: "the sealed values"

@@ -142,12 +142,14 @@ final class DataPlaneController {
         fileRoots.update()
         listeners.retryListeners()
         buffering.update()
+        if dataPlane.selectBackends(view) { tableInputs = nil }
         let needsTable = adopt(cachePeers.nodes(in: view)) || consumersChanged
         if needsTable
             || tableInputs.map({ $0 != (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum) }) ?? true
         {
             publish(view, configurationHasChanged: needsTable)
         }
+        closeTunnelsOfLostBackends()
         if loader.isSaveDue { save() }
     }
 
@@ -211,11 +213,12 @@ final class DataPlaneController {
     /// The time at which `update` must run again, to parse a postponed configuration or to stop waiting for a quorum.
     var nextDeadline: Instant {
         let servingStart = quorumDeadline > .now() ? quorumDeadline : .distantFuture
-        return min(loader.nextDeadline, servingStart)
+        return min(loader.nextDeadline, servingStart, dataPlane.withState { $0.tunnelClosing.nextDeadline })
     }
 
     private func adopt(_ configuration: GatewayConfiguration, _ revision: ConfigurationRevision?) {
         base = configuration
+        dataPlane.withState { $0.revision = revision }
         // A witness serves nobody, so it needs none of the files that the configuration names.
         if !node.isWitness {
             buffering.adopt(configuration)
@@ -252,10 +255,12 @@ final class DataPlaneController {
         let checked = Set(targets.map(\.backend))
         dataPlane.withState { state in
             state.configuration = configuration
+            state.failover.adopt(configuration)
             state.tlsContexts = tlsContexts
             state.verdicts = state.verdicts.filter { checked.contains($0.key) }
         }
         prober.setTargets(targets)
+        _ = dataPlane.selectBackends(view)
         onConfigurationAdopted(configuration)
         publish(view, configurationHasChanged: true)
     }
@@ -266,6 +271,12 @@ final class DataPlaneController {
             records: view.served?.backends(withHealthOf: view.state) ?? [:], hasQuorum: view.raft.hasQuorum,
             configurationHasChanged: configurationHasChanged,
             oldestAdopted: workers.oldestAdoptedGeneration, socketPolicy: socketPolicy)
+        // This comes first, so that a recovered backend gets no tunnel while its tunnels are still being closed.
+        closeTunnelsOfLostBackends()
         if let table { workers.publish(table) }
+    }
+
+    private func closeTunnelsOfLostBackends() {
+        if dataPlane.markTunnelsToClose() { workers.closeTunnelsOfLostBackends() }
     }
 }

@@ -40,6 +40,10 @@ final class DataPlaneState: Sendable {
         var generation: UInt64 = 0
         /// The backend availability from which the newest routing table was built.
         var availability = BackendAvailability()
+        var failover = FailoverSelector()
+        var tunnelClosing = TunnelClosingSchedule()
+        /// The revision of `configuration`, or nil if it is not one that the cluster has agreed on.
+        var revision: ConfigurationRevision?
         /// The live request and failure counters of the backends in the newest routing table, in configuration order.
         var backendCounters: [(backend: BackendKey, counts: BackendCountersOwner)] = []
     }
@@ -97,7 +101,8 @@ final class DataPlaneState: Sendable {
             var backends: [BackendKey: ClusterStatusInputs.LocalBackend] = [:]
             for key in state.configuration?.backendKeys ?? [] {
                 backends[key] = ClusterStatusInputs.LocalBackend(
-                    verdict: state.verdicts[key] ?? .unknown, avoidance: state.registry.avoidance(key, at: now))
+                    verdict: state.verdicts[key] ?? .unknown, avoidance: state.registry.avoidance(key, at: now),
+                    isSelected: state.failover.selected[key.upstream] == key.address)
             }
             return backends
         }
@@ -175,8 +180,16 @@ final class DataPlaneState: Sendable {
         state.withLock { state -> RoutingTable? in
             guard let configuration = state.configuration else { return nil }
             let availability = BackendAvailability(
-                configuration, records, local: state.verdicts, hasQuorum: hasQuorum)
+                configuration, records, local: state.verdicts, hasQuorum: hasQuorum, selected: state.failover.selected)
+            state.tunnelClosing.update(
+                configuration, records, availability, local: state.verdicts, hasQuorum: hasQuorum,
+                selected: state.failover.selected, at: .now())
             for change in availability.changes(since: state.availability) {
+                if state.availability.usability(of: change.backend) == .unavailable(.standby),
+                    change.usability == .available
+                {
+                    continue
+                }
                 Self.logAvailabilityChange(change.usability, change.backend)
             }
             let isSame = availability.usable == state.availability.usable
@@ -204,6 +217,7 @@ final class DataPlaneState: Sendable {
             Log.warning(
                 "health: using \(backend) although it is \(reason): its upstream has no better backend",
                 [.event("backend-doubtful"), upstream, address, .reason("\(reason)")])
+        case .unavailable(.standby): break
         case .unavailable(let reason):
             Log.warning(
                 "health: \(backend) gets no requests: \(reason)",

@@ -29,7 +29,8 @@ extension NodeAdminServices {
         if let reason { return completion(.failure(.refused(.member(reason)))) }
         if let current,
             let reason = NodeFitnessComparison(
-                of: current, UpstreamReachability(current.state.backends), node, dataPlane, at: .now()
+                of: current, UpstreamReachability(current.state.backends, selected: current.state.selectedBackends),
+                node, dataPlane, at: .now()
             ).refusalReason(toLeader: move.target, after: leader)
         {
             return completion(.failure(.unavailable(reason)))

@@ -68,7 +68,7 @@ struct NodeAdminServices: Sendable {
             readState: readState,
             validate: { problems(in: $0) }, servedFiles: { dataPlane.files },
             explain: ExplanationDocument.explainer { dataPlane.withState { $0.consumers } },
-            apply: apply, setMode: setMode,
+            apply: apply, setMode: setMode, selectBackend: { changeBackend(.selectBackend($0), $1) },
             changeMember: changeMember, trust: trustServices, transferLeadership: moveLeadership,
             upgrade: upgrades.requestUpgrade,
             orderAddresses: orderAddresses, keys: keyServices,
@@ -138,14 +138,18 @@ struct NodeAdminServices: Sendable {
         guard backend.address.requiredLevel <= view.current?.state.level ?? .released else {
             return completion(.failure(.refused(.unknownBackend(backend))))
         }
-        let change = BackendModeChange(backend: backend, mode: mode, author: author, at: .now())
-        propose(.setBackendMode(change)) { result in
+        changeBackend(
+            .setBackendMode(BackendModeChange(backend: backend, mode: mode, author: author, at: .now())), completion)
+    }
+
+    private func changeBackend(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<Void>) {
+        propose(command) { result in
             completion(
                 result.flatMap { outcome in
                     switch outcome {
                     case .applied, .unchanged: .success(())
                     case .refused(let refusal): .failure(.refused(refusal))
-                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a backend mode change")
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a change to a backend")
                     }
                 })
         }

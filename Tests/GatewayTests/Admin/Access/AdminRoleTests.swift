@@ -45,6 +45,7 @@ import Testing
         (reading.union([.register, .ownUpstream]), "listRegistrations"),
         (configuring.union([.register, .ownUpstream]), "putRegistration deleteRegistration"),
         (operating, "setBackendMode putRouteWeight purgeCache drainMember undrainMember transferLeadership"),
+        (operating, "selectBackend"),
         (operating, "holdAddresses releaseAddresses"),
         (configuring.union([.ownPart]), "getConfiguration putConfiguration getDifference rollBack removePart"),
         (configuring.union([.ownPart]), "explainRequest explainFiles"), (configuring, "putFiles"),

@@ -94,6 +94,50 @@ private func target(
         #expect(backend.waitForRelease(), "the header came")
     }
 
+    @Test(arguments: [
+        ("$9\r\nrole:master\r\n", HealthStatus.up, "expected reply"),
+        ("-NOAUTH\u{7}\r\nmore", .down, "unexpected reply \"-NOAUTH.\""),
+        ("", .down, "closed without a response"),
+    ])
+    func replyOnAnotherPortDecides(reply: String, status: HealthStatus, reason: String) throws {
+        let backend = try TestBackend { wire, _ in
+            if try wire.readBytes(count: 6) == Array("INFO\r\n".utf8) { try wire.send(reply) }
+        }
+        defer { backend.stop() }
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        let probe = HealthCheck.SendExpectProbe(send: .text(SecretText("INFO\r\n")), expect: Array("role:master".utf8))
+        var target = target(SocketAddress(ip: backend.address.ip, port: 1), .sendExpect(probe))
+        target.check.port = backend.address.port
+        prober.setTargets([target])
+        #expect(observations.first { $0.verdict == HealthVerdict(status, reason: reason) } != nil)
+    }
+
+    @Test func wrongGreetingOnAnOpenConnectionIsReportedAtTheTimeout() throws {
+        let backend = try TestBackend { wire, _ in
+            try wire.send("554 no service\r\n")
+            _ = try wire.readToEnd()
+        }
+        defer { backend.stop() }
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        let probe = HealthCheck.SendExpectProbe(expect: Array("220 ".utf8))
+        prober.setTargets([target(backend.address, .sendExpect(probe), timeout: .milliseconds(200))])
+        #expect(observations.first { $0.result == .unexpectedReply("554 no service") } != nil)
+    }
+
+    @Test func checkWithoutItsSecretGivesNoVerdict() throws {
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        let probe = HealthCheck.SendExpectProbe(send: .text(SecretText(parts: [.secret("redis")])))
+        prober.setTargets([target(SocketAddress("127.0.0.1:1")!, .sendExpect(probe))])
+        let observation = observations.first { _ in true }
+        #expect(observation?.result == .missingSecret && observation?.verdict == nil)
+    }
+
     @Test func silentBackendTimesOutWithoutDelayingOthers() throws {
         let silent = try makeBackend(response: nil)
         let responsive = try makeBackend(response: "HTTP/1.1 204 No Content\r\n\r\n")

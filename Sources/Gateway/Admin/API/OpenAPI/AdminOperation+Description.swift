@@ -182,6 +182,12 @@ extension AdminOperation {
                 parameters: [.upstream, .address], body: .document(BackendModeDocument.self),
                 response: .document(BackendModeDocument.self),
                 errorStatuses: OpenAPIOperation.writeErrorStatuses + [404])
+        case .selectBackend:
+            .init(
+                tag: .upstreams, summary: "Selects the backend that a failover upstream uses.",
+                parameters: [.upstream], body: .document(SelectedBackendDocument.self),
+                response: .document(SelectedBackendDocument.self),
+                errorStatuses: OpenAPIOperation.writeErrorStatuses + [404, 409])
         case .putBackend:
             .backendEdit(
                 "Adds a backend to the configuration, or changes its weight. The rest of the text is preserved.",

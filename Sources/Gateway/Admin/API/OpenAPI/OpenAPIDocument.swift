@@ -118,7 +118,7 @@ extension JSONSchemaDeriver {
         .init("Registration", RegistrationDocument.self),
         .init("Registrations", RegistrationsDocument.self), .init("Restored", RestoredDocument.self),
         .init("Revision", RevisionDocument.self), .init("Rollback", RollbackDocument.self),
-        .init("RouteWeight", RouteWeightDocument.self),
+        .init("RouteWeight", RouteWeightDocument.self), .init("SelectedBackend", SelectedBackendDocument.self),
         .init("Authority", AuthorityDocument.self),
         .init("Files", FilesDocument.self),
         .init("JoinTokenRequest", JoinTokenRequestDocument.self),

@@ -6,7 +6,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     case getDashboard, getLiveness, getReadiness, getMetrics, getDocument, getVersion, getNode, upgradeNode, getStatus,
         getHealth
     case getConfiguration, putConfiguration, getHistory, getDifference, rollBack
-    case listUpstreams, getUpstream, listBackends, setBackendMode, putBackend, removeBackend
+    case listUpstreams, getUpstream, listBackends, setBackendMode, selectBackend, putBackend, removeBackend
     case putFiles, listParts, removePart
     case listRoutes, explainRequest, explainFiles, putRouteWeight
     case listRegistrations, putRegistration, deleteRegistration
@@ -54,6 +54,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .getUpstream: .init(.get, "/v1/upstreams/{upstream}")
         case .listBackends: .init(.get, "/v1/backends")
         case .setBackendMode: .init(.put, "/v1/backends/{upstream}/{address}")
+        case .selectBackend: .init(.put, "/v1/upstreams/{upstream}/selected-backend")
         case .putBackend: .init(.put, "/v1/upstreams/{upstream}/backends/{address}")
         case .removeBackend: .init(.delete, "/v1/upstreams/{upstream}/backends/{address}")
         case .explainRequest: .init(.get, "/v1/explain")

@@ -10,6 +10,17 @@ extension ParsedAdminOperation {
         return .setMode(backend, document.mode)
     }
 
+    static func backendSelection(_ request: AdminRequest, _ path: PathParameters) throws(Rejection)
+        -> ParsedAdminOperation
+    {
+        let document = try decodeBody(
+            SelectedBackendDocument.self, in: request, example: "{\"address\": \"10.0.0.1:5432\"}")
+        guard let address = BackendAddress(document.address) else {
+            throw rejection(400, "invalid address", "write it like 10.0.0.1:5432, [fd00::1]:5432 or unix:/run/app.sock")
+        }
+        return .selectBackend(BackendKey(upstream: path["upstream"], address: address))
+    }
+
     static func backendEdit(_ request: AdminRequest, _ path: PathParameters) throws(Rejection)
         -> BackendConfigurationEdit
     {

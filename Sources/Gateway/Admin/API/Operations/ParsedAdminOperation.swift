@@ -27,6 +27,7 @@ package enum ParsedAdminOperation: Sendable {
     case listeners(AdminServices.Consistency)
     case rateLimits(AdminServices.Consistency)
     case setMode(BackendKey, BackendAdminMode)
+    case selectBackend(BackendKey)
     /// Edits the configuration's source text. Unless `expected` is nil, the active revision must be among its elements.
     case edit(ConfigurationEdit, expected: [ConfigurationRevision]?)
     case registrations(of: String, AdminServices.Consistency)
@@ -93,6 +94,7 @@ package enum ParsedAdminOperation: Sendable {
         case .getUpstream: .upstreams(named: path["upstream"], try consistency(request))
         case .listBackends: .backends(try consistency(request))
         case .setBackendMode: try modeChange(request, path)
+        case .selectBackend: try backendSelection(request, path)
         case .putBackend:
             .edit(.backend(try backendEdit(request, path)), expected: try expectedRevisions(request))
         case .removeBackend:

@@ -37,7 +37,11 @@ package struct UpstreamTLSClientTable: Sendable {
     ///
     /// - Parameter name: The backend's host name, if it has one, which is the default TLS server name.
     package func security(of upstream: Upstream, named name: String?) -> BackendTLSMode {
-        guard let settings = upstream.tls?.withDefaultServerName(name) else { return .plain }
+        security(for: upstream.tls, named: name)
+    }
+
+    package func security(for settings: TLSClientSettings?, named name: String?) -> BackendTLSMode {
+        guard let settings = settings?.withDefaultServerName(name) else { return .plain }
         return bySettings[settings] ?? .unusable("its TLS files have not been loaded yet")
     }
 }

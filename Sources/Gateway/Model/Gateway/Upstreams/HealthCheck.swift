@@ -1,14 +1,54 @@
 import Posix
+import TLS
 
 /// The settings of an active health check: how a backend is probed, and how many results change its status.
 package struct HealthCheck: Hashable, Sendable {
     package enum Probe: Hashable, Sendable {
         /// The check passes if the backend accepts a TCP connection.
         case tcp
+        /// The check passes if the backend accepts a TCP connection and its reply contains the expected bytes.
+        case sendExpect(SendExpectProbe)
         /// The check passes if the backend responds to a GET with an expected status.
         case http(HTTPProbe)
         /// The check passes if the backend's gRPC health service reports `SERVING`.
         case grpc(GRPCProbe)
+    }
+
+    package enum Payload: Hashable, Sendable {
+        case text(SecretText)
+        case binary([UInt8])
+
+        /// The bytes to send, or nil while this node lacks a secret that the text refers to.
+        package var bytes: [UInt8]? {
+            switch self {
+            case .text(let text): text.value.map { Array($0.utf8) }
+            case .binary(let bytes): bytes
+            }
+        }
+
+        package var refersToSecrets: Bool {
+            if case .text(let text) = self { !text.secretNames.isEmpty } else { false }
+        }
+    }
+
+    package struct SendExpectProbe: Hashable, Sendable {
+        /// The number of bytes at the start of the reply that are searched for `expect`.
+        package static let maxReplyBytes = 16 << 10
+
+        package var send: Payload
+        /// The bytes that the reply must contain. If there are none, the check does not wait for a reply.
+        package var expect: [UInt8]
+
+        package init(send: Payload = .binary([]), expect: [UInt8] = []) {
+            self.send = send
+            self.expect = expect
+        }
+    }
+
+    /// How the connections of a health check are secured, if not like those of the upstream's requests.
+    package enum Security: Hashable, Sendable {
+        case plain
+        case tls(TLSClientSettings)
     }
 
     package struct HTTPProbe: Hashable, Sendable {
@@ -48,18 +88,47 @@ package struct HealthCheck: Hashable, Sendable {
     package var rise: Int
     /// The number of consecutive failures that mark a backend down, 1…100.
     package var fall: Int
+    /// The port to check instead of the backend's own. Another service listens there, so the upstream's TLS, PROXY
+    /// protocol and HTTP version do not apply to it.
+    package var port: UInt16?
+    package var security: Security?
 
     package init(
         probe: Probe = .tcp, interval: Nanoseconds = .seconds(1), timeout: Nanoseconds = .milliseconds(500),
-        rise: Int = 2, fall: Int = 2
+        rise: Int = 2, fall: Int = 2, port: UInt16? = nil, security: Security? = nil
     ) {
         self.probe = probe
         self.interval = interval
         self.timeout = timeout
         self.rise = rise
         self.fall = fall
+        self.port = port
+        self.security = security
     }
 
     /// The health check for an upstream that does not configure one.
     package static let standard = HealthCheck()
+
+    /// The TLS settings that the health check has for itself.
+    package var tls: TLSClientSettings? { if case .tls(let settings) = security { settings } else { nil } }
+
+    mutating func resolveSecrets(with resolver: inout SecretResolver) {
+        guard case .sendExpect(var sendExpect) = probe, case .text(var text) = sendExpect.send else { return }
+        resolver.resolve(&text)
+        sendExpect.send = .text(text)
+        probe = .sendExpect(sendExpect)
+    }
+}
+
+extension Upstream {
+    /// The TLS settings with which health checks connect, or nil for plaintext.
+    package var healthCheckTLS: TLSClientSettings? {
+        guard let health else { return nil }
+        return health.security == nil && health.port == nil ? tls : health.tls
+    }
+
+    /// The TLS settings that the upstream states, each with its key path in the gateway file.
+    package var tlsSettings: [(key: String, settings: TLSClientSettings)] {
+        [("tls", tls), ("health.tls", health?.tls)].compactMap { key, settings in settings.map { (key, $0) } }
+    }
 }

@@ -32,6 +32,8 @@ package struct Upstream: Equatable, Sendable {
     package var tls: TLSClientSettings?
     package var version: BackendHTTPVersion
     package var http2 = BackendHTTP2Settings.standard
+    /// When the tunnels to a lost backend are closed, or nil if the gateway file does not say.
+    package var tunnelClosing: TunnelClosingDelay?
     /// The networks to which a grant confines the backends, or nil if they may be anywhere.
     package var grantedNetworks: [IPNetwork]?
 
@@ -65,7 +67,7 @@ package struct Upstream: Equatable, Sendable {
     package init(
         name: String, algorithm: BalancingAlgorithm, entries: [BackendAddressOrDNSName], health: HealthCheck?,
         timeouts: UpstreamTimeouts, retries: Int, retry: RetryPolicy, ejection: EjectionPolicy,
-        limits: UpstreamConcurrencyLimits,
+        limits: UpstreamConcurrencyLimits, tunnelClosing: TunnelClosingDelay?,
         slowStart: Nanoseconds, sticky: StickySessionSettings?, scaling: ScalingPolicy?,
         proxyProtocol: ProxyHeaderVersion?,
         tls: TLSClientSettings?, version: BackendHTTPVersion, http2: BackendHTTP2Settings
@@ -75,6 +77,7 @@ package struct Upstream: Equatable, Sendable {
             retries: retries, retry: retry, ejection: ejection, limits: limits, slowStart: slowStart, sticky: sticky,
             scaling: scaling, proxyProtocol: proxyProtocol, tls: tls, version: version,
             names: Self.names(in: entries))
+        self.tunnelClosing = tunnelClosing
         self.http2 = http2
     }
 
@@ -107,6 +110,8 @@ package enum BalancingAlgorithm: String, Hashable, Sendable, CaseIterable {
     case peakEWMA = "peak-ewma"
     /// Hashes the client address consistently, so that a client gets the same backend on every node.
     case ipHash = "ip-hash"
+    /// Uses one backend at a time, which the cluster selects and keeps for as long as it is healthy.
+    case failover = "failover"
 }
 
 /// One server of an upstream.

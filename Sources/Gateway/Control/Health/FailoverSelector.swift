@@ -1,0 +1,111 @@
+import Model
+import Posix
+import State
+
+/// Decides which backend this node uses in each upstream with the algorithm `failover`, and which selections it proposes.
+///
+/// With a quorum, a node uses the backend that the leader has selected. Without one, it keeps that backend while its own
+/// checks pass, and then chooses another only if exactly one is healthy.
+package struct FailoverSelector: Sendable {
+    package enum Standing: Equatable, Sendable {
+        case leader
+        case follower
+        case withoutQuorum(holdsAddresses: Bool)
+    }
+
+    /// A backend that this node has chosen without a quorum.
+    private struct LocalChoice: Sendable {
+        var address: BackendAddress
+        /// The cluster's selection that the choice stands in for.
+        var replaced: BackendAddress?
+        /// Whether the clients of the virtual addresses were sent to this backend.
+        var wasServedAlone = false
+    }
+
+    /// The backend that this node uses, by the upstream's name. An upstream without an entry has none.
+    package private(set) var selected: [String: BackendAddress] = [:]
+    private var upstreams: [Upstream] = []
+    private var localChoices: [String: LocalChoice] = [:]
+
+    package init() {}
+
+    package mutating func adopt(_ configuration: GatewayConfiguration) {
+        upstreams = configuration.upstreams.filter { $0.algorithm == .failover }
+        let names = Set(upstreams.map(\.name))
+        localChoices = localChoices.filter { names.contains($0.key) }
+    }
+
+    /// - Parameter local: The verdicts of this node's own health checks.
+    package mutating func update(_ state: ClusterState, local: [BackendKey: HealthVerdict], as standing: Standing) {
+        selected = [:]
+        for upstream in upstreams {
+            let agreed = state.selectedBackends[upstream.name]
+            if localChoices[upstream.name]?.replaced != agreed { localChoices[upstream.name] = nil }
+            switch standing {
+            case .withoutQuorum(let holdsAddresses):
+                selected[upstream.name] = chooseAlone(in: upstream, state, local)
+                if holdsAddresses { localChoices[upstream.name]?.wasServedAlone = true }
+            case .leader, .follower:
+                // Once there is a quorum again, the choice of the node that served the clients must become the cluster's,
+                // or they would return to the former backend. The choice of a node that was cut off is void.
+                localChoices[upstream.name] = localChoices[upstream.name].flatMap { choice in
+                    let key = BackendKey(upstream: upstream.name, address: choice.address)
+                    let hasServed = standing == .leader || choice.wasServedAlone
+                    return hasServed && state.refusal(toSelect: key) == nil ? choice : nil
+                }
+                selected[upstream.name] = localChoices[upstream.name]?.address ?? agreed
+            }
+        }
+    }
+
+    private mutating func chooseAlone(
+        in upstream: Upstream, _ state: ClusterState, _ local: [BackendKey: HealthVerdict]
+    )
+        -> BackendAddress?
+    {
+        let enabled = upstream.backends.map { BackendKey(upstream: upstream.name, address: $0.address) }
+            .filter { state.backends[$0]?.mode ?? .enabled == .enabled }
+        let healthy = enabled.filter { upstream.health == nil || local[$0]?.status == .up }.map(\.address)
+        let agreed = state.selectedBackends[upstream.name]
+        if let current = localChoices[upstream.name]?.address ?? agreed, healthy.contains(current) { return current }
+        guard healthy.count == 1, upstream.health == nil || enabled.allSatisfy({ local[$0] != nil }) else { return nil }
+        localChoices[upstream.name] = healthy[0] == agreed ? nil : LocalChoice(address: healthy[0], replaced: agreed)
+        return healthy[0]
+    }
+
+    /// Returns the changes to the cluster's selections that are due. Call this only with a quorum, and only if the
+    /// adopted configuration is that of `state`.
+    package func replacements(in state: ClusterState, isLeader: Bool) -> [BackendSelectionChange.Replacement] {
+        var replacements = upstreams.compactMap { upstream -> BackendSelectionChange.Replacement? in
+            let agreed = state.selectedBackends[upstream.name]
+            let chosen = localChoices[upstream.name].flatMap { $0.replaced == agreed ? $0.address : nil }
+            guard let next = chosen ?? (isLeader ? Self.successor(of: agreed, in: upstream, state) : nil) else {
+                return nil
+            }
+            return .init(upstream: upstream.name, previous: agreed, next: next)
+        }
+        guard isLeader else { return replacements }
+        for name in Set(state.selectedBackends.keys).subtracting(upstreams.map(\.name)).sorted() {
+            replacements.append(.init(upstream: name, previous: state.selectedBackends[name], next: nil))
+        }
+        return replacements
+    }
+
+    /// Returns the first healthy backend if `current` cannot stay, and otherwise nil.
+    private static func successor(of current: BackendAddress?, in upstream: Upstream, _ state: ClusterState)
+        -> BackendAddress?
+    {
+        func isEligible(_ address: BackendAddress) -> Bool {
+            state.refusal(toSelect: BackendKey(upstream: upstream.name, address: address)) == nil
+        }
+        func isChecked(_ address: BackendAddress) -> Bool {
+            let record = state.backends[BackendKey(upstream: upstream.name, address: address)]
+            return upstream.health == nil || record?.reports.isEmpty == false
+        }
+        if let current, isEligible(current) { return nil }
+        let byPreference = upstream.backends.filter { !$0.isBackup } + upstream.backends.filter(\.isBackup)
+        let eligible = byPreference.map(\.address).filter(isEligible)
+        // The first selection waits for the check of the preferred backend, so that it does not depend on timing.
+        return (current == nil ? Array(eligible.prefix(1)) : eligible).first(where: isChecked)
+    }
+}

@@ -1,0 +1,86 @@
+import Model
+import Posix
+import State
+
+/// Decides when the tunnels to a backend are closed because it is lost: down, disabled, or replaced by another backend
+/// of a `failover` upstream.
+package struct TunnelClosingSchedule: Sendable {
+    /// The tunnels of one backend that must be closed.
+    package struct Cutoff: Equatable, Sendable {
+        /// Tunnels that started before this time are closed.
+        package var time: Instant
+        package var includesWebSockets: Bool
+
+        package init(time: Instant, includesWebSockets: Bool) {
+            self.time = time
+            self.includesWebSockets = includesWebSockets
+        }
+
+        package static let none = Cutoff(time: .zero, includesWebSockets: false)
+    }
+
+    private struct LostBackend: Sendable {
+        var since: Instant
+        var deadline: Instant
+        var closesWebSockets: Bool
+        var isLastResort: Bool
+    }
+
+    private var lost: [BackendKey: LostBackend] = [:]
+    private var cutoffs: [BackendKey: Cutoff] = [:]
+    /// The last two selections of each upstream. The earlier one may have been removed from the configuration.
+    private var recentSelections: [String: [BackendAddress]] = [:]
+
+    package init() {}
+
+    /// The time at which `takeChanges` must next be called.
+    package var nextDeadline: Instant {
+        lost.lazy.filter { cutoffs[$0.key] == nil }.map(\.value.deadline).min() ?? .distantFuture
+    }
+
+    /// Finds the lost backends. A backend counts as down only by the cluster's verdict, because one node's checks may be
+    /// wrong. Only for a Unix socket does this node decide.
+    package mutating func update(
+        _ configuration: GatewayConfiguration, _ records: [BackendKey: ReplicatedBackendState],
+        _ availability: BackendAvailability, local: [BackendKey: HealthVerdict], hasQuorum: Bool,
+        selected: [String: BackendAddress], at now: Instant
+    ) {
+        let (previous, previousSelections) = (lost, recentSelections)
+        (lost, recentSelections) = ([:], [:])
+        for upstream in configuration.upstreams {
+            guard case .after(let delay) = upstream.tunnelClosing ?? .after(.zero) else { continue }
+            let inUse = selected[upstream.name]
+            var recent = upstream.algorithm == .failover ? previousSelections[upstream.name] ?? [] : []
+            if let inUse, inUse != recent.last { recent = recent.suffix(1) + [inUse] }
+            if !recent.isEmpty { recentSelections[upstream.name] = recent }
+            for address in upstream.backends.map(\.address) + recent {
+                let key = BackendKey(upstream: upstream.name, address: address)
+                let record = records[key] ?? ReplicatedBackendState()
+                // An election must neither restart the delay nor close the tunnels to a last resort again.
+                let followsLocal = address.isUnix || !hasQuorum && previous[key] != nil
+                let isDown =
+                    followsLocal ? local[key]?.status == .down : hasQuorum && record.agreedVerdict.status == .down
+                let isReplaced = inUse != nil && inUse != address && record.mode != .draining
+                guard isDown || isReplaced || record.mode == .disabled else { continue }
+                let since = previous[key]?.since ?? now
+                lost[key] = LostBackend(
+                    since: since, deadline: since + delay, closesWebSockets: upstream.closesWebSockets,
+                    isLastResort: availability.usable.contains(key))
+            }
+        }
+    }
+
+    /// Returns the cutoffs that have changed since the last call.
+    package mutating func takeChanges(at now: Instant) -> [BackendKey: Cutoff] {
+        let previous = cutoffs
+        cutoffs = lost.filter { $0.value.deadline <= now }.mapValues { backend in
+            // A last resort still gets new tunnels, and those must stay open.
+            Cutoff(
+                time: backend.isLastResort ? backend.deadline : .distantFuture,
+                includesWebSockets: backend.closesWebSockets)
+        }
+        var changes = cutoffs.filter { previous[$0.key] != $0.value }
+        for key in previous.keys where cutoffs[key] == nil { changes[key] = Cutoff.none }
+        return changes
+    }
+}

@@ -1,0 +1,27 @@
+import HTTP
+import Posix
+
+/// Closes the tunnels to backends that are down, disabled or no longer selected. The control thread decides which these
+/// are, and records it in their `BackendCounters`.
+extension Worker where E: ~Copyable {
+    mutating func closeTunnelsOfLostBackends() {
+        var counts: [String: Int] = [:]
+        for index in clients.touchedSlots {
+            guard let request = request(on: clients[ConnectionSlot(index)]), request.pointee.exchange.isTunnel,
+                hasLostBackend(request), let backend = request.pointee.backend
+            else { continue }
+            counts["\(request.pointee.attempts.upstreamName) \(backend.pointee.address)", default: 0] += 1
+            handleEvent(.backendLost(.possiblyReceived), request)
+        }
+        for (backend, count) in counts {
+            Log.info("proxy: closed \(counted(count, "connection")) to \(backend), which is out of service")
+        }
+    }
+
+    /// Whether the tunnel must be closed. A new tunnel is checked too, because it may have been connecting during the
+    /// last call of `closeTunnelsOfLostBackends`.
+    func hasLostBackend(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard let counters = request.pointee.backend?.pointee.counters else { return false }
+        return counters.pointee.mustCloseTunnel(isTCP: false, startedAt: request.pointee.attempts.current.startedAt)
+    }
+}

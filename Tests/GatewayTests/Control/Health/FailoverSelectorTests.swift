@@ -1,0 +1,244 @@
+import Configuration
+import Control
+import Model
+import Posix
+import Raft
+import State
+import Testing
+
+private let time = WallTime(millisecondsSince1970: 0)
+private let up = HealthVerdict(.up, reason: "connected")
+private let down = HealthVerdict(.down, reason: "connect refused")
+
+private func key(_ number: Int) -> BackendKey {
+    BackendKey(upstream: "db", address: SocketAddress("10.0.0.\(number):5432")!)
+}
+
+/// One node, with the replicated state of a cluster of three that has the upstream `db`.
+private struct Node {
+    var state = ClusterState()
+    var local: [BackendKey: HealthVerdict] = [:]
+    var standing = FailoverSelector.Standing.leader
+    private var configuration = GatewayConfiguration(listeners: [], routes: [], upstreams: [])
+    private var selector = FailoverSelector()
+    private var closing = TunnelClosingSchedule()
+    private var cutoffs: [BackendKey: TunnelClosingSchedule.Cutoff] = [:]
+    private(set) var now = Instant.zero + .seconds(1)
+    private(set) var usable: Set<BackendKey> = []
+
+    static let failover = "algorithm: 'failover'"
+
+    init(_ settings: String = failover, backends: String = "'10.0.0.1:5432', '10.0.0.2:5432', '10.0.0.3:5432'") throws {
+        _ = state.apply(.raiseLevel(.third, author: "eva", at: time))
+        try configure(settings, backends: backends)
+    }
+
+    mutating func configure(_ settings: String, backends: String) throws {
+        let text = """
+            { listeners: [{ name: "web", port: 80 }], routes: [{ path: "/", upstream: "db" }],
+              upstreams: [{ name: "db", backends: [\(backends)], \(settings) }] }
+            """
+        configuration = try GatewayConfiguration.read(Array(text.utf8), file: "test")
+        let change = ConfigurationChange(
+            source: text, configuration: configuration, expectedRevision: nil, author: "eva", at: time)
+        _ = state.apply(.applyConfiguration(change))
+        selector.adopt(configuration)
+        settle()
+    }
+
+    /// Lets the given nodes report. The first one is this node.
+    mutating func report(_ verdict: HealthVerdict, on numbers: Int..., by nodes: [UInt64] = [1, 2, 3]) {
+        let changes = numbers.map { HealthReportChange.Change(key($0), verdict) }
+        if nodes.contains(1) { for number in numbers { local[key(number)] = verdict } }
+        for node in nodes where hasQuorum {
+            _ = state.apply(.reportHealth(HealthReportChange(node: NodeID(node), changes: changes, at: time)))
+        }
+        settle()
+    }
+
+    mutating func set(_ mode: BackendAdminMode, of number: Int) {
+        _ = state.apply(.setBackendMode(BackendModeChange(backend: key(number), mode: mode, author: "eva", at: time)))
+        settle()
+    }
+
+    mutating func select(_ number: Int) -> StateCommandOutcome {
+        defer { settle() }
+        return state.apply(.selectBackend(.manual(key(number), author: "eva", at: time)))
+    }
+
+    mutating func settle(as standing: FailoverSelector.Standing? = nil, after delay: Nanoseconds = .zero) {
+        self.standing = standing ?? self.standing
+        now = now + delay
+        selector.update(state, local: local, as: self.standing)
+        if hasQuorum {
+            let replacements = selector.replacements(in: state, isLeader: self.standing == .leader)
+            _ = state.apply(.selectBackend(.automatic(replacements, at: time)))
+            selector.update(state, local: local, as: self.standing)
+        }
+        let availability = BackendAvailability(
+            configuration, state.backends, local: local, hasQuorum: hasQuorum, selected: selector.selected)
+        usable = availability.usable
+        closing.update(
+            configuration, state.backends, availability, local: local, hasQuorum: hasQuorum,
+            selected: selector.selected, at: now)
+        cutoffs.merge(closing.takeChanges(at: now)) { $1 }
+    }
+
+    var nextDeadline: Instant { closing.nextDeadline }
+
+    func cutoff(_ number: Int) -> TunnelClosingSchedule.Cutoff { cutoffs[key(number)] ?? .none }
+
+    func closes(_ number: Int) -> Bool { cutoff(number) != .none }
+
+    private var hasQuorum: Bool { standing == .leader || standing == .follower }
+}
+
+@Suite struct FailoverSelectorTests {
+    private var node: Node
+
+    init() throws {
+        node = try Node()
+        node.report(up, on: 1, 2, 3)
+    }
+
+    @Test func firstSelectionWaitsForThePreferredBackend() throws {
+        var node = try Node(backends: "{ address: '10.0.0.1:5432', backup: true }, '10.0.0.2:5432', '10.0.0.3:5432'")
+        node.report(up, on: 1, 3)
+        #expect(node.usable == [])
+        node.report(up, on: 2)
+        #expect(node.usable == [key(2)])
+    }
+
+    @Test mutating func onlyTheMajorityReplacesABackendAndItDoesNotReturn() {
+        node.report(down, on: 1, by: [1])
+        #expect(node.usable == [] && !node.closes(1))
+        node.report(down, on: 1, by: [2])
+        #expect(node.usable == [key(2)] && node.closes(1))
+        node.report(up, on: 1)
+        #expect(node.usable == [key(2)] && node.closes(1) && !node.closes(2))
+    }
+
+    @Test mutating func backendThatIsDownIsNoLastResort() {
+        node.report(down, on: 1, 2, 3)
+        #expect(node.usable == [])
+        node.report(up, on: 3)
+        #expect(node.usable == [key(3)])
+    }
+
+    @Test mutating func operatorSelectsOnlyUsableBackends() {
+        node.report(down, on: 2)
+        #expect(node.select(2) == .refused(.unusableBackend(key(2), state: "down (connect refused)")))
+        #expect(node.select(4) == .refused(.unknownBackend(key(4))))
+        #expect(node.select(3) == .applied)
+        #expect(node.usable == [key(3)] && node.cutoff(1).includesWebSockets)
+        #expect(node.state.journal.entries.last?.event == .backendSelected(key(3), author: "eva"))
+    }
+
+    @Test mutating func lateProposalDoesNotUndoANewerSelection() {
+        _ = node.select(3)
+        let late = BackendSelectionChange.Replacement(upstream: "db", previous: key(1).address, next: key(2).address)
+        #expect(node.state.apply(.selectBackend(.automatic([late], at: time))) == .unchanged)
+    }
+
+    @Test mutating func drainedBackendKeepsItsTunnelsUntilItIsDisabled() {
+        node.set(.draining, of: 1)
+        #expect(node.usable == [key(2)] && !node.closes(1))
+        node.set(.disabled, of: 1)
+        #expect(node.closes(1))
+    }
+
+    @Test mutating func selectionFollowsTheConfiguration() throws {
+        try node.configure(Node.failover, backends: "'10.0.0.3:5432', '10.0.0.2:5432'")
+        #expect(node.usable == [key(3)] && node.closes(1))
+        try node.configure(Node.failover, backends: "'10.0.0.2:5432', '10.0.0.3:5432'")
+        #expect(node.usable == [key(3)])
+        try node.configure("", backends: "'10.0.0.2:5432', '10.0.0.3:5432'")
+        #expect(node.usable == [key(2), key(3)] && node.state.selectedBackends.isEmpty && !node.closes(2))
+    }
+
+    @Test mutating func withoutQuorumANodeChoosesOnlyIfOneBackendIsHealthy() {
+        node.settle(as: .withoutQuorum(holdsAddresses: false))
+        #expect(node.usable == [key(1)])
+        node.report(down, on: 1)
+        #expect(node.usable == [] && !node.closes(1))
+        node.report(down, on: 2)
+        #expect(node.usable == [key(3)] && node.closes(1))
+        node.report(up, on: 1, 2)
+        #expect(node.usable == [key(3)])
+    }
+
+    @Test(arguments: [(true, FailoverSelector.Standing.follower, 3), (false, .leader, 3), (false, .follower, 1)])
+    mutating func choiceOutlastsTheOutageIfItServedTheClients(
+        holdsAddresses: Bool, standing: FailoverSelector.Standing, expected: Int
+    ) {
+        node.settle(as: .withoutQuorum(holdsAddresses: holdsAddresses))
+        node.report(down, on: 1, 2)
+        node.report(up, on: 1, 2)
+        node.settle(as: standing)
+        #expect(node.usable == [key(expected)] && node.state.selectedBackends == ["db": key(expected).address])
+    }
+
+    @Test mutating func selectionsAreEncoded() throws {
+        _ = node.select(2)
+        #expect(try ClusterState(decoding: node.state.encoded()) == node.state)
+        let replacement = BackendSelectionChange.Replacement(upstream: "db", previous: nil, next: key(2).address)
+        let changes: [BackendSelectionChange] = [
+            .manual(key(1), author: "eva", at: time), .automatic([replacement], at: time),
+        ]
+        for command in changes.map(ClusterStateCommand.selectBackend) {
+            #expect(try ClusterStateCommand(decoding: command.encoded()) == command)
+        }
+    }
+
+    @Test mutating func randomEventsNeverLeaveTwoBackendsOpenOrMoveAHealthyOne() {
+        var random = RandomSource(seed: 54)
+        for _ in 0..<500 {
+            let (before, number) = (node.state.selectedBackends["db"], Int(random.below(3)) + 1)
+            node.report(random.below(2) == 0 ? up : down, on: number, by: [UInt64(random.below(3)) + 1])
+            let open = (1...3).filter { !node.closes($0) }.map(key)
+            #expect(open.count <= 1 && node.usable.isSubset(of: open))
+            guard let before, node.state.selectedBackends["db"] != before else { continue }
+            #expect(node.state.backends[BackendKey(upstream: "db", address: before)]?.agreedVerdict.status == .down)
+        }
+    }
+}
+
+@Suite struct TunnelClosingScheduleTests {
+    @Test func byDefaultOnlyTCPConnectionsAreClosedOnTheClustersVerdict() throws {
+        var node = try Node("")
+        node.report(up, on: 1, 2, 3)
+        node.report(down, on: 1, by: [1])
+        #expect(!node.closes(1))
+        node.report(down, on: 1)
+        #expect(node.cutoff(1) == .init(time: .distantFuture, includesWebSockets: false))
+        node.report(up, on: 1)
+        #expect(!node.closes(1))
+    }
+
+    @Test func delayRestartsAfterARecoveryButNotAfterAnElection() throws {
+        var node = try Node("closeConnectionsAfter: '30s'")
+        node.report(down, on: 1)
+        node.settle(after: .seconds(29))
+        node.report(up, on: 1)
+        node.report(down, on: 1)
+        node.settle(as: .withoutQuorum(holdsAddresses: false), after: .seconds(29))
+        #expect(!node.closes(1) && node.nextDeadline == node.now + .seconds(1))
+        node.settle(as: .follower, after: .seconds(1))
+        #expect(node.cutoff(1).includesWebSockets && node.nextDeadline == .distantFuture)
+    }
+
+    @Test func neverKeepsAllTunnels() throws {
+        var node = try Node(Node.failover + ", closeConnectionsAfter: 'never'")
+        node.report(up, on: 1, 2, 3)
+        node.report(down, on: 1)
+        #expect(node.usable == [key(2)] && !node.closes(1))
+    }
+
+    @Test func newTunnelsToALastResortStayOpen() throws {
+        var node = try Node("")
+        node.report(down, on: 1, 2, 3)
+        let start = node.now
+        node.settle(after: .seconds(5))
+        #expect(node.usable.count == 3 && node.cutoff(1).time == start)
+    }
+}

@@ -1,0 +1,84 @@
+import Configuration
+import Control
+import HTTP
+import Model
+import Posix
+import TLS
+import Testing
+
+@Suite struct HealthCheckSettingsTests {
+    private func load(_ settings: String, backend: String = "10.0.0.1:5432") throws
+        -> LoadedConfiguration<GatewayConfiguration>
+    {
+        let text = """
+            { listeners: [{ name: "web", port: 80 }], routes: [{ path: "/", upstream: "db" }],
+              upstreams: [{ name: "db", backends: ["\(backend)"], \(settings) }] }
+            """
+        return try GatewayConfiguration.load(Array(text.utf8), file: "test", as: .new)
+    }
+
+    @Test(arguments: [
+        "algorithm: 'failover'", "closeConnectionsAfter: '0s'", "health: { port: 1 }", "health: { tls: false }",
+        "health: { send: 'a' }", "health: { expect: { hex: '00' } }", "health: { type: 'grpc', port: 1, tls: {} }",
+    ])
+    func newSettingsNeedLevelThree(settings: String) throws {
+        #expect(try load(settings).levelRequirement?.level == .third)
+    }
+
+    @Test(arguments: [
+        "health: { send: '' }", "health: { expect: '' }", "health: { send: { hex: 'abc' } }",
+        "health: { expect: { hex: '0x' } }", "health: { type: 'http', send: 'a' }", "health: { port: 0 }",
+        "closeConnectionsAfter: 'soon'", "health: { expect: '${secret:a}' }",
+    ])
+    func invalidSettingsAreRefused(settings: String) {
+        #expect(throws: ConfigurationProblems.self) { try load(settings) }
+    }
+
+    @Test func unixSocketHasNoOtherPort() {
+        #expect(throws: ConfigurationProblems.self) { try load("health: { port: 1 }", backend: "unix:/run/a.sock") }
+    }
+
+    @Test(arguments: ["health: { type: 'none' }", "sticky: true", "slowStart: '10s'"])
+    func settingsThatFailoverIgnoresGetAWarning(settings: String) throws {
+        #expect(try load("algorithm: 'failover', \(settings)").warnings.count == 1)
+    }
+
+    @Test(
+        arguments: [
+            ("", "app", true), ("tls: false", nil, true), ("tls: { serverName: 'own' }", "own", true),
+            ("port: 8008", nil, false), ("port: 8008, tls: { serverName: 'own' }", "own", false),
+        ] as [(String, String?, Bool)])
+    func upstreamSettingsApplyOnlyToItsOwnPort(health: String, serverName: String?, sendsProxyHeader: Bool) throws {
+        let gateway = try load("tls: { serverName: 'app' }, proxyProtocol: 'v2', health: { \(health) }").value
+        let target = try #require(gateway.probeTargets().first)
+        #expect(gateway.upstreams[0].healthCheckTLS?.serverName == serverName)
+        #expect((target.security == .plain) == (serverName == nil))
+        #expect((target.proxyProtocol != nil) == sendsProxyHeader)
+    }
+
+    @Test func hexadecimalBytesAreDecoded() throws {
+        let probe = try load("health: { send: { hex: '00 fF1a' }, expect: 'S' }").value.upstreams[0].health?.probe
+        #expect(probe == .sendExpect(.init(send: .binary([0, 0xff, 0x1a]), expect: [0x53])))
+    }
+
+    @Test func replyIsBoundedAndNeverRevealsASecret() throws {
+        let gateway = try load("health: { send: 'AUTH ${secret:redis}', expect: '+OK' }").value
+        #expect(gateway.secretNames == ["redis"])
+        guard case .sendExpect(let probe) = gateway.upstreams[0].health?.probe else {
+            Issue.record("the check sends nothing")
+            return
+        }
+        let filler = [UInt8](repeating: 0x61, count: HealthCheck.SendExpectProbe.maxReplyBytes)
+        #expect(probe.result(of: Array("+O".utf8), isComplete: false) == nil)
+        #expect(probe.result(of: Array("-ERR 'hunter2'".utf8), isComplete: true) == .unexpectedReply(nil))
+        #expect(probe.result(of: filler + Array("+OK".utf8), isComplete: false) == .unexpectedReply(nil))
+    }
+
+    @Test(arguments: [HealthProbeResult.grpcHealth(isServing: false), .unexpectedReply("-LOADING")])
+    func backendThatDeclinesIsNoLastResort(result: HealthProbeResult) throws {
+        let gateway = try load("").value
+        let verdicts = gateway.probeTargets().map { ($0.backend, HealthVerdict(.down, reason: result.description)) }
+        let local = Dictionary(uniqueKeysWithValues: verdicts)
+        #expect(BackendAvailability(gateway, [:], local: local, hasQuorum: false).usable == [])
+    }
+}

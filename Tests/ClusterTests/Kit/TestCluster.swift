@@ -58,7 +58,17 @@ final class TestCluster {
     deinit {
         for node in nodes { killAndWait(node.process) }
         for backend in backends { killAndWait(backend.process) }
+        killUpgradedNodes()
         _ = try? FileManager.default.removeItem(atPath: directory)
+    }
+
+    /// The process that replaces a node in an upgrade is not a child of the test, so it is found by its node file.
+    private func killUpgradedNodes() {
+        let arguments = Array("take-over\0\(directory)/".utf8)
+        for pid in ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap({ pid_t($0) }) {
+            guard let commandLine = try? readFile("/proc/\(pid)/cmdline", limit: 4096) else { continue }
+            if commandLine.drop(while: { $0 != 0 }).dropFirst().starts(with: arguments) { Glibc.kill(pid, SIGKILL) }
+        }
     }
 
     private func killAndWait(_ process: ChildProcess?) {

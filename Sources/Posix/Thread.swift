@@ -41,6 +41,3 @@ public final class Thread: @unchecked Sendable {
         return nil
     }
 }
-
-/// Returns the number of online processors.
-public func processorCount() -> Int { max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN)))) }

@@ -103,7 +103,7 @@ extension NodeConfiguration {
         "gatewayFile", .filePath,
         "Initial gateway file. It is applied only if the cluster has no configuration yet.")
     private static let workersField: SchemaField<Int?> = .optional(
-        "workers", .integer(1...256), "Number of worker threads. Default: one per processor.")
+        "workers", .integer(1...256), "Number of worker threads. Default: one per processor that the node may use.")
     private static let engineField: SchemaField<IOEngineKind> = .optional(
         "engine", .choice, default: IOEngineKind.auto,
         "I/O engine. \"auto\" uses io_uring if the kernel allows it, otherwise epoll.")

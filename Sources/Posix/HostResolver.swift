@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Synchronization
 
 /// Blocking resolution of host names to IP addresses.
 public enum HostResolver {
@@ -7,7 +8,14 @@ public enum HostResolver {
     /// block for many seconds.
     public typealias LookUp = @Sendable (_ host: String) -> (found: [IPAddress], problem: String)
 
-    /// The default lookup function, which uses getaddrinfo(3) and therefore the machine's configured name sources.
+    private static let installed = Lock(system)
+
+    /// The lookup function for everything that this process connects to. It is `system` until `install` is called.
+    public static let shared: LookUp = { host in installed.withLock { $0 }(host) }
+
+    public static func install(_ lookUp: @escaping LookUp) { installed.withLock { $0 = lookUp } }
+
+    /// The lookup function that uses getaddrinfo(3) and therefore the machine's configured name sources.
     public static let system: LookUp = { host in
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)

@@ -1,4 +1,5 @@
 import Configuration
+import Control
 import Glibc
 import Posix
 import VirtualIP
@@ -12,6 +13,7 @@ package enum Program {
     package static func main(_ arguments: [String]) -> Int32 {
         InheritedProcessCleanup.reset()
         SystemTrustStore.configure()
+        HostResolver.install(DNSConfigurationSources().lookUp)
         // The gateway uses this internal command to start the guard process, which adds and removes its virtual
         // addresses.
         if arguments.count == 2, arguments[0] == VirtualIPGuardMain.subcommand {

@@ -5,12 +5,14 @@ package struct Zone: Sendable {
     package enum Record: Hashable, Sendable {
         case address(String)
         case alias(String)
+        case text(String)
         case service(priority: UInt16, weight: UInt16, port: UInt16, target: String)
 
         fileprivate var type: UInt16 {
             switch self {
             case .address(let text): IPAddress(text)!.isIPv4 ? 1 : 28
             case .alias: 5
+            case .text: 16
             case .service: 33
             }
         }
@@ -43,7 +45,7 @@ package struct Zone: Sendable {
         var answers: [UInt8] = []
         var count: UInt16 = 0
         var owner = name
-        while count < 8, let alias = records[owner]?.compactMap(\.alias).first {
+        while type != 5, count < 8, let alias = records[owner]?.compactMap(\.alias).first {
             answers += Self.encodeRecord(owner, .alias(alias), ttlSeconds)
             count += 1
             owner = alias
@@ -84,6 +86,7 @@ package struct Zone: Sendable {
             let bytes = withUnsafeBytes(of: (address.high.bigEndian, address.low.bigEndian)) { Array($0) }
             data = address.isIPv4 ? Array(bytes.suffix(4)) : bytes
         case .alias(let target): data = encodeName(target)
+        case .text(let text): data = [UInt8(text.utf8.count)] + text.utf8
         case .service(let priority, let weight, let port, let target):
             data = encodeUInt16(priority) + encodeUInt16(weight) + encodeUInt16(port) + encodeName(target)
         }

@@ -52,7 +52,7 @@ extension Schema where Value == HostPort {
             "an address and port such as \"192.0.2.10:8080\", \"[2001:db8::10]:8080\" or \"app.internal:8080\""
         let parsed = text(expected) { text throws(SchemaValueError) in
             if text.contains("://") { return try HTTPURL(backend: text).hostPort }
-            guard let parsed = HostPort(parsing: text) else {
+            guard let parsed = HostPort(parsing: text, allowingTrailingDot: true) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not an address and port", hint: "use \(expected)")
             }
             return parsed
@@ -61,21 +61,27 @@ extension Schema where Value == HostPort {
             let parsed = parsed.read(node, &reader)
             if let parsed, parsed.numericAddress == nil { reader.requireLevel(.second) }
             return parsed
-        }
+        }.requiring(.third) { $0.host.hasSuffix(".") }
     }
 }
 
 extension Schema where Value == String {
     /// The schema of an SRV service name (RFC 2782).
     fileprivate static var serviceName: Schema {
-        let expected = "a service such as \"_http._tcp.app.internal\""
+        let expected = "a service such as \"_http._tcp.app.internal\" or \"app.service.consul\""
         return text(expected) { text throws(SchemaValueError) in
-            let labels = text.split(separator: ".", omittingEmptySubsequences: false)
-            guard labels.count > 2, labels[..<2].allSatisfy({ $0.hasPrefix("_") }), isHostName(text[...]) else {
+            guard isHostName(withoutTrailingDot(text)),
+                Self.hasServiceAndProtocol(text) || !BackendDNSName(service: text).serverName.isEmpty
+            else {
                 throw SchemaValueError(message: "\(quoted(text)) is not an SRV service name", hint: "use \(expected)")
             }
             return text.lowercased()
-        }
+        }.requiring(.third) { $0.hasSuffix(".") || !Self.hasServiceAndProtocol($0) }
+    }
+
+    private static func hasServiceAndProtocol(_ name: String) -> Bool {
+        let labels = name.split(separator: ".")
+        return labels.count > 2 && labels[..<2].allSatisfy { $0.hasPrefix("_") }
     }
 }
 

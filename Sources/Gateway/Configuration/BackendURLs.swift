@@ -5,7 +5,7 @@ import Posix
 extension HTTPURL {
     /// Parses a URL that stands for a backend, and so has only a scheme, a host and a port.
     init(backend text: String) throws(SchemaValueError) {
-        guard let url = HTTPURL(text), !text.contains("#") else {
+        guard let url = HTTPURL(text, allowingTrailingDot: true), !text.contains("#") else {
             if text.contains("@") {
                 throw SchemaValueError(
                     message: "the URL of a backend cannot have a user or password",

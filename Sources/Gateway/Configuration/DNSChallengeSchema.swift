@@ -89,7 +89,8 @@ extension Schema where Value == HostPort {
         let expected = "an address or name such as \"192.0.2.53\" or \"ns1.example.org:5353\""
         return text(expected) { text throws(SchemaValueError) in
             if let ip = IPAddress(text) { return HostPort(SocketAddress(ip: ip, port: DNSName.serverPort)) }
-            guard let server = HostPort(parsing: text) ?? HostPort(parsing: "\(text):\(DNSName.serverPort)") else {
+            let withPort = text.contains(":") ? text : "\(text):\(DNSName.serverPort)"
+            guard let server = HostPort(parsing: withPort, allowingTrailingDot: true) else {
                 throw SchemaValueError(message: "\(quoted(text)) is not a name server", hint: "use \(expected)")
             }
             return server

@@ -17,7 +17,7 @@ package struct RaftNodeOptions: Sendable {
     package var certificate: NodeCertificateFiles?
     package var policy = PeerPolicy()
     /// The function that resolves the host names of peers.
-    package var lookUp = HostResolver.system
+    package var lookUp = HostResolver.shared
     package var timing = RaftTiming.lan
     package var limits = RaftLimits()
     package var snapshot = SnapshotPolicy()

@@ -1,5 +1,6 @@
 import Admin
 import Configuration
+import Control
 import Glibc
 import HTTP
 import Model
@@ -93,6 +94,7 @@ package struct AdminClientOptions: Equatable, Sendable {
             let bytes = try CommandLineFileIO.readConfiguration(configPath, as: .node)
             do throws(ConfigurationProblems) {
                 let node = try NodeConfiguration.read(bytes, file: configPath)
+                HostResolver.install(DNSConfigurationSources(servers: node.nameServers).lookUp)
                 addresses = singleNode ? [node.admin] : Self.addresses(of: node)
                 tokenPath = tokenPath ?? node.adminToken
                 if node.adminTLS { certificate = certificate ?? node.certificate }

@@ -39,11 +39,8 @@ package enum AdminExchange {
     package static func run(
         _ request: AdminClientRequest, at endpoint: AdminAddress, as identity: AdminClientTLS? = nil
     ) throws(AdminExchangeError) -> AdminClientResponse {
-        let resolved = try ResolvedEndpoint(endpoint)
-        let connection: HTTPClientConnection
-        do throws(HTTPClientError) { connection = try connect(to: resolved, for: request, as: identity) } catch {
-            throw .notSent(reason(error))
-        }
+        let (resolved, connection) = try connect(
+            toAnyOf: ResolvedEndpoint.all(of: endpoint), for: request, as: identity)
         do throws(HTTPClientError) {
             try connection.send(request.serialized(for: resolved.host))
             let response = try connection.receiveResponse(to: request.method, bodyLimit: maxResponseBytes)
@@ -62,13 +59,13 @@ package enum AdminExchange {
         case tcp(SocketAddress, HostPort)
         case unix(String)
 
-        init(_ endpoint: AdminAddress) throws(AdminExchangeError) {
+        static func all(of endpoint: AdminAddress) throws(AdminExchangeError) -> [Self] {
             switch endpoint {
             case .tcp(let address):
-                do throws(HostResolutionError) { self = .tcp(try address.resolved()[0], address) } catch {
+                do throws(HostResolutionError) { return try address.resolved().map { .tcp($0, address) } } catch {
                     throw .notSent("\(error)")
                 }
-            case .unix(let path): self = .unix(path)
+            case .unix(let path): return [.unix(path)]
             }
         }
 
@@ -79,6 +76,21 @@ package enum AdminExchange {
             case .unix: "localhost"
             }
         }
+    }
+
+    private static func connect(
+        toAnyOf endpoints: [ResolvedEndpoint], for request: AdminClientRequest, as identity: AdminClientTLS?
+    ) throws(AdminExchangeError) -> (ResolvedEndpoint, HTTPClientConnection) {
+        var firstReason: String?
+        for endpoint in endpoints {
+            do throws(HTTPClientError) {
+                return (endpoint, try connect(to: endpoint, for: request, as: identity))
+            } catch {
+                if case .tlsFailed = error { throw .notSent(reason(error)) }
+                firstReason = firstReason ?? reason(error)
+            }
+        }
+        throw .notSent(firstReason ?? "no address")
     }
 
     private static func connect(

@@ -50,7 +50,7 @@ extension RaftNodeOptions {
             })
         try secure(as: configuration)
         timing = RaftTiming(configuration.timing)
-        lookUp = DNSConfigurationSources(servers: configuration.nameServers).lookUp
+
     }
 }
 

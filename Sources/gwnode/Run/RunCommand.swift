@@ -86,6 +86,7 @@ enum RunCommand {
         Log.setFormat(configuration.logFormat)
         Log.setLevel(configuration.logLevel)
         for warning in configuration.warnings { Log.warning("config: \(path): \(warning)") }
+        HostResolver.install(DNSConfigurationSources(servers: configuration.nameServers).lookUp)
         try checkHook(configuration)
         try checkData(configuration)
         raiseOpenFileLimit()

@@ -36,6 +36,24 @@ import Testing
         #expect(loaded.levelRequirement?.level == .second)
     }
 
+    @Test(arguments: [
+        "'app.internal.:80'", "'http://app.internal.'", "{ service: '_http._tcp.app.internal.' }",
+        "{ service: 'app.internal' }",
+    ]) func absoluteNamesAndPlainServicesNeedTheThirdLevel(backend: String) throws {
+        let loaded = try load(backend)
+        #expect(loaded.value.upstreams[0].names.map(\.serverName) == ["app.internal"])
+        #expect(loaded.levelRequirement?.level == .third)
+    }
+
+    @Test(arguments: ["app.internal.:80", "https://app.internal."]) func aRouteCanUseAnAbsoluteName(backend: String)
+        throws
+    {
+        let text = "{ listeners: [{ name: 'web', port: 80 }], routes: [{ path: '/', upstream: '\(backend)' }] }"
+        let loaded = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
+        #expect(loaded.value.upstreams.flatMap(\.names).map(\.name) == [.host("app.internal.")])
+        #expect(loaded.levelRequirement?.level == .third)
+    }
+
     @Test func aRouteCanNameItsOnlyBackend() throws {
         let text = """
             { listeners: [{ name: "web", port: 80 }], routes: [{ path: "/", upstream: "app.internal:3000" }] }
@@ -49,7 +67,7 @@ import Testing
     @Test(arguments: [
         ("\"app.internal\"", "\"app.internal\" is not an address and port"),
         ("\"app:80\", \"app:80\"", "\"app:80\" is listed twice"),
-        ("{ service: \"app.internal\" }", "is not an SRV service name; use a service such as"),
+        ("{ service: \"app..internal\" }", "is not an SRV service name; use a service such as"),
         ("{ service: \"_http._tcp.app\", weight: 2 }", "weight: unknown key"),
         ("{ weight: 2 }", "address: missing; use an address and port such as"),
     ]) func reportsInvalidNames(backends: String, expected: String) {

@@ -195,7 +195,7 @@ package enum ClusterProblemEvaluator {
                     : "upstream \(upstream.name) has no usable backend: \(list(reasons))",
                 effect: "clients get 503",
                 command: idle.map { "gwnode backend enable \(upstream.name) \($0.address)" }
-                    ?? name.map { DNSResolutionStatus.diagnosticCommand(for: String($0.prefix { $0 != ":" })) }
+                    ?? name.map { DNSResolutionStatus.diagnosticCommand(for: DNSName(backend: $0)) }
                     ?? (reasons.isEmpty
                         ? "gwnode backend add \(upstream.name) ADDRESS" : "gwnode backend list"))
         }

@@ -113,6 +113,7 @@ extension Schema where Value == String {
             }
             if let url = try? HTTPURL(backend: text) {
                 reader.noteAlternativeSpelling()
+                if url.hostPort.host.hasSuffix(".") { reader.requireLevel(.third) }
                 return url.upstreamName
             }
             reader.requireLevel(.second)
@@ -130,8 +131,8 @@ extension GatewayConfiguration {
             if let socket = try? UnixSocketPath(address: name) {
                 return Upstream(name: name, backends: [Backend(socket: socket)])
             }
-            let url = HTTPURL(name)
-            guard let hostPort = url?.hostPort ?? HostPort(parsing: name) else { return nil }
+            let url = HTTPURL(name, allowingTrailingDot: true)
+            guard let hostPort = url?.hostPort ?? HostPort(parsing: name, allowingTrailingDot: true) else { return nil }
             let tls = url?.isHTTPS == true ? TLSClientSettings() : nil
             if let address = hostPort.numericAddress {
                 return Upstream(name: name, backends: [Backend(address: address)], tls: tls)

@@ -1,36 +1,16 @@
-import Glibc
 import Model
 import Posix
+import Synchronization
 import TLS
-
-/// The sources of this node's DNS configuration: explicit name servers, resolv.conf and the hosts file.
-package struct DNSConfigurationSources: Sendable {
-    /// The name servers that override those in resolv.conf. If the list is empty, resolv.conf applies.
-    package var servers: [SocketAddress]
-    package var resolverFile: String
-    package var hostsFile: String
-
-    package init(
-        servers: [SocketAddress] = [], resolverFile: String = "/etc/resolv.conf", hostsFile: String = "/etc/hosts"
-    ) {
-        self.servers = servers
-        self.resolverFile = resolverFile
-        self.hostsFile = hostsFile
-    }
-
-    func read() -> (ResolvConf, HostsFile) {
-        var resolvConf = ResolvConf(parsing: (try? readFile(resolverFile, limit: ResolvConf.Limit.bytes)) ?? [])
-        if !servers.isEmpty { resolvConf.servers = servers }
-        return (resolvConf, HostsFile(parsing: (try? readFile(hostsFile, limit: HostsFile.maxFileBytes)) ?? []))
-    }
-
-    fileprivate var fingerprints: [FileFingerprint] { [resolverFile, hostsFile].map(FileFingerprint.init) }
-}
 
 /// The event loop that performs the queries of a `DNSResolver`. It is confined to one thread and never blocks on an
 /// individual name server.
 final class DNSEventLoop {
     private static let timerToken = UInt64.max
+    private static let systemToken = UInt64.max - 1
+    /// The number of threads in this process that wait for the C library, which cannot be interrupted.
+    private static let systemThreads = Atomic(0)
+    private static let maxSystemThreads = 64
     /// The poller token of the wake-up descriptor. Query IDs start at 1, so they cannot collide with it.
     private static let wakeToken: UInt64 = 0
     private static let fileCheckInterval = Nanoseconds.seconds(1)
@@ -40,6 +20,7 @@ final class DNSEventLoop {
     private var nextFileCheck: Instant
     private let poller: Poller
     private let timer: TimerDescriptor
+    private let systemAnswers: Mailbox<(host: String, found: [IPAddress])>
     private(set) var resolver: DNSResolver
     private var exchanges: [UInt64: (exchange: DNSExchange, question: DNSQuestion)] = [:]
 
@@ -51,7 +32,9 @@ final class DNSEventLoop {
         resolver = DNSResolver(servers: servers, hosts: hosts)
         poller = try Poller()
         timer = try TimerDescriptor()
+        systemAnswers = try Mailbox(capacity: 2 * Self.maxSystemThreads)
         try poller.add(timer.raw, .read, token: Self.timerToken)
+        try poller.add(systemAnswers.descriptor, .read, token: Self.systemToken)
     }
 
     /// Adds a wake-up descriptor to the DNS event loop, so that `wait` also returns when it becomes readable.
@@ -61,7 +44,7 @@ final class DNSEventLoop {
 
     func replaceNames(_ names: [DNSName: [DNSEndpoint]]) { perform(resolver.replaceNames(names)) }
 
-    func expedite(_ names: Set<DNSName>) { resolver.expedite(names) }
+    func expedite(_ names: [DNSName: DNSNameHealth]) { resolver.expedite(names) }
 
     /// Reloads resolv.conf and the hosts file if a periodic check finds them changed, and sends the DNS queries that
     /// are due.
@@ -78,6 +61,8 @@ final class DNSEventLoop {
             switch poller.event(index).token {
             case Self.wakeToken: break
             case Self.timerToken: timer.clear()
+            case Self.systemToken:
+                for (host, found) in systemAnswers.drain() { resolver.finishSystemLookup(of: host, found, at: .now()) }
             case let id: advance(id)
             }
         }
@@ -97,14 +82,27 @@ final class DNSEventLoop {
             switch action {
             case .abandon(let id): exchanges[id] = nil
             case .send(let query): start(query)
+            case .askSystem(let host): askSystem(for: host)
             }
         }
+    }
+
+    private func askSystem(for host: String) {
+        if Self.systemThreads.add(1, ordering: .relaxed).newValue <= Self.maxSystemThreads {
+            let thread = try? Thread(name: "resolver", stackBytes: 512 << 10) { [systemAnswers] in
+                systemAnswers.post((host, HostResolver.system(host).found))
+                Self.systemThreads.subtract(1, ordering: .relaxed)
+            }
+            if let thread { return thread.detach() }
+        }
+        Self.systemThreads.subtract(1, ordering: .relaxed)
+        systemAnswers.post((host, []))
     }
 
     private func start(_ query: DNSResolver.Query) {
         do throws(DNSExchange.Failure) {
             let exchange = try DNSExchange.asking(
-                query.question, of: query.server, usesTCP: query.usesTCP, usesEDNS: false)
+                query.question, of: query.server, usesTCP: query.usesTCP, usesEDNS: query.usesEDNS)
             do throws(SystemError) { try poller.add(exchange.descriptor, exchange.interest, token: query.id) } catch {
                 throw DNSExchange.Failure(code: error.code)
             }

@@ -3,13 +3,15 @@ import Posix
 
 /// One lookup of a DNS name, which may take several queries. This is a pure state machine: the caller sends the
 /// queries.
-package struct DNSLookup: Equatable, Sendable {
+package struct DNSLookup: Sendable {
     /// The result of one DNS question, after any retries.
     package enum QueryResult: Sendable {
         case found(DNSAnswer)
         case noRecords(nameExists: Bool)
+        /// The name servers could not find the answer (SERVFAIL).
+        case serverFailure(String)
         /// No name server answered the question, for the given reason.
-        case failed(String)
+        case unanswered(String)
     }
 
     package enum Outcome: Sendable {
@@ -31,9 +33,11 @@ package struct DNSLookup: Equatable, Sendable {
     private static let maxTargets = 256
 
     private let name: DNSName
+    private let families: AddressFamilies
+    private let configuration: ResolvConf
     private let hosts: HostsFile
-    /// The remaining candidate names for the SRV query, which are tried in order.
-    private var serviceNames: [String]
+    /// The remaining candidate names for the SRV query.
+    private var serviceNames: DNSSearchList?
     /// Whether the SRV query is still unanswered.
     private var isAwaitingSRV = false
     private var services: [SRVRecord] = []
@@ -41,27 +45,21 @@ package struct DNSLookup: Equatable, Sendable {
     private var ttl = UInt32.max
     private var failure: String?
     /// The DNS questions that are ready to be sent. The caller removes them with `takeQuestions`.
-    private(set) var questions: [DNSQuestion] = []
+    private var questions: [DNSQuestion] = []
 
-    init(_ name: DNSName, search: [String], hosts: HostsFile) {
+    init(_ name: DNSName, _ families: AddressFamilies, _ configuration: ResolvConf, _ hosts: HostsFile) {
         self.name = name
+        self.families = families
+        self.configuration = configuration
         self.hosts = hosts
-        serviceNames = []
         switch name {
         case .host(let host):
-            searches = [HostAddressLookup(host, among: Self.candidates(host, dots: 0, search), known: hosts[host])]
+            searches = [HostAddressLookup(host, known: hosts[host], families, configuration)]
             questions = searches.compactMap(\.question)
         case .service(let service):
-            serviceNames = Self.candidates(service, dots: 2, search)
+            serviceNames = configuration.candidates(for: service)
             queryNextServiceName()
         }
-    }
-
-    /// Returns the names to try in order. A name with more than `dots` dots is fully qualified. Any other name is tried
-    /// as written before the search domains, because containers address each other by bare names.
-    private static func candidates(_ name: String, dots: Int, _ search: [String]) -> [String] {
-        let isFullyQualified = name.utf8.count { $0 == UInt8(ascii: ".") } > dots
-        return [name] + (isFullyQualified ? [] : search.map { "\(name).\($0)" })
     }
 
     mutating func takeQuestions() -> [DNSQuestion] {
@@ -69,9 +67,14 @@ package struct DNSLookup: Equatable, Sendable {
         return questions
     }
 
+    /// Returns true if the question can only add addresses of a second family to those that were found.
+    func isOptional(_ question: DNSQuestion) -> Bool {
+        searches.contains { $0.question == question && !$0.addresses.isEmpty }
+    }
+
     /// Advances the DNS lookup with the answer to, or the failure of, a question that `takeQuestions` returned.
     mutating func handle(_ result: QueryResult, of question: DNSQuestion) {
-        if question.recordType == .service { return handleSRVResult(result) }
+        if question.recordType == .service { return handleSRVResult(result, of: question) }
         for index in searches.indices where searches[index].question == question {
             searches[index].handle(result)
             if let next = searches[index].question, !questions.contains(next) { questions.append(next) }
@@ -79,31 +82,40 @@ package struct DNSLookup: Equatable, Sendable {
     }
 
     private mutating func queryNextServiceName() {
-        while !serviceNames.isEmpty, !isAwaitingSRV {
-            guard let question = DNSQuestion(serviceNames.removeFirst(), .service) else { continue }
-            isAwaitingSRV = true
-            questions.append(question)
-        }
+        guard let question = serviceNames?.next(.service) else { return }
+        isAwaitingSRV = true
+        questions.append(question)
     }
 
-    private mutating func handleSRVResult(_ result: QueryResult) {
+    private mutating func handleSRVResult(_ result: QueryResult, of question: DNSQuestion) {
         isAwaitingSRV = false
         switch result {
-        case .failed(let reason):
+        case .unanswered(let reason):
+            serviceNames?.handleUnanswered(question)
+            fallthrough
+        case .serverFailure(let reason):
             failure = failure ?? reason
             queryNextServiceName()
         case .noRecords: queryNextServiceName()
         case .found(let answer):
-            serviceNames = []
             failure = nil
             ttl = answer.minimumTTL
             services = answer.services.sorted { ($0.priority, $0.target, $0.port) < ($1.priority, $1.target, $1.port) }
             for target in Set(services.map(\.target)).sorted().prefix(Self.maxTargets) {
                 let known = hosts[target] + (answer.targetAddresses[target] ?? [])
-                searches.append(HostAddressLookup(target, among: [target], known: known))
+                searches.append(HostAddressLookup("\(target).", known: known, families, configuration))
             }
             questions += searches.compactMap(\.question)
         }
+    }
+
+    /// Returns the outcome for addresses that the C library found, which come without a TTL.
+    func outcome(fromSystem addresses: [IPAddress]) -> Outcome {
+        .found(Self.endpoints(families.select(from: addresses)), seconds: .max, .complete)
+    }
+
+    private static func endpoints(_ addresses: [IPAddress]) -> [DNSEndpoint] {
+        Set(addresses).map { DNSEndpoint(SocketAddress(ip: $0, port: 0)) }
     }
 
     /// The outcome of the DNS lookup, or nil while some of its questions are unanswered.
@@ -119,8 +131,8 @@ package struct DNSLookup: Equatable, Sendable {
         let search = searches[0]
         if search.addresses.isEmpty { return .failed(search.failureReason) }
         return .found(
-            search.addresses.map { DNSEndpoint(SocketAddress(ip: $0, port: 0)) }, seconds: search.ttl,
-            search.isKnownWithoutQuery ? .definitive : .complete)
+            Self.endpoints(search.addresses), seconds: search.ttl,
+            search.isKnownWithoutQuery ? .definitive : search.failure == nil ? .complete : .partial)
     }
 
     private var serviceOutcome: Outcome {
@@ -131,66 +143,16 @@ package struct DNSLookup: Equatable, Sendable {
         var seen: Set<SocketAddress> = []
         for service in services where endpoints.count < DNSEndpoint.Limit.endpoints {
             let weight = max(1, Int(service.weight) * GatewayLimits.backendWeights.upperBound / scale)
-            for ip in searches.first(where: { $0.name == service.target })?.addresses ?? [] {
+            let target = "\(service.target)."
+            for ip in searches.first(where: { $0.name == target })?.addresses ?? [] {
                 let address = SocketAddress(ip: ip, port: service.port)
                 guard seen.insert(address).inserted else { continue }
                 endpoints.append(DNSEndpoint(address, weight: weight, isBackup: service.priority > first))
             }
         }
-        guard !endpoints.isEmpty else { return .failed("\(searches[0].name): \(searches[0].failureReason)") }
+        guard !endpoints.isEmpty else { return .failed("\(searches[0].name.dropLast()): \(searches[0].failureReason)") }
         return .found(
             endpoints, seconds: searches.reduce(ttl) { min($0, $1.ttl) },
             searches.contains { $0.failure != nil } ? .partial : .complete)
     }
-}
-
-/// Looks up the IPv4 addresses of one host, or its IPv6 addresses if it has none. Using both families would make a
-/// dual-stack machine count as two backends.
-private struct HostAddressLookup: Equatable, Sendable {
-    let name: String
-    /// The DNS question that awaits an answer, or nil once the lookup of this host has finished.
-    private(set) var question: DNSQuestion?
-    private(set) var addresses: [IPAddress] = []
-    private(set) var ttl = UInt32.max
-    private(set) var failure: String?
-    /// Whether the host's addresses came from the hosts file or from the additional records of an SRV response, so that
-    /// no DNS query was needed.
-    private(set) var isKnownWithoutQuery = false
-    private var exists = false
-    private var candidates: [String]
-
-    init(_ name: String, among candidates: [String], known: [IPAddress]) {
-        self.name = name
-        self.candidates = candidates
-        addresses = Self.preferringIPv4(known)
-        isKnownWithoutQuery = !addresses.isEmpty
-        if !isKnownWithoutQuery { queryNextCandidate() }
-    }
-
-    private static func preferringIPv4(_ all: [IPAddress]) -> [IPAddress] {
-        let ipv4 = all.filter(\.isIPv4)
-        return ipv4.isEmpty ? all : ipv4
-    }
-
-    private mutating func queryNextCandidate() {
-        question = nil
-        while question == nil, !candidates.isEmpty { question = DNSQuestion(candidates.removeFirst(), .ipv4) }
-    }
-
-    mutating func handle(_ result: DNSLookup.QueryResult) {
-        guard let current = question else { return }
-        switch result {
-        case .found(let answer):
-            (addresses, ttl, question, failure) = (answer.addresses, answer.minimumTTL, nil, nil)
-        case .failed(let reason):
-            failure = failure ?? reason
-            queryNextCandidate()
-        case .noRecords(let nameExists):
-            exists = exists || nameExists
-            if current.recordType == .ipv4 { question = DNSQuestion(current.name, .ipv6) } else { queryNextCandidate() }
-        }
-    }
-
-    /// The reason why the host lookup found no address.
-    var failureReason: String { failure ?? (exists ? "the name has no address" : "no such name") }
 }

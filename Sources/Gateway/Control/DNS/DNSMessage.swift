@@ -1,19 +1,19 @@
 /// The response code of a DNS message (RFC 1035 section 4.1.1, RFC 2136 section 2.2).
-package struct DNSResponseCode: Equatable, Sendable, CustomStringConvertible {
-    package let rawValue: UInt16
+struct DNSResponseCode: Equatable, Sendable, CustomStringConvertible {
+    let rawValue: UInt16
 
-    package init(_ rawValue: UInt16) { self.rawValue = rawValue }
+    init(_ rawValue: UInt16) { self.rawValue = rawValue }
 
-    package static let success = Self(0)
-    package static let formatError = Self(1)
-    package static let serverFailure = Self(2)
-    package static let noSuchName = Self(3)
-    package static let notImplemented = Self(4)
-    package static let refused = Self(5)
-    package static let notAuthoritative = Self(9)
+    static let success = Self(0)
+    static let formatError = Self(1)
+    static let serverFailure = Self(2)
+    static let noSuchName = Self(3)
+    static let notImplemented = Self(4)
+    static let refused = Self(5)
+    static let notAuthoritative = Self(9)
 
     /// Only the codes that occur in practice have their own text.
-    package var description: String {
+    var description: String {
         switch self {
         case .formatError: "it could not parse the query (FORMERR)"
         case .serverFailure: "server failure (SERVFAIL)"
@@ -26,7 +26,7 @@ package struct DNSResponseCode: Equatable, Sendable, CustomStringConvertible {
 }
 
 /// A response from a name server, split into its sections.
-struct DNSMessage: Sendable {
+package struct DNSMessage: Sendable {
     enum Opcode: UInt16 {
         case query = 0
         case update = 5

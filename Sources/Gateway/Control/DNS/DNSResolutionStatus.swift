@@ -31,20 +31,23 @@ package struct DNSResolutionStatus: Equatable, Sendable {
     package static let subjectPrefix = "name "
 
     /// The problem to show to the operator, or nil if the name resolves.
-    package var statusProblem: ClusterProblem? {
+    package func statusProblem(of dnsName: DNSName) -> ClusterProblem? {
         problem.map { problem in
             ClusterProblem(
                 Self.subjectPrefix + name, hasAddresses ? .warning : .degraded,
                 summary: "cannot resolve \(name): \(problem)",
                 effect: hasAddresses
                     ? "its last known addresses stay in use" : "its upstream gets no backends from this name",
-                command: Self.diagnosticCommand(for: name), since: .now())
+                command: Self.diagnosticCommand(for: dnsName), since: .now())
         }
     }
 
     /// Returns a shell command with which an operator can see how the system resolves the name.
-    package static func diagnosticCommand(for name: String) -> String {
-        name.hasPrefix("_") ? "dig SRV \(name)" : "getent ahosts \(name)"
+    package static func diagnosticCommand(for name: DNSName) -> String {
+        switch name {
+        case .host(let host): "getent ahosts \(host)"
+        case .service(let service): "dig SRV \(service)"
+        }
     }
 }
 

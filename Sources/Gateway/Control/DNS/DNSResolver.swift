@@ -1,24 +1,26 @@
 import Model
 import Posix
 
-/// Schedules DNS queries across the name servers and interprets the responses. This is a pure state machine: it takes
-/// the time and responses, and returns the queries to send or abandon.
+/// Keeps a set of names resolved. This is a pure state machine: it takes the time and responses, and returns the
+/// queries to send or abandon.
 package struct DNSResolver: Sendable {
     package struct Query: Sendable {
         package var id: UInt64
         package var question: DNSQuestion
         package var server: SocketAddress
-        /// Whether to send the query over TCP, because the UDP response was truncated.
         package var usesTCP: Bool
+        package var usesEDNS: Bool
     }
 
     package enum Action: Sendable {
         case send(Query)
         /// Cancel the query with this ID and discard its response.
         case abandon(UInt64)
+        /// Ask the C library for this host, and pass its addresses to `finishSystemLookup`.
+        case askSystem(String)
     }
 
-    /// The maximum number of DNS queries in flight. Further queries are queued.
+    /// The maximum number of DNS questions in flight. Further questions are queued.
     package static let maximumQueries = 64
     /// The bounds, in seconds, to which DNS record TTLs are clamped. The upper bound is low because container name
     /// servers give a TTL of ten minutes to addresses that disappear within a minute.
@@ -26,40 +28,41 @@ package struct DNSResolver: Sendable {
     /// The delay before retrying a failed lookup: `later` if the name has known endpoints, and `first` if it has none,
     /// because its backends may just be starting.
     private static let retryDelays = (later: Nanoseconds.seconds(2), first: Nanoseconds.seconds(1))
-    /// The DNS query timeouts for the first and the second pass through the list of name servers. A server is retried
-    /// after all the others, by which time it may have the answer.
-    private static let queryTimeouts: [Nanoseconds] = [.seconds(1), .seconds(3)]
+    /// How much longer than the first address family the second may take. Some servers never answer AAAA queries.
+    private static let secondFamilyGrace = Nanoseconds.seconds(1)
+    private static let systemTimeout = Nanoseconds.seconds(15)
 
     private struct Entry: Sendable {
         var record: DNSCacheEntry
+        var familyChoice: AddressFamilyChoice
         var lookup: DNSLookup?
         var startedAt = Instant.zero
         var nextLookup = Instant.zero
+
+        init(_ endpoints: [DNSEndpoint]) {
+            record = DNSCacheEntry(endpoints)
+            familyChoice = AddressFamilyChoice(inUse: endpoints.map(\.address.ip))
+        }
     }
 
-    private struct Attempt: Sendable {
-        var name: DNSName
-        var question: DNSQuestion
-        /// The number of failed attempts at this DNS question, which selects the next name server and the timeout.
-        var failures = 0
-        var usesTCP = false
-        var deadline = Instant.distantFuture
-        var server: SocketAddress?
-    }
-
-    private var servers: ResolvConf
+    private var configuration: ResolvConf
     private var hosts: HostsFile
     private var entries: [DNSName: Entry] = [:]
-    private var expedited: Set<DNSName> = []
-    private var queued: [Attempt] = []
-    private var running: [UInt64: Attempt] = [:]
+    private var expedited: [DNSName: DNSNameHealth] = [:]
+    private var queued: [(name: DNSName, question: DNSQuestion)] = []
+    private var running: [(name: DNSName, transaction: DNSTransaction)] = []
+    /// The hosts that DNS did not find and the C library is asked for, with the time at which that is given up.
+    private var systemLookups: [String: Instant] = [:]
+    /// The servers whose last query timed out.
+    private var silent: Set<SocketAddress> = []
+    private var actions: [Action] = []
     private var lastID: UInt64 = 0
     /// A counter that increases whenever the endpoints or the lookup error of a DNS name change, so that callers can
     /// detect new results.
     package private(set) var revision: UInt64 = 0
 
     package init(servers: ResolvConf, hosts: HostsFile = HostsFile()) {
-        self.servers = servers
+        configuration = servers
         self.hosts = hosts
     }
 
@@ -67,30 +70,28 @@ package struct DNSResolver: Sendable {
 
     /// The time at which `turn` must next be called to send a DNS query or to time one out.
     package var nextDeadline: Instant {
-        if !queued.isEmpty, running.count < Self.maximumQueries { return .zero }
-        let starts = entries.values.lazy.filter { $0.lookup == nil }.map(\.nextLookup)
-        return running.values.lazy.map(\.deadline).reduce(starts.min() ?? .distantFuture, min)
+        if !actions.isEmpty || (!queued.isEmpty && running.count < Self.maximumQueries) { return .zero }
+        let start = entries.values.lazy.filter { $0.lookup == nil }.map(\.nextLookup).min() ?? .distantFuture
+        return (running.map(\.transaction.nextDeadline) + systemLookups.values).reduce(start, min)
     }
 
     /// Replaces the set of names to resolve. A new name starts with the given endpoints, and a name that is already
     /// tracked keeps its current state.
     package mutating func replaceNames(_ names: [DNSName: [DNSEndpoint]]) -> [Action] {
-        entries = Dictionary(
-            uniqueKeysWithValues: names.map { name, endpoints in
-                (name, entries[name] ?? Entry(record: DNSCacheEntry(endpoints)))
-            })
+        entries = Dictionary(uniqueKeysWithValues: names.map { ($0, entries[$0] ?? Entry($1)) })
         revision += 1
         queued.removeAll { names[$0.name] == nil }
-        let obsolete = running.filter { names[$0.value.name] == nil }.keys.sorted()
-        for id in obsolete { running[id] = nil }
-        return obsolete.map { .abandon($0) }
+        systemLookups = systemLookups.filter { names[.host($0.key)] != nil }
+        let obsolete = running.filter { names[$0.name] == nil }.flatMap(\.transaction.open.keys)
+        running.removeAll { names[$0.name] == nil }
+        return obsolete.sorted().map { .abandon($0) }
     }
 
     /// Sets the DNS names that have failing backends. These are resolved again at the minimum TTL, so that a changed
     /// address is noticed sooner.
-    package mutating func expedite(_ names: Set<DNSName>) {
+    package mutating func expedite(_ names: [DNSName: DNSNameHealth]) {
         expedited = names
-        for name in names {
+        for name in names.keys {
             guard let entry = entries[name] else { continue }
             entries[name]?.nextLookup = min(
                 entry.nextLookup, entry.startedAt + .seconds(UInt64(Self.ttlBounds.shortest)))
@@ -100,80 +101,92 @@ package struct DNSResolver: Sendable {
     /// Switches to a changed resolv.conf and hosts file, and schedules an immediate lookup of every name. Lookups in
     /// progress keep the search domains and hosts that they started with.
     package mutating func replaceFiles(_ servers: ResolvConf, _ hosts: HostsFile) {
-        (self.servers, self.hosts) = (servers, hosts)
+        (configuration, self.hosts, silent) = (servers, hosts, [])
         for name in entries.keys { entries[name]?.nextLookup = .zero }
     }
 
-    /// Abandons the queries that have timed out and starts the lookups that are due.
+    /// Abandons the queries that have timed out, and starts the lookups and retries that are due.
     package mutating func turn(at now: Instant) -> [Action] {
-        var actions: [Action] = []
-        for (id, attempt) in running.filter({ $0.value.deadline <= now }).sorted(by: { $0.key < $1.key }) {
-            running[id] = nil
+        let expired = running.flatMap { $0.transaction.open.filter { $0.value.deadline <= now } }
+        for (id, transmission) in expired.sorted(by: { $0.key < $1.key }) {
+            silent.insert(transmission.server)
             actions.append(.abandon(id))
-            fail(attempt, "no answer", at: now)
+            fail(id, "no answer", at: now)
         }
+        for (host, deadline) in systemLookups where deadline <= now { finishSystemLookup(of: host, [], at: now) }
         for (name, entry) in entries where entry.lookup == nil && entry.nextLookup <= now {
-            var lookup = DNSLookup(name, search: servers.search, hosts: hosts)
-            let questions = lookup.takeQuestions()
-            entries[name]?.startedAt = now
-            entries[name]?.lookup = lookup
-            queued += questions.map { Attempt(name: name, question: $0) }
-            finishLookupIfDone(name, at: now)
+            var entry = entry
+            entry.lookup = DNSLookup(name, entry.familyChoice.families(expedited[name], at: now), configuration, hosts)
+            entry.startedAt = now
+            entries[name] = entry
+            advanceLookup(of: name, at: now)
         }
         while running.count < Self.maximumQueries, !queued.isEmpty {
-            var attempt = queued.removeFirst()
-            let server = servers.servers[attempt.failures % servers.servers.count]
-            attempt.server = server
-            attempt.deadline =
-                now + Self.queryTimeouts[min(attempt.failures / servers.servers.count, Self.queryTimeouts.count - 1)]
-            lastID += 1
-            running[lastID] = attempt
-            actions.append(
-                .send(Query(id: lastID, question: attempt.question, server: server, usesTCP: attempt.usesTCP)))
+            let (name, question) = queued.removeFirst()
+            guard let entry = entries[name] else { continue }
+            let patience =
+                entry.lookup?.isOptional(question) == true ? now - entry.startedAt + Self.secondFamilyGrace : nil
+            running.append((name, DNSTransaction(question, configuration, patience: patience, at: now)))
         }
+        for index in running.indices {
+            guard let next = running[index].transaction.send(as: lastID + 1, at: now) else { continue }
+            lastID += 1
+            let query = Query(
+                id: lastID, question: running[index].transaction.question, server: next.server, usesTCP: next.usesTCP,
+                usesEDNS: next.usesEDNS)
+            actions.append(.send(query))
+        }
+        defer { actions = [] }
         return actions
     }
 
     /// Handles the response to a query. A response to an abandoned query is ignored.
     package mutating func finish(_ id: UInt64, _ response: DNSResponse, at now: Instant) {
-        guard var attempt = running.removeValue(forKey: id) else { return }
-        switch response {
-        case .found(let answer): deliver(.found(answer), to: attempt, at: now)
-        case .noRecords(let nameExists): deliver(.noRecords(nameExists: nameExists), to: attempt, at: now)
-        case .truncated where !attempt.usesTCP:
-            attempt.usesTCP = true
-            queued.insert(attempt, at: 0)
-        case .truncated, .malformed: fail(attempt, "invalid answer", at: now)
-        case .serverError(let code): fail(attempt, Self.errorText(for: code), at: now)
-        }
+        guard let index = running.firstIndex(where: { $0.transaction.open[id] != nil }) else { return }
+        let open = running[index].transaction.open
+        if let server = open[id]?.server { silent.remove(server) }
+        running[index].transaction.finish(id, response, silent: silent, at: now)
+        let closed = open.keys.filter { $0 != id && running[index].transaction.open[$0] == nil }
+        actions += closed.sorted().map { .abandon($0) }
+        deliverIfDone(index, at: now)
     }
 
     /// Records that the DNS query `id` could not be sent or that its connection failed. Its question is retried until
     /// the attempts run out.
     package mutating func fail(_ id: UInt64, _ reason: String, at now: Instant) {
-        if let attempt = running.removeValue(forKey: id) { fail(attempt, reason, at: now) }
+        guard let index = running.firstIndex(where: { $0.transaction.open[id] != nil }) else { return }
+        running[index].transaction.fail(id, reason)
+        deliverIfDone(index, at: now)
     }
 
-    private mutating func fail(_ attempt: Attempt, _ reason: String, at now: Instant) {
-        var next = attempt
-        next.failures += 1
-        next.usesTCP = false
-        if next.failures < servers.servers.count * Self.queryTimeouts.count { return queued.append(next) }
-        let server = attempt.server.map { "name server \($0): " } ?? ""
-        deliver(.failed(server + reason), to: attempt, at: now)
+    package mutating func finishSystemLookup(of host: String, _ addresses: [IPAddress], at now: Instant) {
+        guard systemLookups.removeValue(forKey: host) != nil, let lookup = entries[.host(host)]?.lookup,
+            let failure = lookup.outcome
+        else { return }
+        store(addresses.isEmpty ? failure : lookup.outcome(fromSystem: addresses), for: .host(host), at: now)
     }
 
-    private mutating func deliver(_ result: DNSLookup.QueryResult, to attempt: Attempt, at now: Instant) {
-        guard var lookup = entries[attempt.name]?.lookup else { return }
-        lookup.handle(result, of: attempt.question)
-        queued += lookup.takeQuestions().map { Attempt(name: attempt.name, question: $0) }
-        entries[attempt.name]?.lookup = lookup
-        finishLookupIfDone(attempt.name, at: now)
+    private mutating func deliverIfDone(_ index: Int, at now: Instant) {
+        guard let result = running[index].transaction.result else { return }
+        let (name, transaction) = running.remove(at: index)
+        entries[name]?.lookup?.handle(result, of: transaction.question)
+        advanceLookup(of: name, at: now)
     }
 
-    /// If all queries for the DNS name have finished, stores the outcome and schedules the name's next lookup.
-    private mutating func finishLookupIfDone(_ name: DNSName, at now: Instant) {
-        guard var entry = entries[name], let outcome = entry.lookup?.outcome else { return }
+    private mutating func advanceLookup(of name: DNSName, at now: Instant) {
+        let questions = entries[name]?.lookup?.takeQuestions() ?? []
+        queued += questions.map { (name, $0) }
+        guard let outcome = entries[name]?.lookup?.outcome else { return }
+        guard case .failed = outcome, case .host(let host) = name, configuration.hasOtherSources else {
+            return store(outcome, for: name, at: now)
+        }
+        systemLookups[host] = now + Self.systemTimeout
+        actions.append(.askSystem(host))
+    }
+
+    /// Stores the outcome of a lookup, and schedules the name's next one.
+    private mutating func store(_ outcome: DNSLookup.Outcome, for name: DNSName, at now: Instant) {
+        guard var entry = entries[name] else { return }
         let previous = entry.record
         entry.record.update(outcome, at: now)
         entry.lookup = nil
@@ -182,20 +195,10 @@ package struct DNSResolver: Sendable {
             let delays = Self.retryDelays
             entry.nextLookup = now + (entry.record.endpoints.isEmpty ? delays.first : delays.later)
         case .found(_, let ttl, _):
-            let longest = expedited.contains(name) ? Self.ttlBounds.shortest : Self.ttlBounds.longest
+            let longest = expedited[name] != nil ? Self.ttlBounds.shortest : Self.ttlBounds.longest
             entry.nextLookup = now + .seconds(UInt64(min(max(ttl, Self.ttlBounds.shortest), longest)))
         }
         entries[name] = entry
         if previous.endpoints != entry.record.endpoints || previous.problem != entry.record.problem { revision += 1 }
-    }
-
-    /// Describes an RCODE. Only the codes that occur in practice have their own text.
-    private static func errorText(for code: UInt16) -> String {
-        switch code {
-        case 1: "it could not parse the query (FORMERR)"
-        case 2: "server failure (SERVFAIL)"
-        case 5: "query refused (REFUSED)"
-        case _: "error \(code)"
-        }
     }
 }

@@ -13,7 +13,7 @@ package final class DNSResolverThread: Sendable {
 
     private struct Mailbox {
         var names: [DNSName: [DNSEndpoint]]?
-        var expedited: Set<DNSName>?
+        var expedited: [DNSName: DNSNameHealth]?
         var isStopped = false
     }
 
@@ -40,7 +40,7 @@ package final class DNSResolverThread: Sendable {
     package func setNames(_ names: [DNSName: [DNSEndpoint]]) { post { $0.names = names } }
 
     /// Sets the names that have failing backends, which are then resolved more often.
-    package func expedite(_ names: Set<DNSName>) { post { $0.expedited = names } }
+    package func expedite(_ names: [DNSName: DNSNameHealth]) { post { $0.expedited = names } }
 
     /// Stops the resolver thread and waits for it to exit.
     package func stop() {

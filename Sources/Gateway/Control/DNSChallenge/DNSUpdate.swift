@@ -3,8 +3,8 @@ import HTTP
 import Model
 
 /// A signed request to add or remove one TXT value (RFC 2136, RFC 8945). Other values at the same name are untouched.
-struct DNSUpdate {
-    enum Operation {
+package struct DNSUpdate {
+    package enum Operation: Sendable {
         case add
         case remove
     }
@@ -21,9 +21,9 @@ struct DNSUpdate {
     private let key: TSIGKey
     private let secret: [UInt8]
     private var mac: [UInt8] = []
-    private(set) var bytes: [UInt8] = []
+    package private(set) var bytes: [UInt8] = []
 
-    init(
+    package init(
         _ operation: Operation, _ record: DNSChallengeRecord, in zone: String, key: TSIGKey, id: UInt16,
         secondsSince1970 time: UInt64
     ) throws(DNSChallengeError) {
@@ -63,11 +63,11 @@ struct DNSUpdate {
     }
 
     /// Returns nil if the message is not the response to this update.
-    func response(in bytes: [UInt8]) -> DNSMessage? { DNSMessage(bytes, to: zone, id: id, opcode: .update) }
+    package func response(in bytes: [UInt8]) -> DNSMessage? { DNSMessage(bytes, to: zone, id: id, opcode: .update) }
 
     /// Throws unless the response reports success and has a valid signature. That covers the request's signature, so an
     /// old response cannot be replayed.
-    func check(_ response: DNSMessage) throws(DNSChallengeError) {
+    package func check(_ response: DNSMessage) throws(DNSChallengeError) {
         let signature = try? Signature(of: response)
         if let problem = signature.flatMap({ problem(forSignatureError: $0.error) }) ?? problem(for: response.code) {
             throw DNSChallengeError(problem)

@@ -28,7 +28,7 @@ public struct HTTPClient: Sendable {
     /// - Parameter caFile: A file with the CA certificates that verify servers, or nil to use the system's trust store.
     public init(
         caFile: String? = nil, limits: Limits = Limits(), proxy: OutboundProxy? = .environment,
-        lookUp: @escaping HostResolver.LookUp = HostResolver.system
+        lookUp: @escaping HostResolver.LookUp = HostResolver.shared
     ) {
         self.caFile = caFile
         self.limits = limits

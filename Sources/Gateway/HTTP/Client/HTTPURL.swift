@@ -9,7 +9,7 @@ public struct HTTPURL: Sendable, CustomStringConvertible {
 
     /// Parses a URL and drops its fragment. Returns nil if the URL has no host, has userinfo, or contains invalid
     /// characters.
-    public init?(_ text: String) {
+    public init?(_ text: String, allowingTrailingDot: Bool = false) {
         guard text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }),
             let scheme = ["http://", "https://"].first(where: { text.lowercased().hasPrefix($0) })
         else { return nil }
@@ -17,10 +17,10 @@ public struct HTTPURL: Sendable, CustomStringConvertible {
         let rest = text.dropFirst(scheme.count).prefix { $0 != "#" }
         let authority = rest.prefix { $0 != "/" && $0 != "?" }
         let defaultPort: UInt16 = isHTTPS ? 443 : 80
-        guard let hostPort = HostPort(parsing: String(authority)) ?? HostPort(parsing: "\(authority):\(defaultPort)")
-        else {
-            return nil
-        }
+        guard
+            let hostPort = HostPort(parsing: String(authority), allowingTrailingDot: allowingTrailingDot)
+                ?? HostPort(parsing: "\(authority):\(defaultPort)", allowingTrailingDot: allowingTrailingDot)
+        else { return nil }
         self.hostPort = hostPort
         let target = rest.dropFirst(authority.count)
         self.target = target.hasPrefix("/") ? String(target) : "/\(target)"

@@ -23,13 +23,15 @@ public struct HostPort: Hashable, Sendable, CustomStringConvertible {
 
 extension HostPort {
     /// Parses `name:port`, `IPv4:port` or `[IPv6]:port`. The port must not be 0.
-    public init?(parsing text: String) {
+    public init?(parsing text: String, allowingTrailingDot: Bool = false) {
         if let address = SocketAddress(text) {
             guard address.port > 0 else { return nil }
             self.init(address)
             return
         }
-        guard let colon = text.lastIndex(of: ":"), isHostName(text[..<colon]) else { return nil }
+        guard let colon = text.lastIndex(of: ":"),
+            isHostName(allowingTrailingDot ? withoutTrailingDot(String(text[..<colon])) : text[..<colon])
+        else { return nil }
         let digits = text[text.index(after: colon)...]
         guard digits.utf8.allSatisfy({ 0x30...0x39 ~= $0 }), let port = UInt16(digits), port > 0 else { return nil }
         self.init(host: text[..<colon].lowercased(), port: port)

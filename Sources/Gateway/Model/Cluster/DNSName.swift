@@ -8,6 +8,11 @@ package enum DNSName: Hashable, Sendable, Comparable, CustomStringConvertible {
     /// A service name such as `_http._tcp.app.internal`, whose SRV records supply servers, ports and weights.
     case service(String)
 
+    /// Reads a backend as the gateway file writes it: a host has a port, and a service has none.
+    package init(backend text: String) {
+        self = text.contains(":") ? .host(String(text.prefix { $0 != ":" })) : .service(text)
+    }
+
     package var text: String {
         switch self {
         case .host(let text), .service(let text): text

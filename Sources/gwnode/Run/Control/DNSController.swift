@@ -21,12 +21,12 @@ final class DNSController {
     private var adopted: (configuration: GatewayConfiguration, revision: ConfigurationRevision?)?
     private var isResolving = false
     private var hasNewNames = false
-    private var urgent: Set<DNSName> = []
+    private var urgent: [DNSName: DNSNameHealth] = [:]
     private var seenRevision: UInt64?
     /// The backends according to this node's own DNS answers.
     private var local = ResolvedBackends()
     private var nextReport = Instant.zero
-    /// The names whose resolution failure has already been logged.
+    /// The subjects of the resolution failures that have already been logged.
     private var knownFailing: Set<String> = []
     private var nextProposal = Instant.zero
     private var hasPendingProposal = false
@@ -102,8 +102,9 @@ final class DNSController {
     }
 
     private func clearAnswers() {
-        (local, urgent) = (ResolvedBackends(), [])
-        report([], at: .zero)
+        (local, urgent) = (ResolvedBackends(), [:])
+        service.expedite([:])
+        report([:], at: .zero)
     }
 
     private func processAnswers(_ configuration: GatewayConfiguration, at now: Instant) {
@@ -114,32 +115,43 @@ final class DNSController {
             nextReport = .zero
             hasNewVerdicts = true
         }
-        if now >= nextReport {
-            report(
-                table.records.sorted { $0.key < $1.key }.map { DNSResolutionStatus($0.key, $0.value, at: now) }, at: now
-            )
-        }
+        if now >= nextReport { report(table.records, at: now) }
         guard hasNewVerdicts else { return }
         hasNewVerdicts = false
         // A backend that is down may have moved to another address, so resolve its DNS name again early.
-        let down = dataPlane.withState { Set($0.verdicts.filter { $0.value.status == .down }.keys) }
-        let failing = down.isEmpty ? [] : local.names(of: configuration, among: down)
+        let failing = failingNames(of: configuration)
         if failing != urgent {
             urgent = failing
             service.expedite(failing)
         }
     }
 
-    private func report(_ names: [DNSResolutionStatus], at now: Instant) {
+    private func failingNames(of configuration: GatewayConfiguration) -> [DNSName: DNSNameHealth] {
+        let down = dataPlane.withState { Set($0.verdicts.filter { $0.value.status == .down }.keys) }
+        let failing = down.isEmpty ? [] : local.names(of: configuration, among: down)
+        if failing.isEmpty { return [:] }
+        let up = dataPlane.withState { Set($0.verdicts.filter { $0.value.status == .up }.keys) }
+        let upIPv4 = up.filter { $0.address.socketAddress?.ip.isIPv4 == true }
+        let ipv4 = local.names(of: configuration, among: upIPv4)
+        let ipv6 = local.names(of: configuration, among: up.subtracting(upIPv4))
+        return Dictionary(
+            uniqueKeysWithValues: failing.map {
+                ($0, DNSNameHealth(isIPv4Up: ipv4.contains($0), isIPv6Up: ipv6.contains($0)))
+            })
+    }
+
+    private func report(_ records: [DNSName: DNSCacheEntry], at now: Instant) {
         nextReport = now + Self.reportInterval
-        let failing = Set(names.filter { $0.problem != nil }.map(\.name))
-        for problem in names.filter({ !knownFailing.contains($0.name) }).compactMap(\.statusProblem) {
+        let sorted = records.sorted { $0.key < $1.key }
+        let names = sorted.map { DNSResolutionStatus($0.key, $0.value, at: now) }
+        let problems = zip(sorted, names).compactMap { $1.statusProblem(of: $0.key) }
+        for problem in problems where !knownFailing.contains(problem.subject) {
             Log.warning("names: \(problem.summary); \(problem.effect)", [.event("name-failed")])
         }
-        knownFailing = failing
+        knownFailing = Set(problems.map(\.subject))
         dataPlane.reportExtension.update { reportExtension in
             reportExtension.dnsReports = names
-            reportExtension.problems.replace(DNSResolutionStatus.subjectPrefix, with: names.compactMap(\.statusProblem))
+            reportExtension.problems.replace(DNSResolutionStatus.subjectPrefix, with: problems)
         }
     }
 

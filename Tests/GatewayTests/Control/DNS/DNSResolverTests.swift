@@ -4,54 +4,6 @@ import NameServer
 import Posix
 import Testing
 
-/// A DNS resolver with a simulated name server and a simulated clock.
-private struct ResolverHarness {
-    private static let server = SocketAddress("10.0.0.53:53")!
-    private static let silent = SocketAddress("10.0.0.54:53")!
-
-    var zone = Zone()
-    var isDown = false
-    var resolver: DNSResolver
-    private(set) var now = Instant.zero + .seconds(100)
-    private(set) var queries: [DNSQuestion] = []
-
-    init(search: [String] = [], hosts: String = "", hasSilentServer: Bool = false) {
-        var servers = ResolvConf(hasSilentServer ? [Self.silent, Self.server] : [Self.server])
-        servers.search = search
-        resolver = DNSResolver(servers: servers, hosts: HostsFile(parsing: Array(hosts.utf8)))
-    }
-
-    mutating func watch(_ names: DNSName..., previous: [DNSEndpoint] = []) {
-        _ = resolver.replaceNames(Dictionary(uniqueKeysWithValues: names.map { ($0, previous) }))
-    }
-
-    /// Advances the clock. Each response takes one millisecond.
-    mutating func run(_ time: Nanoseconds) {
-        let end = now + time
-        while true {
-            var due: [(id: UInt64, reply: DNSResponse)] = []
-            for case .send(let query) in resolver.turn(at: now) {
-                queries.append(query.question)
-                if isDown || query.server == Self.silent { continue }
-                let answer = zone.answer(query.question.encoded(id: 1), overTCP: query.usesTCP)!
-                due.append((query.id, DNSResponse(answer, to: query.question, id: 1)!))
-            }
-            if !due.isEmpty { now = now + .milliseconds(1) }
-            for (id, reply) in due { resolver.finish(id, reply, at: now) }
-            if !due.isEmpty { continue }
-            guard resolver.nextDeadline <= end else { break }
-            now = max(now, resolver.nextDeadline)
-        }
-        now = max(now, end)
-    }
-
-    func addresses(_ name: DNSName) -> [String] {
-        (resolver.records[name]?.endpoints ?? []).map { $0.address.port == 0 ? "\($0.address.ip)" : "\($0.address)" }
-    }
-
-    func problem(_ name: DNSName) -> String? { resolver.records[name]?.problem }
-}
-
 private let app = DNSName.host("app.internal")
 
 private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .address("10.0.0.\($0)") } }
@@ -96,7 +48,7 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
         #expect(harness.problem(app)?.hasPrefix("name server 10.0.0.53:53: ") == true)
         (harness.isDown, harness.zone.responseCode) = (false, nil)
         harness.zone.records["app.internal"] = addresses(2)
-        harness.run(.seconds(6))
+        harness.run(until: { $0.problem(app) == nil })
         #expect(harness.problem(app) == nil)
         // A single answer removes no address, however long the outage lasted.
         #expect(harness.addresses(app).contains("10.0.0.2"))
@@ -146,12 +98,12 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
         harness.watch(app)
         harness.run(.seconds(2))
         harness.zone.records["app.internal"] = addresses(2)
-        harness.resolver.expedite([app])
+        harness.resolver.expedite([app: DNSNameHealth(isIPv4Up: true, isIPv6Up: false)])
         harness.run(.milliseconds(10))
         #expect(harness.addresses(app) == ["10.0.0.1", "10.0.0.2"])
         harness.run(.milliseconds(2_100))
         #expect(harness.addresses(app) == ["10.0.0.2"])
-        harness.resolver.expedite([])
+        harness.resolver.expedite([:])
         let count = harness.queries.count
         harness.run(.seconds(30))
         #expect(harness.queries.count - count <= 4)
@@ -182,20 +134,6 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
         harness.run(.milliseconds(10))
         #expect(harness.addresses(app) == ["10.0.0.1"])
         #expect(harness.addresses(.host("new.internal")) == ["fd00::2"])
-    }
-
-    @Test func searchDomainsApplyOnlyToSingleLabelNames() {
-        var harness = ResolverHarness(search: ["shop.example"])
-        harness.zone.records["app.shop.example"] = addresses(1)
-        harness.zone.records["app.internal.shop.example"] = addresses(2)
-        harness.watch(app, .host("app"))
-        harness.run(.seconds(1))
-        #expect(harness.addresses(.host("app")) == ["10.0.0.1"])
-        #expect(harness.addresses(app) == [])
-        // The bare name takes precedence over the search domains, because containers address each other that way.
-        harness.zone.records["app"] = addresses(3)
-        harness.run(.seconds(5))
-        #expect(harness.addresses(.host("app")) == ["10.0.0.3"])
     }
 
     @Test func hostsFileTakesPrecedenceAndAppliesImmediately() {

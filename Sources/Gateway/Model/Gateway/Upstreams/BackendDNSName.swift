@@ -1,3 +1,5 @@
+import HTTP
+
 /// A DNS name in an upstream's backend list. Each address that the name resolves to becomes a backend.
 package struct BackendDNSName: Equatable, Sendable, CustomStringConvertible {
     package var name: DNSName
@@ -32,7 +34,7 @@ package struct BackendDNSName: Equatable, Sendable, CustomStringConvertible {
     /// names of its SRV targets come from the name server, which is not trusted.
     package var serverName: String {
         switch name {
-        case .host(let host): host
+        case .host(let host): String(withoutTrailingDot(host))
         case .service(let service): service.split(separator: ".").drop { $0.hasPrefix("_") }.joined(separator: ".")
         }
     }

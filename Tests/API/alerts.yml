@@ -151,3 +151,26 @@ tests:
         exp_samples:
           - { labels: '{alertname="GatewayDegraded", severity="warning"}', value: 1 }
           - { labels: '{alertname="GatewayOutage", severity="critical"}', value: 1 }
+
+  - name: a backend hangs, and later only one of its routes fails
+    interval: 15s
+    input_series:
+      - { series: 'gwnode_upstream_failing{instance="gw1",upstream="app",reason="client-gone"}', values: "1x20 stale" }
+      - { series: 'gwnode_route_failing{instance="gw1",route="shop",reason="client-gone"}', values: "1x60" }
+    promql_expr_test:
+      - eval_time: 2m
+        expr: *firing
+        exp_samples: [{ labels: '{alertname="GatewayUpstreamFailing", severity="critical"}', value: 1 }]
+      - eval_time: 10m
+        expr: *firing
+        exp_samples: [{ labels: '{alertname="GatewayRoutesFailing", severity="critical"}', value: 1 }]
+
+  - name: most clients have a wrong key
+    interval: 15s
+    input_series:
+      - { series: 'gwnode_requests_total{instance="gw1"}', values: "0+150x120" }
+      - { series: 'gwnode_requests_refused_total{instance="gw1",reason="unauthenticated"}', values: "0+120x120" }
+    promql_expr_test:
+      - eval_time: 25m
+        expr: *firing
+        exp_samples: [{ labels: '{alertname="GatewayMostRequestsRefused", severity="warning"}', value: 1 }]

@@ -6,7 +6,17 @@ import subprocess
 import urllib.request
 
 # Told only where there are any.
-RARE = {"gwnode_certificate_expiration_timestamp_seconds"}
+RARE = {
+    "gwnode_certificate_expiration_timestamp_seconds",
+    "gwnode_consumer_refused_total",
+    "gwnode_consumer_responses_total",
+    "gwnode_response_codes_total",
+    "gwnode_route_errors_total",
+    "gwnode_route_failing",
+    "gwnode_route_request_duration_seconds_bucket",
+    "gwnode_route_responses_total",
+    "gwnode_upstream_failing",
+}
 PRODUCTION = pathlib.Path(__file__).resolve().parent.parent.parent / "cluster-configs/production"
 
 

@@ -62,7 +62,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the responses for {{ $labels.upstream }} are 5xx errors"
-          description: "See gwnode_upstream_failures_total and the access log for the reasons."
+          description: "Run `gwnode requests --status 5xx` for the reasons."
       - alert: GatewayMostRequestsFail
         expr: >-
           sum by (upstream) (rate(gwnode_upstream_responses_total{class="5xx"}[10m]))
@@ -71,6 +71,31 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "{{ $value | humanizePercentage }} of the few responses for {{ $labels.upstream }} are 5xx errors" }
+      # The nodes set these two gauges themselves. A few requests or a single client do not.
+      - alert: GatewayUpstreamFailing
+        expr: max by (upstream) (gwnode_upstream_failing) == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Most requests to upstream {{ $labels.upstream }} fail"
+          description: "Run `gwnode status` for the reason, and `gwnode requests` for examples."
+      # One broken upstream can fail thousands of routes, so they share an alert.
+      - alert: GatewayRoutesFailing
+        expr: count(max by (route) (gwnode_route_failing)) unless on () gwnode_upstream_failing
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Most requests to {{ $value }} routes fail"
+          description: "Run `gwnode status` for the routes and the reason."
+      - alert: GatewayMostRequestsRefused
+        expr: >-
+          sum(rate(gwnode_requests_refused_total[10m])) / sum(rate(gwnode_requests_total[10m])) > 0.5
+          and sum(rate(gwnode_requests_refused_total[10m])) > 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway refuses {{ $value | humanizePercentage }} of all requests"
+          description: "Run `gwnode top` for the reasons, and `gwnode requests --status 4xx` for examples."
       - alert: GatewayBackendEjected
         expr: increase(gwnode_backend_ejections_total[10m]) > 3
         labels: { severity: warning }

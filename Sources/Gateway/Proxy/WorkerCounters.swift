@@ -7,11 +7,9 @@ import VirtualIP
 /// The counters of one worker. Only its thread writes to them; any thread may read them.
 struct WorkerCounters: ~Copyable {
     let requests = Atomic<UInt64>(0)
-    let responses1xx = Atomic<UInt64>(0)
-    let responses2xx = Atomic<UInt64>(0)
-    let responses3xx = Atomic<UInt64>(0)
-    let responses4xx = Atomic<UInt64>(0)
-    let responses5xx = Atomic<UInt64>(0)
+    private let statusCodes = StatusCodeCounters()
+    let failureReasons = EnumCounters<RequestFailureReason>()
+    let tallies = WorkerTallies()
     let retries = Atomic<UInt64>(0)
     let truncatedResponses = Atomic<UInt64>(0)
     let bytesReceived = Atomic<UInt64>(0)
@@ -45,11 +43,10 @@ struct WorkerCounters: ~Copyable {
 
     func add(to total: inout ProxyStatistics) {
         total.requests += requests.load(ordering: .relaxed)
-        total.responses[0] += responses1xx.load(ordering: .relaxed)
-        total.responses[1] += responses2xx.load(ordering: .relaxed)
-        total.responses[2] += responses3xx.load(ordering: .relaxed)
-        total.responses[3] += responses4xx.load(ordering: .relaxed)
-        total.responses[4] += responses5xx.load(ordering: .relaxed)
+        statusCodes.add(to: &total)
+        for reason in RequestFailureReason.allCases {
+            total.failureReasons[reason.rawValue] += failureReasons[reason].pointee.load(ordering: .relaxed)
+        }
         total.retries += retries.load(ordering: .relaxed)
         total.truncatedResponses += truncatedResponses.load(ordering: .relaxed)
         total.bytesReceived += bytesReceived.load(ordering: .relaxed)
@@ -98,15 +95,7 @@ struct WorkerCounters: ~Copyable {
     }
 
     @inline(__always)
-    func countResponse(status: UInt16) {
-        switch status / 100 {
-        case 2: responses2xx.increase()
-        case 3: responses3xx.increase()
-        case 4: responses4xx.increase()
-        case 1: responses1xx.increase()
-        default: responses5xx.increase()
-        }
-    }
+    func countResponse(status: UInt16) { statusCodes.count(status) }
 }
 
 extension Atomic where Value == UInt64 {

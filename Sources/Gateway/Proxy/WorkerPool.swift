@@ -265,6 +265,7 @@ package final class WorkerPool: Sendable {
         total.rebuilt = rebuiltConnectionCounts
         total.cachedResponses = cache.responseCount
         total.cachedBytes = cache.byteCount
+        total.cacheCapacityBytes = cache.capacityBytes
         total.buffering = bufferStorage.statistics
         return total
     }

@@ -143,10 +143,14 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    package var description: String {
+    package var description: String { text { "node \($0)" } }
+
+    /// Describes the event, with `nodeName` for the nodes that it mentions.
+    package func text(nodeName: (NodeID) -> String) -> String {
         switch self {
-        case .leaderElected(let node, let term): "node \(node) was elected leader for term \(term)"
-        case .virtualAddressesTaken(let node, let term): "node \(node) took over the virtual addresses in term \(term)"
+        case .leaderElected(let node, let term): "\(nodeName(node)) was elected leader for term \(term)"
+        case .virtualAddressesTaken(let node, let term):
+            "\(nodeName(node)) took over the virtual addresses in term \(term)"
         case .virtualAddressesReleased(let term): "virtual addresses released in term \(term)"
         case .configurationApplied(let revision, let author): "configuration \(revision) applied by \(author)"
         case .filesApplied(let revision, let files, let author):
@@ -157,10 +161,10 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
             "backend \(backend) \(verdict.status.rawValue): \(verdict.reason)"
         case .memberDescribed(let node, let name, let version): "node \(node) is \(name), version \(version)"
         case .memberAdded(let node, let name, let author): "node \(node) (\(name)) added by \(author)"
-        case .memberPromoted(let node, let author): "node \(node) promoted to voter by \(author)"
-        case .memberRemoved(let node, let author): "node \(node) removed by \(author)"
-        case .memberDrained(let node, let author): "node \(node) drained by \(author)"
-        case .memberUndrained(let node, let author): "node \(node) undrained by \(author)"
+        case .memberPromoted(let node, let author): "\(nodeName(node)) promoted to voter by \(author)"
+        case .memberRemoved(let node, let author): "\(nodeName(node)) removed by \(author)"
+        case .memberDrained(let node, let author): "\(nodeName(node)) drained by \(author)"
+        case .memberUndrained(let node, let author): "\(nodeName(node)) undrained by \(author)"
         case .trustChanged(let event): event.description
         case .backendRegistered(let backend, let id): "backend \(backend) registered as \(id)"
         case .backendDeregistered(let backend, let id): "backend \(backend) deregistered (\(id))"
@@ -168,7 +172,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
             "backend \(backend) removed: registration \(id) expired"
         case .nameResolved(let name, let addresses, let new, let gone):
             "\(name) has \(counted(addresses, "address", plural: "addresses")), \(new) new, \(gone) gone"
-        case .addressLent(let address, let node): "virtual address \(address) moved to node \(node)"
+        case .addressLent(let address, let node): "virtual address \(address) moved to \(nodeName(node))"
         case .addressReturned(let address): "virtual address \(address) moved back to the leader"
         case .scalingDecided(let upstream, let desired, let number):
             "upstream \(upstream) needs \(desired) backends, decision \(number)"
@@ -184,7 +188,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .levelRaised(let level, let author):
             "feature level raised to \(level.rawValue) by \(author)"
         case .leadershipTransferRequested(let node, let author):
-            "leadership transfer to \(node.map { "node \($0)" } ?? "another node") requested by \(author)"
+            "leadership transfer to \(node.map(nodeName) ?? "another node") requested by \(author)"
         }
     }
 }

@@ -103,15 +103,19 @@ extension CommandName {
             formatOption, .flag("--follow", "Keep printing new events until ^C."), staleOption,
         ],
         summary: "Lists elections, failovers, health changes and more.",
-        details: "The cluster keeps the last 256 events. Timestamps come from the node that reported the event.",
+        details: """
+            The cluster keeps 256 events, and frequent kinds do not push out rare ones. The table folds repeats, such \
+            as those of a flapping backend; JSON lists them all. Timestamps come from the node that reported the event.
+            """,
         examples: [("gwnode events --follow", "Watch a failover as it happens")])
 
     static let topSyntax = CommandSyntax(
         options: accessOptions + [formatOption, .flag("--once", "Print once and exit, for scripts.")],
         summary: "Shows live request rates, errors and latencies.",
         details: """
-            One row for each node and upstream, updated every second until ^C. Any node can report on all nodes. If \
-            standard output is not a terminal, it prints once.
+            Problems, nodes, the reasons for refused and failed requests, and the busiest routes, upstreams, consumers \
+            and backends, updated every second until ^C. Any node can report on all nodes. If standard output is not \
+            a terminal, it prints once.
             """,
         examples: [
             ("gwnode top", "Watch the cluster's traffic"),

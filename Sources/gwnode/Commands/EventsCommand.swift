@@ -32,9 +32,7 @@ enum EventsCommand {
         case .json:
             for event in document.events { Terminal.write(jsonLine(event) + "\n") }
         case .table:
-            for event in document.events {
-                Terminal.write("\(printable(event.at))  \(printable(event.text))\n")
-            }
+            for line in EventListFormatter.lines(document.events) { Terminal.write(line + "\n") }
         }
         // A lagging node reports an older last event. Never move the cursor back, or events would be printed twice.
         return max(sequence, document.last)

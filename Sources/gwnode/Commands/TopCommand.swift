@@ -30,7 +30,10 @@ enum TopCommand {
         switch format {
         case .json: Terminal.write(bytes: AdminResponse.json(live).body)
         case .table:
-            for line in TopScreenFormatter.lines(live, coloured: Terminal.isColoured) { Terminal.write(line + "\n") }
+            let lines = TopScreenFormatter.lines(
+                live, problems: try fetchProblems(client), coloured: Terminal.isColoured,
+                columns: Terminal.size?.columns)
+            for line in lines { Terminal.write(line + "\n") }
         }
         return .success
     }
@@ -40,9 +43,14 @@ enum TopCommand {
         let lines: [String]
         do throws(CommandError) {
             lines = TopScreenFormatter.lines(
-                try fetchStats(client), coloured: Terminal.isColoured, rows: size?.rows, columns: size?.columns)
+                try fetchStats(client), problems: try fetchProblems(client), coloured: Terminal.isColoured,
+                rows: size?.rows, columns: size?.columns)
         } catch { lines = error.lines }
         Terminal.write(Terminal.clearScreen + lines.joined(separator: "\r\n"))
+    }
+
+    private static func fetchProblems(_ client: ClusterAdminClient) throws(CommandError) -> [ProblemDocument] {
+        ClusterHealth(try client.status(.stale)).problems
     }
 
     private static func fetchStats(_ client: ClusterAdminClient) throws(CommandError) -> LiveDocument {

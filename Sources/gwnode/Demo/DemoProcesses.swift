@@ -141,19 +141,6 @@ struct DemoProcesses {
     }
 }
 
-private func shellQuoted(_ word: String) -> String {
-    let plain = word.utf8.allSatisfy { byte in
-        switch byte {
-        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-            UInt8(ascii: "0")...UInt8(ascii: "9"):
-            true
-        default: "/.-_:=,+".utf8.contains(byte)
-        }
-    }
-    if plain && !word.isEmpty { return word }
-    return "'" + word.split(separator: "'", omittingEmptySubsequences: false).joined(separator: "'\\''") + "'"
-}
-
 private func commandLine(of pid: pid_t) -> [String] {
     let raw = open("/proc/\(pid)/cmdline", O_RDONLY | O_CLOEXEC)
     guard raw >= 0 else { return [] }

@@ -131,7 +131,8 @@ final class GatewayNode: Sendable {
         notices = VirtualAddressSetup.makeNoticeListener(
             on: raft.listenAddress, inheriting: inherited?.notices, view, raft, migration, network)
         let services = NodeAdminServices(
-            configuration, view: view, dataPlane: dataPlane, liveStats: LiveTrafficStatsStore(), raft: raft,
+            configuration, view: view, dataPlane: dataPlane, liveStats: LiveTrafficStatsStore(),
+            traffic: TrafficMonitor(workers, dataPlane), raft: raft,
             control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
             upgrades: upgrades, limiter: limits.limiter)
         let encryptionKeys = EncryptionKeyInbox()

@@ -66,7 +66,8 @@ import Testing
         #expect(initialEvents.contains("event: hello\n"))
         #expect(!initialEvents.contains("event: sample") && !initialEvents.contains("event: event"))
         let rejection = try sendRequest("/v1/stream?only=everything").receiveResponse()
-        #expect(rejection.hasPrefix("HTTP/1.1 400 ") && rejection.contains("hello, history, status, sample, event"))
+        #expect(
+            rejection.hasPrefix("HTTP/1.1 400 ") && rejection.contains("hello, history, hour, status, sample, event"))
     }
 
     @Test func headRequestDoesNotStartStream() throws {

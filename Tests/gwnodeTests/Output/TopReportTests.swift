@@ -26,34 +26,38 @@ import gwnode
         return try JSONDecoder().decode(LiveDocument.self, from: Data(text.utf8))
     }
 
-    @Test func showsRatesByUpstreamAndNode() throws {
+    @Test func showsRatesByNodeAndUpstream() throws {
         let lines = TopScreenFormatter.lines(try Self.live(), coloured: false)
         #expect(
             lines == [
                 "gwnode top, 2026-11-22T13:07:05.123Z",
-                "        REQUESTS/S  ERRORS/S  RETRIES/S     P50  P90     P99  ACTIVE  CLIENTS  SENT/S",
-                "all           1235         2          0  0.26ms  1ms  12.5ms       6       80     5kB",
-                "  app         12.3         0          0  0.26ms  1ms    2.5s                         ",
-                "  idle           0         0          0  0.26ms  1ms       -                         ",
-                "gw1            600         2          0  0.26ms  1ms  12.5ms       3       40   2.5kB",
-                "  app          600         0          0  0.26ms  1ms  12.5ms                         ",
-                "gw2        no data                                                                   ",
+                "",
+                "NODE    REQ/S  4XX/S  5XX/S     P50     P99  ACTIVE  CLIENTS  SENT/S",
+                "all      1235      0      2  0.26ms  12.5ms       6       80     5kB",
+                "gw1       600      0      2  0.26ms  12.5ms       3       40   2.5kB",
+                "gw2   no data                                                       ",
+                "",
+                "UPSTREAM  REQ/S  4XX/S  5XX/S  RETRIES/S     P50  P90   P99",
+                "app        12.3      0      0          0  0.26ms  1ms  2.5s",
+                "idle          0      0      0          0  0.26ms  1ms     -",
             ])
     }
 
-    @Test func listsBusiestRoutesLast() throws {
+    @Test func longTablesAndNamesHideNothing() throws {
         var live = try Self.live()
-        live.routes = [
-            .init(name: "orders", requestsPerSecond: 120, errorsPerSecond: 0.5, meanMilliseconds: 4.25),
-            .init(name: "shop.test /", requestsPerSecond: 3, errorsPerSecond: 0, meanMilliseconds: 1500),
-        ]
-        #expect(
-            TopScreenFormatter.lines(live, coloured: false).suffix(4) == [
-                "",
-                "ROUTE        REQUESTS/S  ERRORS/S    MEAN",
-                "orders              120       0.5  4.25ms",
-                "shop.test /           3         0    1.5s",
-            ])
+        live.routes = (0..<24).map {
+            .init(
+                name: "\($0)" + String(repeating: "x", count: 90), requestsPerSecond: 120, errorsPerSecond: 0.5,
+                meanMilliseconds: 4.25, clientErrorsPerSecond: 7)
+        }
+        let reasons = #"[{"reason":"rate-limited","kind":"refused","text":"","perSecond":41,"route":"api"}]"#
+        live.reasons = try JSONDecoder().decode([LiveDocument.Reason].self, from: Data(reasons.utf8))
+        let lines = TopScreenFormatter.lines(live, coloured: false, rows: 24, columns: 80)
+        #expect(lines.count == 24 && lines.allSatisfy { $0.count <= 80 })
+        #expect(lines.contains("rate-limited  refused     41  api"))
+        #expect(lines.contains { $0.hasPrefix("ROUTE (9 of 24)") })
+        #expect(lines.count { $0.hasSuffix("…    120      7    0.5  4.25ms") } == 9)
+        #expect(lines.last?.hasPrefix("idle") == true)
     }
 
     @Test(arguments: [(3, 20), (1, 1), (100, 60)])
@@ -71,7 +75,7 @@ import gwnode
     @Test func colourDoesNotChangeText() throws {
         let coloured = TopScreenFormatter.lines(try Self.live(), coloured: true)
         #expect(coloured.map(Self.withoutColours) == TopScreenFormatter.lines(try Self.live(), coloured: false))
-        #expect(coloured[2].contains("\u{1b}[31m2"), "errors are red")
+        #expect(coloured[3].contains("\u{1b}[31m2"), "errors are red")
     }
 
     private static func withoutColours(_ line: String) -> String {

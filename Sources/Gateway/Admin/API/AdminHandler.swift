@@ -124,7 +124,10 @@ package struct AdminHandler: Sendable {
         case .configuration(let operation): serve(operation, for: principal, respond)
         case .events(let sequence, let consistency):
             services.readState(consistency) { result in
-                respond(Self.response(result) { .json(EventsDocument($0.journal, after: sequence)) })
+                respond(
+                    Self.response(result) {
+                        .json(EventsDocument($0.journal, after: sequence, names: $0.members.mapValues(\.name)))
+                    })
             }
         case .selectBackend(let backend): select(backend, author: author, respond)
         case .setMode(let backend, let mode):

@@ -1,5 +1,6 @@
 import Model
 import Posix
+import Raft
 import State
 
 /// The response body of `GET /v1/config/history`. Revisions are listed newest first, starting with the active one.
@@ -61,6 +62,8 @@ package struct EventsDocument: Codable, Sendable {
         package var kind: String
         /// The human-readable description of the event.
         package var text: String
+        /// What the event is about, if events of its kind tend to repeat. Views fold events with the same subject.
+        package var subject: String?
     }
 
     package var events: [Event]
@@ -68,11 +71,13 @@ package struct EventsDocument: Codable, Sendable {
     /// newer events.
     package var last: UInt64
 
-    package init(_ journal: ClusterEventJournal, after: UInt64) {
+    /// - Parameter names: The names of the current members. Those of former ones come from the journal.
+    package init(_ journal: ClusterEventJournal, after: UInt64, names: [NodeID: String]) {
+        let names = journal.nodeNames.merging(names) { _, current in current }
         events = journal.entries.filter { $0.sequence > after }.map { entry in
             Event(
                 sequence: entry.sequence, at: entry.at.description, kind: entry.event.kind,
-                text: entry.event.description)
+                text: entry.event.text { names[$0] ?? "node \($0)" }, subject: entry.event.repeatingSubject)
         }
         last = journal.nextSequence - 1
     }

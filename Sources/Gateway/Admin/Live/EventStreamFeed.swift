@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Posix
+import Raft
 import State
 
 /// Everything that the admin API's event stream publishes about the cluster, captured at one moment.
@@ -9,6 +10,8 @@ package struct EventStreamClusterSnapshot: Sendable {
     package var live: LiveDocument
     /// The cluster's rates over the last few minutes, oldest first and including the current point.
     package var history: [LiveDocument.Point]
+    /// The cluster's rates over the last hour, oldest first.
+    package var hour: [LiveDocument.Point] = []
     package var journal: ClusterEventJournal
 
     package init(
@@ -31,6 +34,8 @@ package struct EventStreamSubscription: Equatable, Sendable {
         case hello
         /// The cluster's rates over the last few minutes. Sent once, at the start of the stream.
         case history
+        /// Like `history`, for the last hour, with one point per ten seconds.
+        case hour
         /// The cluster status, including the leader, the nodes that hold the virtual addresses, and health. Sent
         /// whenever it changes, and with every traffic sample.
         case status
@@ -70,7 +75,7 @@ package struct EventStreamFeed {
         let currentStatus = view.status.withoutVolatileFields
         if hasNewSample || lastStatus != currentStatus { messages.append(Self.message(.status, view.status)) }
         let publishedSequence = lastSequence ?? view.journal.nextSequence - 1
-        messages += Self.events(view.journal, after: publishedSequence)
+        messages += Self.events(view, after: publishedSequence)
         if hasNewSample { messages.append(Self.message(.sample, view.live)) }
         lastStatus = currentStatus
         sampledAt = view.live.at
@@ -84,10 +89,11 @@ package struct EventStreamFeed {
         -> [UInt8]
     {
         var messages = [
-            message(.hello, view.node), message(.history, view.history), message(.status, view.status),
+            message(.hello, view.node), message(.history, view.history), message(.hour, view.hour),
+            message(.status, view.status),
             message(.sample, view.live),
         ]
-        messages += events(view.journal, after: subscription.after ?? 0)
+        messages += events(view, after: subscription.after ?? 0)
         let subscribed = messages.filter { subscription.topics.contains($0.topic) }
         // The `retry` field makes the client reconnect one second after a disconnect, to another node if the page
         // supports that.
@@ -97,8 +103,11 @@ package struct EventStreamFeed {
     /// An empty comment that keeps proxies from timing out an idle event stream.
     package static let heartbeat = Array(":\n\n".utf8)
 
-    private static func events(_ journal: ClusterEventJournal, after sequence: UInt64) -> [Message] {
-        EventsDocument(journal, after: sequence).events.map { message(.event, $0, id: $0.sequence) }
+    private static func events(_ view: EventStreamClusterSnapshot, after sequence: UInt64) -> [Message] {
+        let names = Dictionary(view.status.nodes.map { (NodeID($0.id), $0.name) }) { first, _ in first }
+        return EventsDocument(view.journal, after: sequence, names: names).events.map {
+            message(.event, $0, id: $0.sequence)
+        }
     }
 
     private static func message(_ topic: Topic, _ document: some Encodable, id: UInt64? = nil) -> Message {

@@ -11,10 +11,14 @@ extension LiveDocument {
         package var errorsPerSecond: Double
         /// The mean time from the request head to the last byte of the response.
         package var meanMilliseconds: Double
+        /// The rate of 4xx responses. Older versions omit this key.
+        package var clientErrorsPerSecond: Double?
 
         package init(
-            name: String, requestsPerSecond: Double, errorsPerSecond: Double, meanMilliseconds: Double
+            name: String, requestsPerSecond: Double, errorsPerSecond: Double, meanMilliseconds: Double,
+            clientErrorsPerSecond: Double? = nil
         ) {
+            self.clientErrorsPerSecond = clientErrorsPerSecond
             self.name = name
             self.requestsPerSecond = requestsPerSecond
             self.errorsPerSecond = errorsPerSecond
@@ -32,11 +36,13 @@ extension ClusterStatusInputs {
                 let existing = routes[route.label]
                 let rate = Double(route.requests) / traffic.span.seconds
                 let sum = (existing?.requestsPerSecond ?? 0) + rate
+                let clientErrorRate = Double(route.clientErrors) / traffic.span.seconds
                 let mean = route.duration.milliseconds / Double(max(route.requests, 1))
                 routes[route.label] = LiveDocument.Route(
                     name: route.label, requestsPerSecond: sum,
                     errorsPerSecond: (existing?.errorsPerSecond ?? 0) + Double(route.errors) / traffic.span.seconds,
-                    meanMilliseconds: ((existing?.meanMilliseconds ?? 0) * (sum - rate) + mean * rate) / sum)
+                    meanMilliseconds: ((existing?.meanMilliseconds ?? 0) * (sum - rate) + mean * rate) / sum,
+                    clientErrorsPerSecond: (existing?.clientErrorsPerSecond ?? 0) + clientErrorRate)
             }
         }
         let sorted = routes.values.sorted { ($1.requestsPerSecond, $0.name) < ($0.requestsPerSecond, $1.name) }

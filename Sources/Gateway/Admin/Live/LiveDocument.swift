@@ -16,6 +16,12 @@ package struct LiveDocument: Codable, Sendable {
         @NullIfAbsent package var p50Milliseconds: Double?
         @NullIfAbsent package var p90Milliseconds: Double?
         @NullIfAbsent package var p99Milliseconds: Double?
+        /// The rate of 4xx responses. Absent for an upstream that has none, and in older versions.
+        package var clientErrorsPerSecond: Double?
+        /// The rate of requests that the gateway refused itself. Absent for upstreams.
+        package var refusedPerSecond: Double?
+        /// The rate of all final responses, of which the errors are a share. Absent for upstreams.
+        package var responsesPerSecond: Double?
     }
 
     package struct Upstream: Codable, Sendable {
@@ -53,26 +59,58 @@ package struct LiveDocument: Codable, Sendable {
     package var routes: [Route]?
     /// The rate limit keys that are close to their limit or have exceeded it. Older versions omit this key.
     package var limits: [LimitedKey]?
+    /// The commonest status codes. This key and the following ones are absent if they would be empty.
+    package var statuses: [Status]?
+    package var reasons: [Reason]?
+    /// The busiest consumers.
+    package var consumers: [Consumer]?
+    /// The busiest backends.
+    package var backends: [Backend]?
+    package var cache: Cache?
+    package var failing: [Failing]?
 
     package var point: Point { Point(at: at, rates: total) }
 }
+
+private typealias NodeTraffic = (sample: NodeTrafficInterval, breakdown: TrafficBreakdown)
 
 extension ClusterStatusInputs {
     /// A traffic sample that is older than this is ignored as out of date.
     private static let maxSampleAge = Nanoseconds.seconds(3)
 
     package func liveDocument(at time: WallTime) -> LiveDocument {
-        let samples = directory.members.map { member in (member, trafficSample(of: member.id)) }
-        let availableSamples = samples.compactMap(\.1)
-        return LiveDocument(
-            at: time.description, total: LiveDocument.Rates(availableSamples),
-            nodes: samples.map { LiveDocument.Node($0, $1) },
-            upstreams: (configuration?.upstreams ?? []).map { upstream in
-                let parts = availableSamples.compactMap { sample in
-                    sample.upstreams.first { $0.name == upstream.name }.map { (sample.span, $0) }
-                }
-                return LiveDocument.Upstream(name: upstream.name, rates: LiveDocument.Rates(parts))
+        let members = directory.members.map { member in (member: member, traffic: traffic(of: member.id)) }
+        let available = members.compactMap(\.traffic)
+        var upstreamParts: [String: [(span: Nanoseconds, upstream: NodeTrafficInterval.Upstream)]] = [:]
+        for sample in available.map(\.sample) {
+            for upstream in sample.upstreams {
+                upstreamParts[upstream.name, default: []].append((sample.span, upstream))
+            }
+        }
+        var document = LiveDocument(
+            at: time.description, total: totalRates(of: available),
+            nodes: members.map { LiveDocument.Node($0.member, $0.traffic) },
+            upstreams: (configuration?.upstreams ?? []).map {
+                LiveDocument.Upstream($0.name, upstreamParts[$0.name] ?? [], available)
             }, routes: busiestRoutes, limits: limitedKeys)
+        document.setBreakdowns(members.compactMap { member, traffic in traffic.map { (member.name, $0.breakdown) } })
+        return document
+    }
+
+    /// Sums the nodes' rates. When a node dies, the samples of its successor lag behind, so its own last sample stands
+    /// in for them until it is out of date. Otherwise each failover would look like a second without requests.
+    private func totalRates(of available: [NodeTraffic]) -> LiveDocument.Rates {
+        let lost = lastReports.compactMap { id, lastReport -> NodeTraffic? in
+            guard !isAlive(id), now - lastReport.sampledAt < Self.maxSampleAge else { return nil }
+            return lastReport.sample.map { ($0, lastReport.reportExtension.traffic) }
+        }
+        let (current, last) = (LiveDocument.Rates(available), LiveDocument.Rates(lost))
+        return last.requestsPerSecond > current.requestsPerSecond ? last : current
+    }
+
+    private func traffic(of id: NodeID) -> NodeTraffic? {
+        let breakdown = id == node ? localExtension.traffic : lastReports[id]?.reportExtension.traffic
+        return trafficSample(of: id).map { ($0, breakdown ?? TrafficBreakdown()) }
     }
 
     func trafficSample(of id: NodeID) -> NodeTrafficInterval? {
@@ -83,30 +121,51 @@ extension ClusterStatusInputs {
 }
 
 extension LiveDocument.Node {
-    fileprivate init(_ member: MemberDirectory.Entry, _ sample: NodeTrafficInterval?) {
+    fileprivate init(_ member: MemberDirectory.Entry, _ traffic: NodeTraffic?) {
+        let (sample, parts) = (traffic?.sample, traffic.map { [$0] } ?? [])
         let seconds = sample.map(\.span.seconds) ?? 1
         self.init(
             id: member.id.number, name: member.name, known: sample != nil,
-            rates: LiveDocument.Rates(sample.map { [$0] } ?? []), activeRequests: sample?.activeRequests ?? 0,
+            rates: LiveDocument.Rates(parts), activeRequests: sample?.activeRequests ?? 0,
             clientConnections: sample?.clientConnections ?? 0,
             receivedBytesPerSecond: Double(sample?.bytesReceived ?? 0) / seconds,
             sentBytesPerSecond: Double(sample?.bytesSent ?? 0) / seconds,
             upstreams: (sample?.upstreams ?? []).map { upstream in
-                LiveDocument.Upstream(
-                    name: upstream.name, rates: LiveDocument.Rates([(sample?.span ?? .zero, upstream)]))
+                LiveDocument.Upstream(upstream.name, [(sample?.span ?? .zero, upstream)], parts)
             })
+    }
+}
+
+extension LiveDocument.Upstream {
+    fileprivate init(
+        _ name: String, _ parts: [(span: Nanoseconds, upstream: NodeTrafficInterval.Upstream)], _ nodes: [NodeTraffic]
+    ) {
+        self.init(name: name, rates: LiveDocument.Rates(parts))
+        let clientErrors = nodes.compactMap { $0.breakdown.upstreamClientErrors[name] }
+        if !clientErrors.isEmpty { rates.clientErrorsPerSecond = clientErrors.reduce(.init(), +).perSecond }
     }
 }
 
 extension LiveDocument.Rates {
     /// Computes the combined traffic rates from one sample per node.
-    fileprivate init(_ samples: [NodeTrafficInterval]) {
+    fileprivate init(_ nodes: [NodeTraffic]) {
+        let samples = nodes.map(\.sample)
         let upstreams = samples.flatMap { sample in sample.upstreams.map { (sample.span, $0) } }
         self.init(upstreams)
         // Sum each node's total rather than its per-upstream counts, because the total also includes requests that
         // matched no route.
         requestsPerSecond = samples.reduce(0) { $0 + Double($1.requests) / $1.span.seconds }
         errorsPerSecond = samples.reduce(0) { $0 + Double($1.errors) / $1.span.seconds }
+        let sum = nodes.map(\.breakdown.responses).reduce(TrafficBreakdown.Requests(), +)
+        clientErrorsPerSecond = sum.clientErrors.perSecond
+        refusedPerSecond = sum.refused.perSecond
+        // An older node reports no responses, so its requests stand in for them. A node's two reports may also be from
+        // different seconds, and no share may exceed the whole.
+        let responses = nodes.reduce(0.0) { total, node in
+            let reported = node.breakdown.responses.all.perSecond
+            return total + (reported > 0 ? reported : Double(node.sample.requests) / node.sample.span.seconds)
+        }
+        responsesPerSecond = max(responses, errorsPerSecond + sum.clientErrors.perSecond)
     }
 
     /// Sums the rates of per-upstream samples, which may come from different nodes.

@@ -13,6 +13,8 @@ package struct RouteTrafficInterval: Equatable, Sendable {
         package var errors: UInt64
         /// The time from request head to last response byte, summed over all requests.
         package var duration: Nanoseconds
+        /// The number of 4xx responses.
+        package var clientErrors: UInt64 = 0
 
         package init(label: String, requests: UInt64, errors: UInt64, duration: Nanoseconds) {
             self.label = label
@@ -87,6 +89,7 @@ extension RouteTrafficInterval.Route {
         self.init(
             label: label.truncated(toBytes: RouteTrafficInterval.Limit.labelBytes), requests: requests,
             errors: stats.responses[4] &- baseline.responses[4], duration: stats.totalDuration - baseline.totalDuration)
+        clientErrors = stats.responses[3] &- baseline.responses[3]
     }
 }
 
@@ -100,11 +103,15 @@ extension RouteTrafficInterval: BinaryCodable {
         span = Nanoseconds(try reader.read())
         guard span > .zero else { throw .invalid(label: "route sample duration", offset: offset) }
         routes = try reader.readList("busy routes", limit: Limit.routes)
+        // Older versions neither write nor read what follows the list.
+        if reader.isAtEnd { return }
+        for index in routes.indices { routes[index].clientErrors = try reader.read() }
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(span.count)
         writer.write(list: routes)
+        for route in routes { writer.write(route.clientErrors) }
     }
 }
 

@@ -28,6 +28,8 @@ package struct NodeMetrics: Sendable {
     package var process: ProcessUsage
     /// The expiry times of the certificates in use.
     package var certificates: [CertificateExpiry] = []
+    package var totals = TrafficTotals()
+    package var failing: [FailingTraffic] = []
 
     package init(
         name: String, version: String, status: ClusterStatusInputs, raft: RaftCoreStatus?, proxy: ProxyStatistics,
@@ -58,6 +60,8 @@ package struct NodeMetrics: Sendable {
         write(connections: &page)
         write(upstreams: &page)
         write(routes: &page)
+        write(outcomes: &page)
+        write(consumers: &page)
         page.family(
             "gwnode_rate_limited_requests_total", .counter,
             "Requests that a rate limit rejected, or would have rejected if it were not a dry run.",
@@ -78,7 +82,15 @@ package struct NodeMetrics: Sendable {
         }
         page.family(
             "gwnode_upstream_responses_total", .counter,
-            "Final responses by upstream and status class; 1xx counts tunnels.",
+            "Final responses on the upstream's routes by status class, including refusals; 1xx counts tunnels.",
+            upstreams.flatMap { upstream in
+                zip(upstream.stats.responses, upstream.stats.localResponses).map(+).enumerated().map { index, count in
+                    .init(Double(count), ("upstream", upstream.name), ("class", "\(index + 1)xx"))
+                }
+            })
+        page.family(
+            "gwnode_upstream_forwarded_total", .counter,
+            "Requests that were sent to a backend or found none, by upstream and the status class of the response.",
             upstreams.flatMap { upstream in
                 upstream.stats.responses.enumerated().map { index, count in
                     .init(Double(count), ("upstream", upstream.name), ("class", "\(index + 1)xx"))

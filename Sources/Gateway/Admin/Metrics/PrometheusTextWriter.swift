@@ -60,17 +60,20 @@ package struct PrometheusTextWriter {
     }
 
     private static func formatted(_ label: (name: String, value: String)) -> String {
-        let value = escaped(label.value)
-        let hasNoQuotes = !value.utf8.contains(UInt8(ascii: "\""))
-        return "\(label.name)=\"\(hasNoQuotes ? value : value.replacing("\"", with: "\\\""))\""
+        "\(label.name)=\"\(escaped(label.value, quotes: true))\""
     }
 
     /// Escapes backslashes and newlines, as required for HELP text and label values. Label values also need their
-    /// quotes escaped.
-    private static func escaped(_ text: String) -> String {
-        // Hardly any text needs escaping, and scanning is much cheaper than replacing.
-        if text.utf8.allSatisfy({ $0 != UInt8(ascii: "\\") && $0 != UInt8(ascii: "\n") }) { return text }
-        return text.replacing("\\", with: "\\\\").replacing("\n", with: "\\n")
+    /// quotes escaped. This works on bytes, because a quote and a combining mark after it are one `Character`.
+    private static func escaped(_ text: String, quotes: Bool = false) -> String {
+        func isSpecial(_ byte: UInt8) -> Bool {
+            byte == UInt8(ascii: "\\") || byte == UInt8(ascii: "\n") || quotes && byte == UInt8(ascii: "\"")
+        }
+        guard text.utf8.contains(where: isSpecial) else { return text }
+        let bytes = text.utf8.flatMap { byte in
+            isSpecial(byte) ? [UInt8(ascii: "\\"), byte == UInt8(ascii: "\n") ? UInt8(ascii: "n") : byte] : [byte]
+        }
+        return String(decoding: bytes, as: UTF8.self)
     }
 
     /// Formats a sample value. Integers are written without the `.0` that Swift would print.

@@ -32,6 +32,7 @@ package struct NodeReportExtension: Equatable, Sendable {
     /// The resolution status of the backend DNS names that the node resolves.
     package var dnsReports: [DNSResolutionStatus] = []
     package var routes = RouteTrafficInterval()
+    package var traffic = TrafficBreakdown()
     /// The rate limit keys that are close to their limit or have exceeded it.
     package var busyKeys: [BusyRateLimitKeyStats] = []
     /// The ID of the key with which the node decrypts secrets, or 0 if it has none.
@@ -77,6 +78,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case storage = 50
         case otherEncryptionKeyIDs = 70
         case unreadableSecrets = 71
+        case traffic = 115
     }
 
     package func encoded() -> [UInt8] {
@@ -101,6 +103,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         write(.problems) { $0.write(list: problems.all) }
         if !dnsReports.isEmpty { write(.dnsReports) { $0.write(list: DNSResolutionStatus.reported(from: dnsReports)) } }
         if !routes.routes.isEmpty { write(.routes, routes.write) }
+        if traffic != TrafficBreakdown() { write(.traffic, traffic.write) }
         if !busyKeys.isEmpty { write(.busyKeys) { $0.write(list: busyKeys) } }
         if encryptionKeyID != 0 { write(.encryptionKeyID) { $0.write(encryptionKeyID) } }
         if !otherEncryptionKeyIDs.isEmpty {
@@ -141,6 +144,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .dnsReports:
                 dnsReports = try attribute.readList("names", limit: DNSResolutionStatus.Limit.maxReportedNames)
             case .routes: routes = try RouteTrafficInterval(from: &attribute)
+            case .traffic: traffic = try TrafficBreakdown(from: &attribute)
             case .busyKeys: busyKeys = try attribute.readList("busy keys", limit: BusyRateLimitKeyStats.Limit.keys)
             case .encryptionKeyID: encryptionKeyID = try attribute.read()
             case .otherEncryptionKeyIDs:

@@ -135,7 +135,7 @@ public enum HTTPError: UInt8, Error, CaseIterable, Sendable {
         case .invalidChunkEnd: "chunk data is not followed by CRLF"
         case .invalidTrailer: "a trailer field is malformed"
         case .trailerTooLarge: "the trailer section is too large"
-        case .bodyTooLarge: "the request body is larger than is taken here"
+        case .bodyTooLarge: "the request body exceeds the size limit"
         case .misdirected: "no certificate of this listener is for that host"
         }
     }

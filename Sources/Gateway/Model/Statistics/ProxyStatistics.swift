@@ -9,6 +9,10 @@ package struct ProxyStatistics: Sendable {
     package var requests: UInt64 = 0
     /// The number of final responses by status class, from 1xx (tunnels) to 5xx. Includes local responses.
     package var responses: [UInt64] = [0, 0, 0, 0, 0]
+    /// The number of final responses by status code. Codes from `invalidStatus` on are counted under that one.
+    package var statusCodes: [UInt16: UInt64] = [:]
+    /// The number of clients' requests with each `RequestFailureReason`, indexed by its raw value.
+    package var failureReasons = [UInt64](repeating: 0, count: RequestFailureReason.allCases.count)
     package var retries: UInt64 = 0
     package var truncatedResponses: UInt64 = 0
     /// The number of head and body bytes received from clients.
@@ -53,6 +57,7 @@ package struct ProxyStatistics: Sendable {
     package var peerFetchesFailed: UInt64 = 0
     package var cachedResponses: Int = 0
     package var cachedBytes: Int = 0
+    package var cacheCapacityBytes: Int = 0
     package var buffering = BufferingStatistics()
     /// The number of buffered responses whose backend had to wait for the client, for lack of disk space.
     package var responseBuffersFilled: UInt64 = 0
@@ -63,6 +68,9 @@ package struct ProxyStatistics: Sendable {
 
     /// The number of access log lines that were dropped, across all workers, because the log could not keep up.
     package var accessLogDropped: UInt64 = 0
+
+    @inline(__always)
+    package static var invalidStatus: UInt16 { 600 }
 
     package init() {}
 }

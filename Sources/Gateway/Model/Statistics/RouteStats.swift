@@ -14,8 +14,8 @@ package struct RouteStats: Sendable {
     package init() {}
 
     /// The upper bounds of the duration histogram's buckets. There are few, because a gateway may have ten thousand
-    /// routes.
-    package static let bucketBounds: [Nanoseconds] = (0..<8).map { .milliseconds(1 << (2 * UInt64($0))) }
+    /// routes. Queries name bounds, so none that a release has exported may go.
+    package static let bucketBounds: [Nanoseconds] = (0..<17).map { .microseconds(250 << UInt64($0)) }
 
     package var requestCount: UInt64 { responses.reduce(abandoned, &+) }
 }

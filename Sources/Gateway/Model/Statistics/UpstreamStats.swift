@@ -3,8 +3,11 @@ import Posix
 
 /// The request statistics of one upstream, since the upstream was added or the node started.
 package struct UpstreamStats: Equatable, Sendable {
-    /// The number of final responses by status class, from 1xx (tunnels) to 5xx, whether local or from a backend.
+    /// The number of final responses by status class, from 1xx (tunnels) to 5xx, for the requests that were sent to a
+    /// backend or found none.
     package var responses: [UInt64] = [0, 0, 0, 0, 0]
+    /// Like `responses`, for the requests of the upstream's routes that the gateway refused or answered itself.
+    package var localResponses: [UInt64] = [0, 0, 0, 0, 0]
     /// The number of attempts that were made after a request's first attempt.
     package var retries: UInt64 = 0
     /// The number of requests that were not retried because the retry budget was exhausted.
@@ -41,6 +44,7 @@ package struct UpstreamStats: Equatable, Sendable {
 
     package mutating func add(_ other: UpstreamStats) {
         for index in responses.indices { responses[index] &+= other.responses[index] }
+        for index in localResponses.indices { localResponses[index] &+= other.localResponses[index] }
         retries &+= other.retries
         retriesRefused &+= other.retriesRefused
         hedges &+= other.hedges

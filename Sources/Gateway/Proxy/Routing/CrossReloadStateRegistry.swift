@@ -96,6 +96,20 @@ package struct CrossReloadStateRegistry: ~Copyable {
     /// Returns the statistics of a route that is in the newest routing table.
     package func stats(route label: String) -> RouteStats? { routes?.stats(route: label) }
 
+    package func served(route label: String) -> ServedRequests? { routes?.served(route: label) }
+
+    package func served(upstream: String) -> ServedRequests? { upstreams[upstream]?.runtime.served }
+
+    func routeLabels(of ids: Set<CountersID>) -> [CountersID: String] {
+        ids.isEmpty ? [:] : routes?.labels(of: ids) ?? [:]
+    }
+
+    func upstreamNames(of ids: Set<CountersID>) -> [CountersID: String] {
+        if ids.isEmpty { return [:] }
+        let all = upstreams.lazy.map { (CountersID($0.value.runtime.counters), $0.key) }
+        return Dictionary(uniqueKeysWithValues: all.filter { ids.contains($0.0) })
+    }
+
     /// Returns the number of requests that a rate limit has refused, or would have refused in a dry run.
     package func refusals(limit name: String) -> UInt64 {
         limits[name]?.runtime.refused.pointee.load(ordering: .relaxed) ?? 0

@@ -2,12 +2,14 @@ import Model
 import Posix
 import Synchronization
 
-/// One worker's counters for one route: two CPU cache lines that only this worker writes and any thread may read.
+/// One worker's counters for one route: whole CPU cache lines that only this worker writes and any thread may read.
+/// A quick, successful request touches only the first two.
 struct RouteCounters {
-    fileprivate static let count = 16
-    fileprivate static let offsetOfAbandoned = 5
-    fileprivate static let offsetOfDuration = 6
-    fileprivate static let offsetOfDurations = 7
+    fileprivate static let count = 32
+    fileprivate static let offsetOfDuration = ServedCounters.count
+    fileprivate static let offsetOfResponses = offsetOfDuration + 1
+    fileprivate static let offsetOfDurations = offsetOfResponses + 5
+    fileprivate static let offsetOfAbandoned = count - 1
 
     private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
@@ -19,23 +21,25 @@ struct RouteCounters {
 
     fileprivate subscript(index: Int) -> UInt64 { counters[index].load(ordering: .relaxed) }
 
+    @inline(__always)
+    var served: ServedCounters { ServedCounters(counters) }
+
     /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
     func recordRequest(status: UInt16, duration: Nanoseconds) {
         switch status / 100 {
         case 0: return counters[RouteCounters.offsetOfAbandoned].increase()
-        case 1: return counters[0].increase()
-        case let digit: counters[min(Int(digit), 5) - 1].increase()
+        case 1: return counters[RouteCounters.offsetOfResponses].increase()
+        case let digit: counters[RouteCounters.offsetOfResponses + min(Int(digit), 5) - 1].increase()
         }
         counters[RouteCounters.offsetOfDuration].increase(by: duration.count)
         counters[RouteCounters.offsetOfDurations + RouteCounters.bucket(of: duration)].increase()
     }
 
-    /// Returns the histogram bucket for a duration. Each bucket's bound is four times the previous one.
+    /// Returns the histogram bucket for a duration. Each bucket's bound is twice the previous one.
     @inline(__always)
     private static func bucket(of duration: Nanoseconds) -> Int {
-        let milliseconds = duration.count / 1_000_000
-        return min((65 - milliseconds.leadingZeroBitCount) / 2, 8)
+        min(64 - (duration.count / 250_000).leadingZeroBitCount, 17)
     }
 }
 
@@ -52,7 +56,7 @@ final class RouteCountersOwner: @unchecked Sendable {
     init(workers: Int) {
         self.workers = workers
         let count = (workers + 1) * RouteCounters.count
-        let memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 64)
+        let memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 128)
         counters = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
         for index in 0..<count { (counters + index).initialize(to: Atomic(0)) }
     }
@@ -68,11 +72,17 @@ final class RouteCountersOwner: @unchecked Sendable {
         for worker in 0..<workers { total.add(RouteCounters(counters, worker: worker)) }
         return total
     }
+
+    var served: ServedRequests {
+        var total = ServedRequests()
+        for worker in 0..<workers { RouteCounters(counters, worker: worker).served.add(to: &total) }
+        return total
+    }
 }
 
 extension RouteStats {
     fileprivate mutating func add(_ counters: RouteCounters) {
-        for index in responses.indices { responses[index] &+= counters[index] }
+        for index in responses.indices { responses[index] &+= counters[RouteCounters.offsetOfResponses + index] }
         abandoned &+= counters[RouteCounters.offsetOfAbandoned]
         totalDuration = totalDuration + Nanoseconds(counters[RouteCounters.offsetOfDuration])
         for index in durationBuckets.indices {

@@ -66,6 +66,12 @@ final class SharedUpstreamState: @unchecked Sendable {
         return total
     }
 
+    var served: ServedRequests {
+        var total = ServedRequests()
+        for worker in 0..<workers { UpstreamCounters(counters, worker: worker).served.add(to: &total) }
+        return total
+    }
+
     /// Takes one retry from the retry budget. Returns false if the budget is exhausted.
     ///
     /// - Parameter active: The number of requests in flight at the upstream.

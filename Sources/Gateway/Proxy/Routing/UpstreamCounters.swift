@@ -6,16 +6,18 @@ import Synchronization
 /// One worker's counters for one upstream. Only that worker writes them, and any thread may read them.
 struct UpstreamCounters {
     /// The number of counters per worker, rounded up to whole CPU cache lines to avoid false sharing.
-    static let count = (offsetOfGRPCCalls + GRPCStatus.allCases.count + 7) & ~7
+    static let count = (offsetOfLocalResponses + 5 + 7) & ~7
     private static let offsetOfRetries = 5
     private static let offsetOfAbandoned = 6
     private static let offsetOfReceived = 7
     private static let offsetOfSent = 8
     private static let offsetOfHedges = 9
     private static let offsetOfHedgesWon = 10
-    private static let offsetOfDurations = 11
+    private static let offsetOfServed = 11
+    private static let offsetOfDurations = offsetOfServed + ServedCounters.count
     private static let offsetOfFailures = offsetOfDurations + HistogramCounters.count
     private static let offsetOfGRPCCalls = offsetOfFailures + RequestFailureReason.allCases.count
+    private static let offsetOfLocalResponses = offsetOfGRPCCalls + GRPCStatus.allCases.count
 
     private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 
@@ -26,6 +28,9 @@ struct UpstreamCounters {
     init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) {
         counters = base + worker * UpstreamCounters.count
     }
+
+    @inline(__always)
+    var served: ServedCounters { ServedCounters(counters + UpstreamCounters.offsetOfServed) }
 
     @inline(__always)
     func countRetry() { counters[UpstreamCounters.offsetOfRetries].increase() }
@@ -41,7 +46,8 @@ struct UpstreamCounters {
     /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
     func count(
-        status: UInt16, _ failure: RequestFailureReason?, duration: Nanoseconds, bytesReceived: UInt64,
+        status: UInt16, _ failure: RequestFailureReason?, isForwarded: Bool, duration: Nanoseconds,
+        bytesReceived: UInt64,
         bytesSent: UInt64
     ) {
         counters[UpstreamCounters.offsetOfReceived].increase(by: bytesReceived)
@@ -49,6 +55,8 @@ struct UpstreamCounters {
         if let failure { counters[UpstreamCounters.offsetOfFailures + failure.rawValue].increase() }
         switch status / 100 {
         case 0: return counters[UpstreamCounters.offsetOfAbandoned].increase()
+        case let digit where !isForwarded:
+            return counters[UpstreamCounters.offsetOfLocalResponses + min(Int(digit), 5) - 1].increase()
         case 1: return counters[0].increase()
         case let digit: counters[min(Int(digit), 5) - 1].increase()
         }
@@ -66,7 +74,11 @@ struct UpstreamCounters {
 
     var snapshot: UpstreamStats {
         var stats = UpstreamStats()
-        for index in stats.responses.indices { stats.responses[index] = counters[index].load(ordering: .relaxed) }
+        for index in stats.responses.indices {
+            stats.responses[index] = counters[index].load(ordering: .relaxed)
+            stats.localResponses[index] = counters[UpstreamCounters.offsetOfLocalResponses + index].load(
+                ordering: .relaxed)
+        }
         stats.retries = counters[UpstreamCounters.offsetOfRetries].load(ordering: .relaxed)
         stats.hedges = counters[UpstreamCounters.offsetOfHedges].load(ordering: .relaxed)
         stats.hedgesWon = counters[UpstreamCounters.offsetOfHedgesWon].load(ordering: .relaxed)

@@ -93,30 +93,12 @@ extension Worker where E: ~Copyable {
             releaseStepState(request)
             if let planTable = request.pointee.planTable, tables.endRequest(planTable) { publishOldestGeneration() }
             if tables.endRequest(table) { publishOldestGeneration() }
+        } else {
+            recordUnroutedRequest(request)
         }
         request.pointee.client = .none
         request.pointee.steps.suspensionID = 0
         requestTimers.cancel(request.pointee.slot)
         requests.remove(request.pointee.slot)
     }
-
-    @inline(__always)
-    private func recordRequestStats(_ request: UnsafeMutablePointer<Request>) {
-        if let plan = request.pointee.plan {
-            RouteCounters(plan.pointee.counters, worker: index).recordRequest(
-                status: request.pointee.response.status, duration: now - request.pointee.startedAt)
-        }
-        guard let upstream = request.pointee.upstream,
-            request.pointee.cacheStatus != .hit || request.pointee.attempts.count > 0
-        else {
-            return
-        }
-        let upstreamCounters = UpstreamCounters(upstream.pointee.counters, worker: index)
-        if let status = request.pointee.grpcStatus { upstreamCounters.countCall(status) }
-        upstreamCounters.count(
-            status: request.pointee.response.status, request.pointee.exchange.failure?.failureReason,
-            duration: now - request.pointee.startedAt, bytesReceived: request.pointee.receivedBytes,
-            bytesSent: request.pointee.sentBytes)
-    }
-
 }

@@ -51,7 +51,7 @@ package enum ConsumerChangeKind: UInt8, Hashable, Sendable {
 
     var text: String {
         switch self {
-        case .put: "set"
+        case .put: "added or changed"
         case .removed: "removed"
         case .keyAdded: "was given a key"
         case .keyRemoved: "had a key revoked"

@@ -3,7 +3,7 @@ import Model
 import Posix
 import Synchronization
 
-/// Stores this node's traffic statistics for the last second and the cluster's for the last five minutes. The control
+/// Stores this node's traffic statistics for the last second and the cluster's for the last hour. The control
 /// thread writes them, and any thread may read them.
 final class LiveTrafficStatsStore: Sendable {
     private struct State {
@@ -13,7 +13,7 @@ final class LiveTrafficStatsStore: Sendable {
         /// True until the newest traffic sample has been included in a status report to the other nodes.
         var isUnreported = false
         var document: LiveDocument?
-        var history: [LiveDocument.Point] = []
+        var history = TrafficHistory()
         var nextSample = Instant.zero
         var nextProblemCheck = Instant.zero
     }
@@ -22,14 +22,12 @@ final class LiveTrafficStatsStore: Sendable {
     /// The interval between evaluations of the cluster's problems while nothing changes. They only catch problems that
     /// arise from the passage of time.
     private static let problemCheckInterval = Nanoseconds.seconds(30)
-    /// The number of points in the cluster's traffic history: five minutes at one point per second.
-    private static let maxHistoryPoints = 300
     private let state = Lock(State())
 
     var sample: NodeTrafficInterval? { state.withLock { $0.sample } }
     /// The cluster's latest live statistics, or nil before the first sample.
     var document: LiveDocument? { state.withLock { $0.document } }
-    var history: [LiveDocument.Point] { state.withLock { $0.history } }
+    var history: TrafficHistory { state.withLock { $0.history } }
     var nextDeadline: Instant { state.withLock { $0.nextSample } }
 
     /// Returns the newest traffic sample and marks it as reported to the peers. Returns nil if it has already been
@@ -74,11 +72,10 @@ final class LiveTrafficStatsStore: Sendable {
         }
     }
 
-    /// Stores the cluster's current traffic statistics and appends them to the five-minute history.
+    /// Stores the cluster's current traffic statistics and appends them to the history.
     func record(_ document: LiveDocument) {
         state.withLock { state in
             state.document = document
-            if state.history.count == Self.maxHistoryPoints { state.history.removeFirst() }
             state.history.append(document.point)
         }
     }

@@ -1,4 +1,5 @@
 import Admin
+import Model
 import Posix
 import Proxy
 import State
@@ -8,9 +9,12 @@ extension NodeAdminServices {
     func live() -> EventStreamClusterSnapshot {
         let view = view.current
         let sources = sources(of: view, isStale: true)
-        return EventStreamClusterSnapshot(
+        let history = liveStats.history
+        var snapshot = EventStreamClusterSnapshot(
             node: describe(), status: sources.document(), live: liveStats.document ?? sources.liveDocument(at: .now()),
-            history: liveStats.history, journal: view?.state.journal ?? ClusterEventJournal())
+            history: history.recent, journal: view?.state.journal ?? ClusterEventJournal())
+        snapshot.hour = history.hour
+        return snapshot
     }
 
     /// Samples the live statistics if a sample is due. Call on the control thread after every event and periodically.
@@ -20,8 +24,9 @@ extension NodeAdminServices {
     func updateLive(hasChanges: Bool) -> Bool {
         if hasChanges { liveStats.scheduleProblemCheck() }
         guard Instant.now() >= liveStats.nextDeadline else { return false }
-        let proxy = statistics()
-        guard liveStats.update(proxy, dataPlane.upstreamStats) else { return false }
+        let (proxy, upstreams) = (statistics(), dataPlane.upstreamStats)
+        traffic.update(proxy, upstreams, revision: view.current?.state.revision.number ?? 0)
+        guard liveStats.update(proxy, upstreams) else { return false }
         if let routes = liveStats.sampleRoutes(proxy, { dataPlane.routeStats }) {
             dataPlane.reportExtension.update { $0.routes = routes }
         }

@@ -13,6 +13,8 @@ extension NodeAdminServices {
             fsyncDurations: raft.latencies.syncs.snapshot, heartbeatRoundTrips: raft.latencies.roundTrips,
             process: .current(startedAt: startedAt))
         metrics.certificates = dataPlane.certificateExpiries
+        metrics.totals = traffic.totals
+        metrics.failing = traffic.failing
         metrics.routes = dataPlane.routeStats
         metrics.rateLimits = dataPlane.limitRefusals
         return metrics

@@ -15,6 +15,7 @@ struct NodeAdminServices: Sendable {
     let view: SharedClusterStateView
     let dataPlane: DataPlaneState
     let liveStats: LiveTrafficStatsStore
+    let traffic: TrafficMonitor
     let raft: RaftNode<GatewayRaftApplication>
     /// Runs a closure on the control thread. Returns false if that thread's mailbox is full.
     let control: @Sendable (@escaping @Sendable () -> Void) -> Bool
@@ -31,7 +32,7 @@ struct NodeAdminServices: Sendable {
 
     init(
         _ node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState,
-        liveStats: LiveTrafficStatsStore,
+        liveStats: LiveTrafficStatsStore, traffic: TrafficMonitor,
         raft: RaftNode<GatewayRaftApplication>,
         control: @escaping @Sendable (@escaping @Sendable () -> Void) -> Bool,
         statistics: @escaping @Sendable () -> ProxyStatistics, renewals: SharedRegistrationRenewals,
@@ -42,6 +43,7 @@ struct NodeAdminServices: Sendable {
         self.view = view
         self.dataPlane = dataPlane
         self.liveStats = liveStats
+        self.traffic = traffic
         self.raft = raft
         self.control = control
         self.statistics = statistics

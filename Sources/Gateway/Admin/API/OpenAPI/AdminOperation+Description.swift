@@ -322,7 +322,7 @@ extension OpenAPIOperation {
 
     fileprivate static let watch = Self(
         tag: .cluster,
-        summary: "A stream of server-sent events of these types: hello, history, status, sample, event.",
+        summary: "A stream of server-sent events of these types: hello, history, hour, status, sample, event.",
         parameters: [
             .query("only", "The message types to send, separated by commas.", ["type": "string"]),
             .query("after", "Replay only past events after this sequence number.", Parameter.number),

@@ -42,6 +42,8 @@ package final class ResponseCache: @unchecked Sendable {
     /// The memory of all responses, including those that are still being received, or sent after their eviction.
     package var byteCount: Int { memory.usedBytes }
 
+    package var capacityBytes: Int { memory.limit }
+
     package var responseCount: Int {
         (0..<Self.shardCount).reduce(0) { $0 + shards[$1].withLock { $0.responseCount } }
     }

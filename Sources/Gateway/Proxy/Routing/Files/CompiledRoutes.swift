@@ -115,6 +115,18 @@ package final class CompiledRoutes {
     }
 
     func stats(route label: String) -> RouteStats? { files[PartName.owner(of: label)]?.counters[label]?.stats }
+
+    func served(route label: String) -> ServedRequests? { files[PartName.owner(of: label)]?.counters[label]?.served }
+
+    func labels(of ids: Set<CountersID>) -> [CountersID: String] {
+        var labels: [CountersID: String] = [:]
+        for file in files.values {
+            for (label, owner) in file.counters where ids.contains(CountersID(owner.counters)) {
+                labels[CountersID(owner.counters)] = label
+            }
+        }
+        return labels
+    }
 }
 
 extension [Route] {

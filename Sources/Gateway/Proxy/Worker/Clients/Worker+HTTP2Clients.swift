@@ -77,6 +77,7 @@ extension Worker where E: ~Copyable {
         counters.pointee.requests.increase()
         counters.pointee.http2Requests.increase()
         counters.pointee.countResponse(status: failure.status)
+        counters.pointee.failureReasons[.faultyRequest].pointee.increase()
         guard accessLog.isEnabled else { return }
         Self.relabelAsHTTP2(in: head)
         let entry = accessLog.startMalformedEntry(UnsafeRawBufferPointer(head), now: now)

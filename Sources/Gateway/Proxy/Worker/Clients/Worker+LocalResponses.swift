@@ -158,8 +158,11 @@ extension Worker where E: ~Copyable {
         switch localResponse {
         case .file, .addressMoved, .signIn: return ""
         case .noBackend:
-            let total = upstream.pointee.backends.count
-            return "upstream \(name): \(total - upstream.pointee.usableCount) of \(total) backends down or disabled"
+            let (total, usable) = (upstream.pointee.backends.count, upstream.pointee.backends.count(where: \.isUsable))
+            let failing = usable - upstream.pointee.usableCount
+            return failing > 0
+                ? "upstream \(name): \(failing) of \(total) backends failed their last requests"
+                : "upstream \(name): \(total - usable) of \(total) backends down or disabled"
         case .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .streamReset, .malformedResponse,
             .backendRefused,
             .connectTimeout, .responseTimeout,

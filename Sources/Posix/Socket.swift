@@ -125,6 +125,15 @@ public enum Socket {
         try? set(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, 128 << 10)
     }
 
+    /// Makes the kernel probe an idle connection, and end it if the peer answers none of the probes.
+    public static func enableKeepAlive(_ descriptor: Int32, idleSeconds: Int32, intervalSeconds: Int32, probes: Int32) {
+        let tcp = Int32(IPPROTO_TCP)
+        try? set(descriptor, tcp, TCP_KEEPCNT, probes)
+        try? set(descriptor, tcp, TCP_KEEPIDLE, idleSeconds)
+        try? set(descriptor, tcp, TCP_KEEPINTVL, intervalSeconds)
+        try? set(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
+    }
+
     /// Makes `close` send RST, which frees all resources at once and avoids TIME_WAIT.
     public static func resetOnClose(_ descriptor: Int32) {
         var option = linger(l_onoff: 1, l_linger: 0)

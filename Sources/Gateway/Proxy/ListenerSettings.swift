@@ -18,14 +18,17 @@ package final class ListenerSettings: @unchecked Sendable {
     let proxyProtocolSources: [IPNetwork]
     /// Whether clients may use HTTP/2, negotiated by ALPN over TLS or with prior knowledge over plaintext.
     let acceptsHTTP2: Bool
+    /// Whether connections go to backends as they are. The routing table says to which.
+    let forwardsTCP: Bool
 
     package init(
         name: String = "", tlsServer: TLSServerContext? = nil, addedFields: String = "", redirectPort: UInt16 = 0,
-        proxyProtocolSources: [IPNetwork] = [], acceptsHTTP2: Bool = false
+        proxyProtocolSources: [IPNetwork] = [], acceptsHTTP2: Bool = false, forwardsTCP: Bool = false
     ) {
         self.nameHash = name.isEmpty ? 0 : StableHash.hash(name)
         self.tlsServer = tlsServer
         self.redirectPort = redirectPort
+        self.forwardsTCP = forwardsTCP
         self.proxyProtocolSources = proxyProtocolSources
         self.acceptsHTTP2 = tlsServer?.supportsHTTP2 ?? acceptsHTTP2
         self.addedFields = UnsafeRawBufferPointer(allocateCopy(Array(addedFields.utf8)))
@@ -36,7 +39,7 @@ package final class ListenerSettings: @unchecked Sendable {
     package static let plain = ListenerSettings()
 
     /// Whether another node can take over this listener's connections from their TCP state alone.
-    var allowsMigration: Bool { tlsServer == nil && proxyProtocolSources.isEmpty }
+    var allowsMigration: Bool { tlsServer == nil && proxyProtocolSources.isEmpty && !forwardsTCP }
 
     func allowsPeer(_ peer: IPAddress) -> Bool {
         proxyProtocolSources.isEmpty || proxyProtocolSources.contains { $0.contains(peer) }

@@ -11,6 +11,7 @@ public final class TLSServerContext: @unchecked Sendable {
     private let names: SNICertificateMap
     private let rejectsUnknownNames: Bool
     public let supportsHTTP2: Bool
+    public let servesHTTP: Bool
     /// The session ticket keys. They are retained here because OpenSSL's ticket callbacks use them for as long as the
     /// `SSL_CTX` objects live.
     private let ticketKeys: SessionTicketKeyRing
@@ -60,10 +61,11 @@ public final class TLSServerContext: @unchecked Sendable {
         secret = nil
         rejectsUnknownNames = settings.unknownName == .refuse || certificates.isEmpty
         supportsHTTP2 = settings.supportsHTTP2
+        servesHTTP = settings.servesHTTP
         let userData = Unmanaged.passUnretained(self).toOpaque()
         for context in contexts {
             gw_set_sni_callback(context, Self.selectCertificate, userData)
-            SSL_CTX_set_alpn_select_cb(context, Self.selectProtocol, userData)
+            if servesHTTP { SSL_CTX_set_alpn_select_cb(context, Self.selectProtocol, userData) }
             if settings.issuesTickets { ticketKeys.attach(to: context) } else { gw_disable_tickets(context) }
         }
         guard let challengeContext = self.challenge else { return }
@@ -87,6 +89,7 @@ public final class TLSServerContext: @unchecked Sendable {
         ticketKeys = SessionTicketKeyRing()
         rejectsUnknownNames = false
         supportsHTTP2 = false
+        servesHTTP = true
     }
 
     deinit { for context in contexts { SSL_CTX_free(context) } }

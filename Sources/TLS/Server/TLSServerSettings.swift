@@ -63,6 +63,8 @@ public struct TLSServerSettings: Equatable, Sendable {
     public var clientCertificates: ClientCertificates?
     public var issuesTickets: Bool
     public var supportsHTTP2: Bool
+    /// If false, the connections carry a protocol that the gateway does not know, so it selects none by ALPN.
+    public var servesHTTP = true
 
     public init(
         certificates: [CertificateFiles], minimumVersion: MinimumVersion = .tls12, profile: Profile = .intermediate,

@@ -133,7 +133,7 @@ final class EngineHarness {
         case .reset(let slot): return .reset(slot)
         case .peerClosed(let slot): return .peerClosed(slot)
         case .reuseFailed(let slot): return .reuseFailed(slot)
-        case .spliced(let slot): return .spliced(slot)
+        case .spliced(let slot), .relayed(let slot, _): return .spliced(slot)
         case .closed(let slot): return .closed(slot)
         case .detached(let slot): return .detached(slot)
         case .woken: return .woken

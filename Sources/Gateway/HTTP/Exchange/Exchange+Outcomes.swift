@@ -108,7 +108,7 @@ extension Exchange {
         case .connecting, .awaitingResponse: fail(.addressMoved)
         case .responding: truncate(.addressMoved)
         case .flushing: abandon(.addressMoved)
-        case .tunnel: endTunnel()
+        case .tunnel: endTunnel(.addressMoved)
         case .finished: []
         }
     }
@@ -116,7 +116,8 @@ extension Exchange {
     /// Like `interruptForMove`, for a client that is not reading and so cannot be told.
     public mutating func abandonForMove() -> ExchangeActions { abandon(.addressMoved) }
 
-    mutating func endTunnel() -> ExchangeActions {
+    mutating func endTunnel(_ reason: TunnelEndReason) -> ExchangeActions {
+        tunnelEnd = reason
         phase = .finished
         return [.discardBackend, .end]
     }

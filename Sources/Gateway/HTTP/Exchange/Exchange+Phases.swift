@@ -4,6 +4,10 @@ extension Exchange {
 
     mutating func whenConnecting(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
+        case .connected where isTCP:
+            hasResponseStarted = true
+            phase = .tunnel
+            return .startTunnel
         case .connected:
             phase = .awaitingResponse
             return .forwardRequest
@@ -132,15 +136,14 @@ extension Exchange {
         switch event {
         case .clientEOF:
             clientEnded = true
-            return backendEnded ? endTunnel() : .halfCloseBackend
+            return backendEnded ? endTunnel(.closed) : .halfCloseBackend
         case .backendEOF:
             backendEnded = true
-            return clientEnded ? endTunnel() : .halfCloseClient
+            return clientEnded ? endTunnel(.closed) : .halfCloseClient
         case .timeout(.tunnel):
-            return endTunnel()
-        case .clientLost, .backendLost, .timeout(.clientWrite):
-            phase = .finished
-            return [.discardBackend, .abandon]
+            return endTunnel(.idleTimeout)
+        case .clientLost, .timeout(.clientWrite): return abortTunnel(.clientReset)
+        case .backendLost: return abortTunnel(.backendReset)
         case .replayBufferDropped:
             return []
         case .invalidRequest, .requestBody, .requestEnd, .unroutable, .respondedLocally, .servedFromCache, .unavailable,

@@ -45,9 +45,12 @@ public struct Exchange: Sendable {
     var isBackendPersistent = false
     var responseFraming = BodyFraming.none
     /// True once the client has half-closed its connection and will send nothing more.
-    var clientEnded = false
+    public internal(set) var clientEnded = false
     /// True once the backend has sent a FIN. It is tracked only for tunnels.
     public internal(set) var backendEnded = false
+    /// True if there is no HTTP request, because the client's listener forwards TCP.
+    public internal(set) var isTCP = false
+    var tunnelEnd: TunnelEndReason?
 
     /// The gateway-generated response to send to the client on the `respond` action. Between retries it holds the error
     /// of the latest attempt.

@@ -110,7 +110,7 @@ enum AccessLogFormatter {
         output.write("\"")
     }
 
-    private static func writeBackend(_ backend: CompiledBackendAddress?, _ output: inout HeadWriter) {
+    static func writeBackend(_ backend: CompiledBackendAddress?, _ output: inout HeadWriter) {
         guard let backend else { return output.write("\"backend\":null") }
         output.write("\"backend\":\"")
         output.write(backend: backend)
@@ -141,7 +141,7 @@ enum AccessLogFormatter {
     }
 
     /// Writes the duration in seconds with six decimal places.
-    private static func writeSeconds(_ duration: Nanoseconds, _ output: inout HeadWriter) {
+    static func writeSeconds(_ duration: Nanoseconds, _ output: inout HeadWriter) {
         let microseconds = duration.count / 1000
         output.write(decimal: microseconds / 1_000_000)
         output.write(.period)

@@ -78,13 +78,26 @@ struct WorkerAccessLogger: ~Copyable {
     private mutating func write(
         _ entry: UnsafeMutablePointer<AccessLogEntry>, client: IPAddress, now: Instant
     ) {
-        if now >= timestampExpiry {
-            timestamp = AccessLogTimestamp(.now(), content.format)
-            timestampExpiry = now + .seconds(1)
-        }
+        refreshTimestamp(at: now)
         let line = AccessLogFormatter.write(
             entry.pointee, client: client, duration: now - entry.pointee.startedAt, timestamp, content, into: buffer)
         queue?.enqueue(line)
+    }
+
+    /// Writes the line of a TCP connection unless sampling skips it.
+    mutating func write(_ entry: TCPLogEntry, now: Instant) {
+        guard entry.reason != .closed || random.below(100) < UInt32(content.successPercent) else { return }
+        refreshTimestamp(at: now)
+        var output = HeadWriter(buffer)
+        entry.write(timestamp, content, to: &output)
+        guard let count = output.count else { preconditionFailure("an entry's strings must fit in a log line") }
+        queue?.enqueue(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+    }
+
+    private mutating func refreshTimestamp(at now: Instant) {
+        if now < timestampExpiry { return }
+        timestamp = AccessLogTimestamp(.now(), content.format)
+        timestampExpiry = now + .seconds(1)
     }
 
     private mutating func acquireEntry(_ now: Instant) -> UnsafeMutablePointer<AccessLogEntry> {

@@ -8,7 +8,10 @@ struct ClientConnection {
         case awaitingProxyHeader
         /// The first bytes from the client will show whether it speaks HTTP/1 or HTTP/2.
         case detectingProtocol
-        /// The connection accepts HTTP/1 requests.
+        /// A listener that forwards TCP is waiting for the ClientHello or, if it terminates TLS, for the end of the
+        /// handshake.
+        case awaitingClientHello
+        /// The connection accepts HTTP/1 requests, or is forwarded as TCP.
         case open
         /// The client connection speaks HTTP/2. Requests arrive on streams, each of which has its own
         /// `ClientConnection`.
@@ -24,6 +27,7 @@ struct ClientConnection {
     /// The kind of timeout that is currently armed on a client connection.
     enum Timer {
         case none, proxyHeader, requestHead, keepAlive, lateClientIdle, write, linger, finalFlush, peerHeartbeat
+        case clientHello, tcpKeepAlive
     }
 
     /// Tracks whether the guard process holds a copy of this connection's descriptor, which keeps an idle connection
@@ -69,6 +73,8 @@ struct ClientConnection {
     var peer: SocketAddress
     let listener: ListenerID
     var isSecure = false
+    /// Whether the connection has an entry in the worker's `TCPConnectionTable`.
+    var isTCP = false
     /// The listener's HTTPS redirect port at the time the client connected, or 0 for no redirect.
     var redirectPort: UInt16 = 0
     var listenerNameHash: UInt64 = 0
@@ -148,7 +154,7 @@ struct ClientConnection {
     /// Whether the connection is neither closing nor closed.
     var isActive: Bool {
         switch state {
-        case .awaitingProxyHeader, .detectingProtocol, .open, .http2: true
+        case .awaitingProxyHeader, .awaitingClientHello, .detectingProtocol, .open, .http2: true
         case .closing, .lingering, .closed: false
         }
     }

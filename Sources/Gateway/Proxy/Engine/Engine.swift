@@ -22,6 +22,8 @@ package enum IOCompletion {
     case sendFailed(ConnectionSlot, code: Int32)
     /// The splice(2) transfer from this connection has handed all its bytes to the target socket.
     case spliced(ConnectionSlot)
+    /// `relay` has moved this many bytes from this connection to its target, without a copy.
+    case relayed(ConnectionSlot, count: Int)
     /// The peer reset the connection while no receive was pending. Data that arrived earlier can still be read.
     case reset(ConnectionSlot)
     /// The peer's FIN arrived while no receive was pending. Data that precedes it can still be read. Reported once.
@@ -114,6 +116,10 @@ package protocol Engine: ~Copyable {
     ///
     /// - Returns: False if the caller should copy the next bytes with `receive` and `send` instead.
     mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool
+    /// Like `receive`, but the engine may splice the input to `target` and report `relayed`, or a failure of either
+    /// side. A pipe is in use only from the arrival of the bytes until `target` has taken them. Nothing may be sent to
+    /// `target` before the completion.
+    mutating func relay(_ source: ConnectionSlot, to target: ConnectionSlot)
     /// The number of bytes that the splice from `source` has not moved, or 0 if there is no splice. After a failure,
     /// the value stays available until `source` is closed.
     func unsplicedBytes(_ source: ConnectionSlot) -> UInt64

@@ -29,6 +29,8 @@ struct EngineSocketState: BitwiseCopyable {
         /// The pending receive must wait for new bytes from the socket. Bytes that the worker has put back do not
         /// complete it.
         static let wantsMore = Flags(rawValue: 1 << 8)
+        /// The pending receive may splice its bytes to `relayTarget`.
+        static let relays = Flags(rawValue: 1 << 27)
         /// The connection is in the `ReadySocketQueue`, because it can make progress without a new I/O event.
         static let queued = Flags(rawValue: 1 << 9)
         /// The socket is closed, but the `closed` completion has not been reported yet.
@@ -78,6 +80,7 @@ struct EngineSocketState: BitwiseCopyable {
     var receiveLimit: UInt32
     /// The ID in `SpliceTable` of the splice(2) transfer whose source or target this socket is, or 0 for none.
     var spliceID: UInt32
+    var relayTarget: UInt32
     /// Output that the kernel has not accepted yet. It is non-empty while a send is pending.
     var outbox: PooledBuffer
     var unread: PooledBuffer
@@ -104,9 +107,11 @@ struct EngineSocketState: BitwiseCopyable {
         return detached
     }
 
-    mutating func finishConnecting(_ slot: ConnectionSlot) -> IOCompletion {
+    /// - Parameter mayHaveFailed: False if the socket became writable without an error or hang-up, so that the system
+    ///   call for its error can be saved.
+    mutating func finishConnecting(_ slot: ConnectionSlot, mayHaveFailed: Bool) -> IOCompletion {
         flags.remove(.connecting)
-        let code = Socket.pendingError(descriptor)
+        let code = mayHaveFailed ? Socket.pendingError(descriptor) : 0
         return code == 0 ? .connected(slot) : .connectFailed(slot, code: code)
     }
 
@@ -156,7 +161,7 @@ struct EngineSocketState: BitwiseCopyable {
     @inline(__always)
     mutating func wantReceive(limit: Int, _ more: Flags) {
         precondition(flags.contains(.open), "the slot is not open")
-        flags.subtract([.wantsMore, .watchesPeerClose])
+        flags.subtract([.wantsMore, .watchesPeerClose, .relays])
         flags.formUnion(more.union(.wantsReceive))
         receiveLimit = UInt32(limit)
     }

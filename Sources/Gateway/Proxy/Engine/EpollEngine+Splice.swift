@@ -1,3 +1,5 @@
+import Model
+
 extension EpollEngine {
     package mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
         flushSends(target)
@@ -10,8 +12,14 @@ extension EpollEngine {
         return true
     }
 
+    package mutating func relay(_ source: ConnectionSlot, to target: ConnectionSlot) {
+        receive(source, limit: ReceiveBufferLayout.capacity)
+        channels[Int(source.index)].flags.insert(.relays)
+        channels[Int(source.index)].relayTarget = target.index
+    }
+
     package func unsplicedBytes(_ source: ConnectionSlot) -> UInt64 {
-        splices.remaining(from: channels[Int(source.index)])
+        splices.remaining(from: source.index, channels)
     }
 
     package func isSpliceBlockedOnTarget(_ source: ConnectionSlot) -> Bool {

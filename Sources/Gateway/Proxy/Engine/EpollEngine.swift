@@ -113,6 +113,8 @@ package struct EpollEngine: ~Copyable, Engine {
             return .sendFailed(slot, code: code)
         }
         if channel.pointee.spliceID != 0, let completion = advanceSplice(Int(channel.pointee.spliceID)) {
+            // The socket may also have work for the opposite direction.
+            if channel.pointee.hasWork { enqueue(index, channel) }
             return completion
         }
         if !channel.pointee.outbox.isEmpty && channel.pointee.flags.contains(.writable) {
@@ -199,7 +201,9 @@ package struct EpollEngine: ~Copyable, Engine {
     private mutating func finishConnecting(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
         -> IOCompletion?
     {
-        channel.pointee.flags.contains(.writable) ? channel.pointee.finishConnecting(slot) : nil
+        let flags = channel.pointee.flags
+        guard flags.contains(.writable) else { return nil }
+        return channel.pointee.finishConnecting(slot, mayHaveFailed: !flags.isDisjoint(with: [.errored, .peerClosed]))
     }
 
     @inline(__always)
@@ -247,6 +251,15 @@ package struct EpollEngine: ~Copyable, Engine {
             let count = buffers.moveUnread(channel, to: data)
             return completeReceive(slot, channel, UnsafeMutableRawBufferPointer(start: data, count: count))
         }
+        if channel.pointee.flags.contains(.relays) {
+            switch splices.startRelay(from: slot.index, channels, batch: batch.number) {
+            case .copy: break
+            case .failed(let code): return failReceive(slot, channel, code: code)
+            case .started(let id, let count):
+                budget.spend(bytes: count)
+                return advanceSplice(id)
+            }
+        }
         let unreadCount = Int(channel.pointee.unread.count)
         var limit = Int(channel.pointee.receiveLimit)
         if buffers.pool.isUnderPressure { limit = min(limit, ReceiveBufferLayout.headCapacity) }
@@ -269,6 +282,12 @@ package struct EpollEngine: ~Copyable, Engine {
             if code == EAGAIN { channel.pointee.flags.remove(.readable) } else { enqueue(slot.index, channel) }
             return nil
         }
+        return failReceive(slot, channel, code: code)
+    }
+
+    private func failReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>, code: Int32)
+        -> IOCompletion
+    {
         channel.pointee.flags.subtract([.readable, .wantsReceive])
         channel.pointee.flags.insert(.errorReported)
         return .receiveFailed(slot, code: code)

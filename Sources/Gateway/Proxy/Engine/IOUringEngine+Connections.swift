@@ -139,7 +139,7 @@ extension IOUringEngine {
     }
 
     package func unsplicedBytes(_ source: ConnectionSlot) -> UInt64 {
-        splices.remaining(from: channels[Int(source.index)])
+        splices.remaining(from: source.index, channels)
     }
 
     package func isSpliceBlockedOnTarget(_ source: ConnectionSlot) -> Bool {

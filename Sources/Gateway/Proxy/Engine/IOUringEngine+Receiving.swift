@@ -17,6 +17,14 @@ extension IOUringEngine {
         wantReceive(slot, channels[Int(slot.index)].receiveMoreLimit, .wantsMore)
     }
 
+    package mutating func relay(_ source: ConnectionSlot, to target: ConnectionSlot) {
+        let channel = channels + Int(source.index)
+        if channel.pointee.flags.contains(.armed) { disarm(source.index, channel) }
+        wantReceive(source, ReceiveBufferLayout.capacity, [])
+        channel.pointee.flags.insert(.relays)
+        channel.pointee.relayTarget = target.index
+    }
+
     private mutating func wantReceive(_ slot: ConnectionSlot, _ limit: Int, _ more: EngineSocketState.Flags) {
         let channel = channels + Int(slot.index)
         channel.pointee.wantReceive(limit: limit, more)
@@ -144,6 +152,10 @@ extension IOUringEngine {
         }
         let isReceivePending = channel.pointee.flags.contains(.wantsReceive)
         switch code {
+        case 0 where channel.pointee.sendError != 0 && isReceivePending:
+            // A send has taken the socket's error, so this is no orderly EOF. Report that failure first.
+            enqueue(index, channel)
+            return nil
         case 0:
             // No receive can take the EOF now. It is not lost, because the next receive on the socket reports it again.
             guard channel.pointee.acceptsNewBytes else { return handlePeerClose(slot, channel) }
@@ -236,6 +248,18 @@ extension IOUringEngine {
     private mutating func receiveDirectly(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
         -> IOCompletion?
     {
+        if channel.pointee.flags.contains(.relays) {
+            switch splices.startRelay(from: slot.index, channels, batch: batch.number) {
+            case .copy: break
+            case .failed(let code): return handleReceiveWithoutData(code, slot.index, channel)
+            case .started(let id, let count):
+                budget.spend(bytes: count)
+                if count < SpliceTable.pipeCapacity { channel.pointee.flags.remove(.readable) }
+                if let completion = advanceSplice(id) { return completion }
+                watchForPeerClose(slot)
+                return nil
+            }
+        }
         var limit = Int(channel.pointee.receiveLimit)
         if buffers.pool.isUnderPressure { limit = min(limit, ReceiveBufferLayout.headCapacity) }
         let count = clinux_receive(channel.pointee.descriptor, buffers.data, limit)

@@ -169,6 +169,10 @@ package struct IOUringEngine: ~Copyable, Engine {
             return .sendFailed(slot, code: code)
         }
         if channel.pointee.spliceID != 0, let completion = advanceSplice(Int(channel.pointee.spliceID)) {
+            // The socket may also have work for the opposite direction.
+            if channel.pointee.flags.contains(.wantsReceive) || !channel.pointee.outbox.isEmpty {
+                enqueue(index, channel)
+            }
             return completion
         }
         startSending(index, channel)
@@ -196,7 +200,8 @@ package struct IOUringEngine: ~Copyable, Engine {
             channel.pointee.flags.remove(.pollsOutput)
             channel.pointee.flags.insert(.writable)
             if channel.pointee.flags.contains(.connecting) {
-                return channel.pointee.finishConnecting(ConnectionSlot(tag.index))
+                let mayHaveFailed = entry.result != Int32(EPOLLOUT.rawValue)
+                return channel.pointee.finishConnecting(ConnectionSlot(tag.index), mayHaveFailed: mayHaveFailed)
             }
             enqueue(tag.index, channel)
             return nil

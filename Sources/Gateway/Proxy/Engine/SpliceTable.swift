@@ -8,6 +8,8 @@ struct Splice {
     fileprivate(set) var pipe: KernelPipe
     var bytesToRead: UInt64
     var bytesInPipe = 0
+    /// For a splice that `Engine.relay` started, the number of bytes that it took from the source. Otherwise it is 0.
+    var relayedBytes = 0
 
     var remaining: UInt64 { bytesToRead + UInt64(bytesInPipe) }
 
@@ -66,6 +68,13 @@ enum SpliceProgress {
     case blocked
 }
 
+enum RelayStart {
+    case started(id: Int, count: Int)
+    /// Nothing was spliced, and the socket is to be read as usual.
+    case copy
+    case failed(code: Int32)
+}
+
 struct KernelPipe {
     let readEnd: Int32
     let writeEnd: Int32
@@ -103,9 +112,36 @@ struct SpliceTable: ~Copyable {
         return true
     }
 
-    /// The number of bytes that the splice from `source` has yet to move, or 0 if there is no splice.
-    func remaining(from source: EngineSocketState) -> UInt64 {
-        source.spliceID == 0 ? 0 : splices[Int(source.spliceID) - 1]!.remaining
+    /// Moves the input of a socket with a pending `Engine.relay` into a pipe, which `advance` then empties.
+    ///
+    /// - Parameter batch: The number of the current send batch, whose bytes a splice must not overtake.
+    mutating func startRelay(from index: UInt32, _ channels: UnsafeMutablePointer<EngineSocketState>, batch: UInt32)
+        -> RelayStart
+    {
+        let source = channels + Int(index)
+        let target = channels + Int(source.pointee.relayTarget)
+        guard source.pointee.unread.isEmpty, source.pointee.spliceID == 0, target.pointee.spliceID == 0,
+            target.pointee.outbox.isEmpty, target.pointee.batchNumber != batch, target.pointee.sendError == 0,
+            start(from: index, to: source.pointee.relayTarget, count: 0, channels)
+        else { return .copy }
+        let id = Int(source.pointee.spliceID)
+        let count = clinux_splice(source.pointee.descriptor, self[id].pipe.writeEnd, self[id].pipe.capacity)
+        guard count > 0 else {
+            let code = count == 0 ? EAGAIN : errno
+            end(id, channels)
+            // splice(2) stops at urgent data as if nothing followed, so only recv(2) can tell that there is no input.
+            return code == EAGAIN || code == EINTR || code == EINVAL ? .copy : .failed(code: code)
+        }
+        self[id].bytesInPipe = count
+        self[id].relayedBytes = count
+        source.pointee.flags.remove(.wantsReceive)
+        return .started(id: id, count: count)
+    }
+
+    /// The number of bytes that the splice from the socket has yet to move, or 0 if it is not the source of one.
+    func remaining(from index: UInt32, _ channels: UnsafeMutablePointer<EngineSocketState>) -> UInt64 {
+        let id = Int(channels[Int(index)].spliceID)
+        return id != 0 && self[id].source == index ? self[id].remaining : 0
     }
 
     func isBlockedOnTarget(_ source: EngineSocketState) -> Bool {
@@ -131,7 +167,11 @@ struct SpliceTable: ~Copyable {
         case nil: return madeProgress ? .yielded : .blocked
         case .spliced(let source):
             end(id, channels)
-            return .ended(.spliced(source))
+            return .ended(splice.relayedBytes > 0 ? .relayed(source, count: splice.relayedBytes) : .spliced(source))
+        // The target of a failed relay must stay readable, and a splice would report its failure before any input.
+        case .some(let failure) where splice.relayedBytes > 0:
+            end(id, channels)
+            return .ended(failure)
         // A failed splice stays in the `SpliceTable` until its source socket is closed, so that the worker can query
         // how many bytes it moved.
         case .some(let failure): return .ended(failure)

@@ -117,6 +117,7 @@ extension HTTP2Layer where Base: ~Copyable {
     mutating func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws(SystemError) {
         try base.adopt(descriptor, as: slot)
     }
+    mutating func relay(_ source: ConnectionSlot, to target: ConnectionSlot) { base.relay(source, to: target) }
     mutating func detach(_ slot: ConnectionSlot) { base.detach(slot) }
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { base.takeDetached(slot) }
     mutating func markShared(_ slot: ConnectionSlot) { base.markShared(slot) }

@@ -118,7 +118,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
         case .connected(let slot):
             guard let connection = findConnection(slot) else { return completion }
             return sendPreface(connection)
-        case .accepted, .acceptFailed, .acceptFinished, .connectFailed, .peerClosed, .reuseFailed, .spliced,
+        case .accepted, .acceptFailed, .acceptFinished, .connectFailed, .peerClosed, .reuseFailed, .spliced, .relayed,
             .detached, .woken, .streamOpened, .http2Finished:
             return completion
         }

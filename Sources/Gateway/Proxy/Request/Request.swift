@@ -136,6 +136,9 @@ struct Request {
         if case .mirror = subrequest?.pointee.purpose { true } else { false }
     }
 
+    @inline(__always)
+    var isTCP: Bool { exchange.isTCP }
+
     /// Whether this is a subrequest that fetches a response from a node's cache, which is the only kind that has no
     /// upstream.
     @inline(__always)
@@ -179,7 +182,7 @@ struct Request {
     var attemptOwner: AttemptRequestInfo {
         AttemptRequestInfo(
             slot: slot, clientAddress: clientAddress, startedAt: max(startedAt, body.bufferedAt),
-            isReplayable: replayBuffer.base != nil,
+            isReplayable: replayBuffer.base != nil || isTCP,
             isRetried: exchange.isRetried, mayQueue: !isMirror)
     }
 }

@@ -24,6 +24,7 @@ package struct CrossReloadStateRegistry: ~Copyable {
     private(set) var targets = RouteUpstreamIndexMap()
     private var limits: [String: Entry<RateLimitStats>] = [:]
     private var issuers: [String: Entry<JWTIssuer>] = [:]
+    private var tcpListeners: [String: TCPListenerState] = [:]
     private var freeIDs: [UInt32] = []
     private var nextID: UInt32 = 0
     private let roundRobinOffset: Int
@@ -69,6 +70,15 @@ package struct CrossReloadStateRegistry: ~Copyable {
         routes = compiled
         return compiled
     }
+
+    mutating func registerTCPListener(_ name: String) -> TCPListenerState {
+        let state = tcpListeners[name] ?? TCPListenerState(name: name, workers: workers)
+        tcpListeners[name] = state
+        return state
+    }
+
+    /// Returns the statistics of a listener that forwards TCP, or did so earlier.
+    package func stats(tcpListener name: String) -> TCPListenerStats? { tcpListeners[name]?.stats }
 
     mutating func registerRateLimit(_ name: String, generation: UInt64) -> RateLimitStats {
         let stats = limits[name]?.runtime ?? RateLimitStats()

@@ -51,6 +51,11 @@ struct RouteUpstreamIndexMap {
             forwardAuth: forwardAuth.map { index(of: Target(upstream: $0)) } ?? -1)
     }
 
+    func index(ofUpstream name: String) -> Int32 {
+        guard let index = indices[Target(upstream: name)] else { preconditionFailure("the upstream is unknown") }
+        return index
+    }
+
     private mutating func index(of target: Target) -> Int32 {
         if let index = indices[target] { return index }
         let index = freeIndices.popLast() ?? Int32(targets.count)

@@ -27,6 +27,7 @@ package final class RoutingTable: @unchecked Sendable {
     /// pools by this.
     package let runtimeIDBound: Int
     let router: Router
+    let tcpListeners: UnsafeBufferPointer<CompiledTCPListener>
     /// Keeps the backends' counters and health state alive, because each `CompiledBackend` points to them without a
     /// reference count.
     private let runtimes: [BackendCountersOwner]
@@ -109,6 +110,7 @@ package final class RoutingTable: @unchecked Sendable {
             bound = max(bound, Int(id) + 1)
             return (runtime.counters, id)
         }
+        tcpListeners = CompiledTCPListener.compile(configuration.listeners, &registry, in: arena)
         tlsClients += cachePeers.members.map(\.tlsClient)
         registry.sweep(oldestAdopted: oldestAdopted)
         self.generation = generation

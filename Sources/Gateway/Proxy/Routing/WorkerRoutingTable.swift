@@ -7,6 +7,7 @@ struct WorkerRoutingTable {
     let targets: UnsafeBufferPointer<CompiledUpstream>
     let plans: UnsafeBufferPointer<RoutePlan>
     let unmatchedPlan: UnsafePointer<RoutePlan>?
+    let tcpListeners: UnsafeBufferPointer<CompiledTCPListener>
     let clients: CompiledClientPolicy
     let consumers: APIConsumerLookupTables
     let tracing: CompiledTracingPolicy
@@ -19,6 +20,7 @@ struct WorkerRoutingTable {
     init(_ table: RoutingTable, servesPeers: Bool) {
         self.table = .passRetained(table)
         targets = table.targets
+        tcpListeners = table.tcpListeners
         plans = servesPeers ? table.routes.peerPlans : table.routes.plans
         unmatchedPlan = servesPeers ? nil : table.unmatchedPlan
         clients = servesPeers ? table.clients.forPeers : table.clients
@@ -71,6 +73,8 @@ struct WorkerRoutingTables: ~Copyable {
         releaseUnused()
         return true
     }
+
+    var oldCount: Int { old.count }
 
     var oldestGeneration: UInt64 { (old.first ?? current).pointee.generation }
 

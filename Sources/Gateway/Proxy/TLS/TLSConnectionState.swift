@@ -42,6 +42,9 @@ struct TLSConnectionState {
     var wantsMore = false
     /// True while the connection is in the list of TLS connections that can make progress without an I/O event.
     var isQueued = false
+    /// True if the first receive is to complete with the handshake, even without data, because the server may have to
+    /// speak first.
+    var reportsHandshake = false
     /// True if the connection ended without a close_notify from the peer.
     var wasTruncated = false
     /// The total number of bytes handed to the I/O engine for this TLS connection, including the handshake and any
@@ -52,6 +55,7 @@ struct TLSConnectionState {
 
     init(asServer server: TLSServerContext, peer: SocketAddress) {
         role = .server(.passRetained(server))
+        reportsHandshake = !server.servesHTTP
         self.peer = peer
     }
 

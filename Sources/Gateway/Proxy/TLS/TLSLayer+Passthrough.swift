@@ -1,3 +1,4 @@
+import Model
 import Posix
 import VirtualIP
 
@@ -25,6 +26,13 @@ extension TLSLayer where Base: ~Copyable {
     mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
         guard findChannel(source) == nil, findChannel(target) == nil else { return false }
         return base.splice(source, to: target, count: count)
+    }
+
+    mutating func relay(_ source: ConnectionSlot, to target: ConnectionSlot) {
+        guard findChannel(source) == nil, findChannel(target) == nil else {
+            return receive(source, limit: ReceiveBufferLayout.capacity)
+        }
+        base.relay(source, to: target)
     }
 
     @inline(__always)

@@ -180,7 +180,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
             if let channel = channels[Int(slot.index)] { remove(slot, channel) }
             return completion
         case .accepted, .acceptFailed, .acceptFinished, .connectFailed, .peerClosed, .reuseFailed, .sent, .sendFailed,
-            .spliced, .detached, .streamOpened, .http2Finished, .woken:
+            .spliced, .relayed, .detached, .streamOpened, .http2Finished, .woken:
             return completion
         }
     }
@@ -281,7 +281,8 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         // Decrypting input can make OpenSSL produce output that must be sent, such as alerts or a response to a
         // KeyUpdate.
         if !wire.output.isEmpty, !sendControlRecords(slot, channel) { channel.pointee.state = .failed }
-        if total > 0 {
+        if total > 0 || channel.pointee.reportsHandshake {
+            channel.pointee.reportsHandshake = false
             channel.pointee.wantsReceive = false
             let buffered = Int(channel.pointee.unread.count)
             let start = plaintextBuffer + ReceiveBufferLayout.headroom - buffered

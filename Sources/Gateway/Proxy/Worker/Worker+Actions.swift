@@ -15,6 +15,7 @@ extension Worker where E: ~Copyable {
     /// caller that holds their bytes.
     mutating func perform(_ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>) {
         if actions.isEmpty { return }
+        if request.pointee.isTCP { return performForTCP(actions, request) }
         if actions.contains(.poolBackend) { poolBackendConnection(of: request) }
         if actions.contains(.discardBackend) {
             if !actions.contains(.retry) { endHedging(request) }

@@ -39,6 +39,7 @@ extension Worker where E: ~Copyable {
         http2Pool.grow(to: table.runtimeIDBound)
         while let slot = idlePool.takeObsolete(from: backendConnections) { closeBackendConnection(slot) }
         drainObsoleteHTTP2Connections()
+        releaseOldTablesOfTCPConnections()
     }
 
     func publishOldestGeneration() {

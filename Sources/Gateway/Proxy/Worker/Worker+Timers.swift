@@ -39,6 +39,8 @@ extension Worker where E: ~Copyable {
         switch timer {
         case .none: break
         case .proxyHeader: rejectProxyHeader(.timeout, slot)
+        case .clientHello: refuseTCPConnection(slot, .handshakeTimeout)
+        case .tcpKeepAlive: enableTCPKeepAlive(client)
         case .requestHead: handleEvent(.timeout(.request), allocateRequest(.forUnparsedHead, on: slot, client))
         case .keepAlive: closeClientGracefully(slot, client)
         case .lateClientIdle: closeAfterResponse(slot, client)

@@ -51,6 +51,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     let admission: ClientConnectionLimiter
     var clients: Slab<ClientConnection, ConnectionSlot>
     var openClientStreams = 0
+    var tcpConnections: TCPConnectionTable
     var proxyHeaderLogThrottle = LogThrottle()
     var migration = WorkerConnectionMigrationState()
     /// The scan that passes the descriptors of idle connections to the guard process, so that they survive if this
@@ -123,6 +124,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
 
         self.admission = admission
         clients = Slab(firstIndex: 0, capacity: clientSlots)
+        tcpConnections = TCPConnectionTable(capacity: clientSlots)
         storeSchedule = StoreScanSchedule(firstScanAt: options.descriptorStore == nil ? .distantFuture : now)
         if let store = options.descriptorStore {
             storeScanner = DescriptorStoreScanner(store, worker: handle.index, of: options.workers)
@@ -203,6 +205,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             if storeScanner != nil { storeIdleConnections() }
             if publishingScanner != nil { shareConnections() }
         }
+        resetTCPConnections()
         engine.stop()
     }
 
@@ -250,6 +253,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         case .sendFailed(let slot, _):
             if clients.contains(slot) { handleClientLost(slot) } else { handleBackendSendFailed(slot) }
         case .spliced(let slot): handleSpliceCompleted(slot)
+        case .relayed(let slot, let count): handleRelayed(slot, count)
         case .connected(let slot): handleBackendConnected(slot)
         case .connectFailed(let slot, let code): handleBackendConnectFailed(slot, code)
         case .closed(let slot):

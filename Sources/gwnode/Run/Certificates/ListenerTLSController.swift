@@ -90,6 +90,7 @@ final class ListenerTLSController {
         for listener in listeners {
             guard var settings = listener.tls?.settings else { continue }
             settings.supportsHTTP2 = listener.supportsHTTP2
+            settings.servesHTTP = listener.forwarding == nil
             tlsStates[listener.name] = ListenerTLSState(
                 listener.name, settings, certificates: usable,
                 stored: (listener.tls?.storedCertificates ?? []).compactMap { reference in
@@ -124,13 +125,12 @@ final class ListenerTLSController {
         guard let tls = listener.tls else {
             return ListenerSettings(
                 name: listener.name, proxyProtocolSources: listener.proxyProtocolSources,
-                acceptsHTTP2: listener.supportsHTTP2)
+                acceptsHTTP2: listener.supportsHTTP2, forwardsTCP: listener.forwarding != nil)
         }
         guard let server = tlsStates[listener.name]?.server else { return nil }
         return ListenerSettings(
             name: listener.name, tlsServer: server, addedFields: tls.strictTransport?.headerLine ?? "",
-            proxyProtocolSources: listener.proxyProtocolSources
-        )
+            proxyProtocolSources: listener.proxyProtocolSources, forwardsTCP: listener.forwarding != nil)
     }
 
     // MARK: Problem reporting

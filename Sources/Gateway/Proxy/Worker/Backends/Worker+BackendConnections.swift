@@ -16,6 +16,11 @@ extension Worker where E: ~Copyable {
         case .serving:
             if let failure = engine.streamFailure(slot) { return handleStreamFailure(failure, connection) }
             let request = requests[connection.pointee.request]
+            if request.pointee.isTCP {
+                // After a send has taken the socket's error, a receive sees only an EOF.
+                let isReset = isReset || connection.pointee.isSendBroken
+                return isReset ? abortTunnel(request, .backendReset) : passEOF(from: slot, request)
+            }
             // Treat a TLS connection that ends without close_notify as reset. Otherwise an attacker who can cut the
             // connection could pass off a truncated body as complete.
             let isReset = isReset || (connection.pointee.body.isUntilClose && engine.wasTruncated(slot))
@@ -71,8 +76,7 @@ extension Worker where E: ~Copyable {
         guard connection.pointee.state == .serving else { return }
         let request = requests[connection.pointee.request]
         if request.pointee.exchange.isTunnel {
-            engine.receive(request.pointee.client, limit: ReceiveBufferLayout.capacity)
-            return
+            return receiveForTunnel(from: request.pointee.client, request, isBulk: true)
         }
         updateResponseTimer(slot, connection, request)
         if let buffer = request.pointee.body.buffer { return sendBufferedBody(request, buffer) }
@@ -84,7 +88,7 @@ extension Worker where E: ~Copyable {
     mutating func handleBackendSendFailed(_ slot: ConnectionSlot) {
         let connection = backendConnections[slot]
         connection.pointee.isSendBroken = true
-        if connection.pointee.state == .http2 { handleHTTP2BackendClosed(slot) }
+        handleBackendReset(slot)
     }
 
     mutating func poolBackendConnection(of request: UnsafeMutablePointer<Request>) {
@@ -120,7 +124,7 @@ extension Worker where E: ~Copyable {
         idlePool.saveTLSSession(session, for: connection)
     }
 
-    mutating func closeBackendConnection(_ slot: ConnectionSlot) {
+    mutating func closeBackendConnection(_ slot: ConnectionSlot, _ mode: CloseMode = .graceful) {
         let connection = backendConnections[slot]
         saveTLSSession(slot, connection)
         connection.pointee.state = .closed
@@ -130,7 +134,7 @@ extension Worker where E: ~Copyable {
             http2Pool.removeQueuedStream(slot, in: backendConnections)
             return freeBackendSlot(slot)
         }
-        engine.close(slot, .graceful)
+        engine.close(slot, mode)
     }
 
     mutating func freeBackendSlot(_ slot: ConnectionSlot) {

@@ -13,9 +13,9 @@ extension Worker where E: ~Copyable {
     func usesHTTP2(_ backend: CompiledBackend, for request: UnsafeMutablePointer<Request>) -> Bool {
         switch backend.version {
         case .http1: false
-        case .http2: true
+        case .http2: !request.pointee.isTCP
         case .auto:
-            backend.tlsClient != nil && !request.pointee.exchange.request.wantsUpgrade
+            backend.tlsClient != nil && !request.pointee.isTCP && !request.pointee.exchange.request.wantsUpgrade
                 && http2Pool.offersHTTP2(backend.runtimeID, forGRPC: request.pointee.isGRPC, at: now)
         }
     }
@@ -199,11 +199,9 @@ extension Worker where E: ~Copyable {
     /// Makes the kernel end a connection whose peer no longer acknowledges keepalive probes. Unlike a PING, that tells
     /// a lost connection from a busy backend, and no server limits it.
     private func detectDeadPeer(on descriptor: Int32, _ settings: BackendHTTP2Settings) {
-        let tcp = Int32(IPPROTO_TCP)
-        try? Socket.set(descriptor, tcp, TCP_KEEPCNT, 3)
-        try? Socket.set(descriptor, tcp, TCP_KEEPIDLE, Int32(settings.pingInterval.seconds.rounded(.up)))
-        try? Socket.set(descriptor, tcp, TCP_KEEPINTVL, Int32((settings.pingTimeout.seconds / 3).rounded(.up)))
-        try? Socket.set(descriptor, SOL_SOCKET, SO_KEEPALIVE, 1)
+        Socket.enableKeepAlive(
+            descriptor, idleSeconds: Int32(settings.pingInterval.seconds.rounded(.up)),
+            intervalSeconds: Int32((settings.pingTimeout.seconds / 3).rounded(.up)), probes: 3)
     }
 
     /// Returns whether the kernel is retransmitting, and if so limits that to `timeout`, unless it is zero. A
@@ -284,7 +282,12 @@ extension Worker where E: ~Copyable {
     /// Handles a TCP reset from a backend. Only HTTP/2 needs this, because on HTTP/1.1 the pending receive reports the
     /// reset.
     mutating func handleBackendReset(_ slot: ConnectionSlot) {
-        if backendConnections[slot].pointee.state == .http2 { handleHTTP2BackendClosed(slot) }
+        let connection = backendConnections[slot]
+        if connection.pointee.state == .http2 { return handleHTTP2BackendClosed(slot) }
+        // A tunnel whose backend has half-closed is no longer read, so no receive would report the error.
+        if connection.pointee.state == .serving, requests[connection.pointee.request].pointee.exchange.backendEnded {
+            abortTunnel(requests[connection.pointee.request], .backendReset)
+        }
     }
 
     /// Handles an HTTP/2 connection that the backend closed or on which a send failed. The engine reports the loss of

@@ -16,14 +16,14 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func awaitFirstRequest(_ slot: ConnectionSlot) {
+        let settings = listeners.settings(clients[slot].pointee.listener)
+        if settings.forwardsTCP { return startTCPConnection(slot) }
         // A client that sends nothing or does not finish its TLS handshake is closed silently, like an idle connection.
         // Trusted proxies get more time, because they open connections in advance.
         let isProxy = tables.current.pointee.clients.trustedField(of: clients[slot].pointee.peer.ip) != nil
         let (head, keepAlive) = (clientTimeouts.requestHead, clientTimeouts.keepAlive)
         setTimer(.keepAlive, slot, isProxy ? max(head, keepAlive) : head)
-        if listeners.settings(clients[slot].pointee.listener).acceptsHTTP2 {
-            clients[slot].pointee.state = .detectingProtocol
-        }
+        if settings.acceptsHTTP2 { clients[slot].pointee.state = .detectingProtocol }
         if migration.isDeparting { limitWaitIfMoving(slot, clients[slot]) }
         engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }

@@ -104,9 +104,9 @@ extension Worker where E: ~Copyable {
         client.pointee.session.clientEnded = true
         switch client.pointee.state {
         case .awaitingProxyHeader: handleEOFBeforeProxyHeader(slot)
-        case .detectingProtocol, .open, .http2:
+        case .awaitingClientHello, .detectingProtocol, .open, .http2:
             if let request = request(on: client) {
-                handleEvent(.clientEOF, request)
+                if request.pointee.isTCP { passEOF(from: slot, request) } else { handleEvent(.clientEOF, request) }
             } else {
                 closeClientGracefully(slot, client)
             }
@@ -119,7 +119,7 @@ extension Worker where E: ~Copyable {
         let client = clients[slot]
         switch client.pointee.state {
         case .awaitingProxyHeader: handleEOFBeforeProxyHeader(slot)
-        case .detectingProtocol, .open, .http2:
+        case .awaitingClientHello, .detectingProtocol, .open, .http2:
             if let request = request(on: client) {
                 handleEvent(.clientLost, request)
             } else {
@@ -134,7 +134,7 @@ extension Worker where E: ~Copyable {
     /// still reading, and most such clients are gone, so the request is aborted unless half-close is allowed.
     mutating func handleClientHalfClose(_ slot: ConnectionSlot) {
         let client = clients[slot]
-        guard let request = request(on: client), !request.pointee.exchange.isTunnel,
+        guard let request = request(on: client), !request.pointee.exchange.isTunnel, !request.pointee.isTCP,
             !tables.current.pointee.clients.mayHalfClose
         else { return }
         handleEvent(.clientLost, request)
@@ -154,6 +154,7 @@ extension Worker where E: ~Copyable {
         if clients[slot].pointee.longHead.base != nil { buffers.release(&clients[slot].pointee.longHead) }
         notifyDepartureOfResponse(clients[slot])
         if clients[slot].pointee.isStream { return freeClientStream(slot, clients[slot]) }
+        if clients[slot].pointee.isTCP { recordEndOfTCPConnection(slot, .handshakeFailed) }
         releaseConnectionLimits(clients[slot])
         clients.remove(slot)
         counters.pointee.clientConnections.change(by: -1)

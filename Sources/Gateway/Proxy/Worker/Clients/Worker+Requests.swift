@@ -19,6 +19,7 @@ extension Worker where E: ~Copyable {
         client.pointee.receivedBytes += UInt64(bytes.count)
         switch client.pointee.state {
         case .awaitingProxyHeader: readProxyHeader(slot, client, bytes)
+        case .awaitingClientHello: readClientHello(slot, bytes)
         case .detectingProtocol: detectProtocol(slot, client, bytes)
         case .open where client.pointee.longHead.base != nil: collectLongHead(slot, client, bytes)
         case .open: readRequestHead(slot, client, bytes)

@@ -275,7 +275,7 @@ extension Worker where E: ~Copyable {
             if after.contains(.nextRequest) { return awaitNextRequest(slot, client) }
             if after.contains(.resumeResponse), let request = request(on: client) { resumeResponse(request) }
         case .closing: closeClientGracefully(slot, client)
-        case .awaitingProxyHeader, .detectingProtocol, .http2, .lingering, .closed: break
+        case .awaitingProxyHeader, .awaitingClientHello, .detectingProtocol, .http2, .lingering, .closed: break
         }
     }
 
@@ -291,7 +291,7 @@ extension Worker where E: ~Copyable {
         guard slot != .none else { return }
         let connection = backendConnections[slot]
         if request.pointee.exchange.isTunnel {
-            continueTunnel(slot, request)
+            continueTunnel(slot, request, isBulk: true)
         } else if connection.pointee.awaitsHead {
             updateResponseTimer(slot, connection, request)
             if !request.pointee.body.isRead { continueRequestBody(request) }

@@ -2,7 +2,8 @@ import HTTP
 import Model
 import Posix
 
-/// Tunnels, which relay bytes in both directions after a protocol upgrade (RFC 9110 section 7.8).
+/// Tunnels, which relay bytes in both directions after a protocol upgrade (RFC 9110 section 7.8), or for a listener
+/// that forwards TCP.
 extension Worker where E: ~Copyable {
     @inline(never)
     func namesWebSocket(_ head: ResponseHead, _ source: UnsafeRawBufferPointer) -> Bool {
@@ -25,9 +26,7 @@ extension Worker where E: ~Copyable {
         request.pointee.logEntry?.pointee.isComplete = true
         // If the backend switched protocols before reading the whole request, relay its output, but do not read from
         // the client until the request has been sent.
-        if engine.unsentBytes(backendSlot) == 0 {
-            engine.receive(request.pointee.client, limit: ReceiveBufferLayout.capacity)
-        }
+        if engine.unsentBytes(backendSlot) == 0 { receiveForTunnel(from: request.pointee.client, request) }
         let client = clients[request.pointee.client]
         client.pointee.webSocketFrames?.scan(bytes)
         notifyDepartureOfResponse(client)
@@ -52,17 +51,41 @@ extension Worker where E: ~Copyable {
         _ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) {
         request.pointee.logEntry?.pointee.bodyBytes += UInt64(bytes.count)
+        if request.pointee.isTCP { tcpConnections[request.pointee.client].pointee.counters.countSent(bytes.count) }
         switch send(bytes, to: request) {
-        case .done: continueTunnel(backendSlot, request)
+        case .done: continueTunnel(backendSlot, request, isBulk: bytes.count >= Self.bulkBytes)
+        // Any protocol may pause its reader, so only the idle timeout applies, and no minimum rate.
+        case .pending where request.pointee.isTCP:
+            clients[request.pointee.client].pointee.afterSend.insert(.resumeResponse)
+            setTimer(.tunnel, request, clientTimeouts.tunnel)
         case .pending: pauseResponse(request, backendConnections[backendSlot])
         case .failed: handleEvent(.clientLost, request)
         }
     }
 
-    mutating func continueTunnel(_ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) {
+    mutating func continueTunnel(
+        _ backendSlot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, isBulk: Bool = false
+    ) {
         if clients[request.pointee.client].pointee.isTunnelEnding, endTunnelBetweenFrames(request) { return }
         setTimer(.tunnel, request, clientTimeouts.tunnel)
-        engine.receive(backendSlot, limit: ReceiveBufferLayout.capacity)
+        receiveForTunnel(from: backendSlot, request, isBulk: isBulk)
+    }
+
+    /// Continues one direction of a tunnel, whose target has taken all earlier bytes.
+    ///
+    /// - Parameter isBulk: Whether much data is likely to follow.
+    @inline(__always)
+    mutating func receiveForTunnel(
+        from slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, isBulk: Bool = false
+    ) {
+        guard request.pointee.isTCP else { return engine.receive(slot, limit: ReceiveBufferLayout.capacity) }
+        receiveForTCP(from: slot, request, isBulk: isBulk)
+    }
+
+    /// Ends a tunnel, or the attempts to open one, and resets the client's connection. That to a TCP backend is reset
+    /// too.
+    mutating func abortTunnel(_ request: UnsafeMutablePointer<Request>, _ reason: TunnelEndReason) {
+        perform(request.pointee.exchange.abortTunnel(reason), request)
     }
 
     /// Ends a tunnel whose virtual address is moving. A WebSocket client gets the rest of the current frame, and then a
@@ -86,10 +109,10 @@ extension Worker where E: ~Copyable {
 
     mutating func tunnelToBackend(_ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer) {
         let backendSlot = request.pointee.backendConnection
+        if request.pointee.isTCP { tcpConnections[request.pointee.client].pointee.counters.countReceived(bytes.count) }
+        if request.pointee.timer == .tunnel { setTimer(.tunnel, request, clientTimeouts.tunnel) }
         switch engine.send(backendSlot, bytes) {
-        case .done:
-            if request.pointee.timer == .tunnel { setTimer(.tunnel, request, clientTimeouts.tunnel) }
-            engine.receive(request.pointee.client, limit: ReceiveBufferLayout.capacity)
+        case .done: receiveForTunnel(from: request.pointee.client, request, isBulk: bytes.count >= Self.bulkBytes)
         case .pending: break
         case .failed: handleEvent(.backendLost(.possiblyReceived), request)
         }

@@ -1,0 +1,78 @@
+/// The reason why a connection to a listener with `forwardTo` ended.
+public enum TunnelEndReason: Int, CaseIterable, Sendable {
+    /// Both sides closed the connection.
+    case closed
+    case clientReset, backendReset, idleTimeout
+    /// The backend was marked down, disabled or replaced.
+    case backendDown
+    case addressMoved, shutdown
+    case noBackend, connectFailed, queueFull, queueTimeout
+    case addressRefused, unknownServerName, invalidClientHello
+    /// The TLS handshake failed, or the client left before it had sent a ClientHello.
+    case handshakeFailed
+    case handshakeTimeout
+
+    /// The name in the access log and in metrics.
+    public var name: StaticString {
+        switch self {
+        case .closed: "closed"
+        case .clientReset: "client-reset"
+        case .backendReset: "backend-reset"
+        case .idleTimeout: "idle-timeout"
+        case .backendDown: "backend-down"
+        case .addressMoved: "address-moved"
+        case .shutdown: "shutdown"
+        case .noBackend: "no-backend"
+        case .connectFailed: "connect-failed"
+        case .queueFull: "queue-full"
+        case .queueTimeout: "queue-timeout"
+        case .addressRefused: "address-refused"
+        case .unknownServerName: "unknown-server-name"
+        case .invalidClientHello: "invalid-client-hello"
+        case .handshakeFailed: "handshake-failed"
+        case .handshakeTimeout: "handshake-timeout"
+        }
+    }
+
+    /// The HTTP status with the same meaning, which log analyzers expect on every line.
+    public var status: UInt16 {
+        switch self {
+        case .closed, .clientReset, .backendReset, .idleTimeout, .backendDown, .addressMoved, .shutdown: 200
+        case .invalidClientHello, .handshakeFailed: 400
+        case .addressRefused: 403
+        case .unknownServerName: 404
+        case .handshakeTimeout: 408
+        case .connectFailed: 502
+        case .noBackend, .queueFull, .queueTimeout: 503
+        }
+    }
+}
+
+extension Exchange {
+    /// An exchange for a TCP connection, which becomes a tunnel as soon as a backend accepts it.
+    public static var forTCP: Exchange {
+        var exchange = Exchange(RequestTraits())
+        exchange.isTCP = true
+        return exchange
+    }
+
+    /// Ends a tunnel, or the attempts to open one, and resets both connections.
+    public mutating func abortTunnel(_ reason: TunnelEndReason) -> ExchangeActions {
+        tunnelEnd = reason
+        phase = .finished
+        return [.discardBackend, .abandon]
+    }
+
+    /// The reason why a finished exchange for a TCP connection ended.
+    public var tunnelEndReason: TunnelEndReason {
+        if let tunnelEnd { return tunnelEnd }
+        return switch failure {
+        case .noBackend: .noBackend
+        case .queueFull: .queueFull
+        case .queueTimeout: .queueTimeout
+        case .addressMoved: .addressMoved
+        case .clientGone: .clientReset
+        default: .connectFailed
+        }
+    }
+}

@@ -1,0 +1,45 @@
+import Posix
+
+/// What a worker knows about a connection to a listener with `forwardTo`, besides its `ClientConnection` and, once it
+/// has an upstream, its `Request`.
+struct TCPConnection {
+    let listener: Unmanaged<TCPListenerState>
+    let counters: TCPListenerCounters
+    let startedAt: Instant
+    /// The server name of a ClientHello that was passed through. It is kept only for the access log.
+    var serverName = UnsafeRawBufferPointer(start: nil, count: 0)
+    /// Whether an EOF from that side is waiting until the other side's socket has taken all earlier bytes.
+    var isClientEOFDeferred = false
+    var isBackendEOFDeferred = false
+}
+
+/// The TCP connections of a worker, by client slot.
+struct TCPConnectionTable: ~Copyable {
+    private let connections: UnsafeMutablePointer<TCPConnection>
+    private(set) var count = 0
+
+    /// Memory is only touched for the slots that hold a TCP connection.
+    init(capacity: Int) { connections = .allocate(capacity: capacity) }
+
+    deinit { connections.deallocate() }
+
+    @inline(__always)
+    subscript(slot: ConnectionSlot) -> UnsafeMutablePointer<TCPConnection> { connections + Int(slot.index) }
+
+    mutating func insert(_ connection: TCPConnection, at slot: ConnectionSlot) {
+        self[slot].initialize(to: connection)
+        count += 1
+    }
+
+    func keepServerName(_ name: UnsafeRawBufferPointer, of slot: ConnectionSlot) {
+        if name.isEmpty { return }
+        let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: name.count, alignment: 1)
+        copy.copyMemory(from: name)
+        self[slot].pointee.serverName = UnsafeRawBufferPointer(copy)
+    }
+
+    mutating func remove(_ slot: ConnectionSlot) {
+        self[slot].pointee.serverName.baseAddress?.deallocate()
+        count -= 1
+    }
+}

@@ -1,0 +1,185 @@
+import HTTP
+import Model
+import Posix
+
+/// The start and end of connections to listeners with `forwardTo`. Each has a `Request` without a message, which makes
+/// ordinary attempts at the backends of its upstream and then becomes a tunnel.
+extension Worker where E: ~Copyable {
+    /// Starts to forward an admitted connection, whose PROXY header has been read.
+    mutating func startTCPConnection(_ slot: ConnectionSlot) {
+        guard let listener = tcpListener(of: slot) else { return closeClient(slot, .reset) }
+        registerTCPConnection(slot, on: listener)
+        let client = clients[slot]
+        guard listener.access.allows(client.pointee.peer.ip) else { return refuseTCPConnection(slot, .addressRefused) }
+        // Nothing is read ahead without need, because in some protocols the server speaks first.
+        if !client.pointee.isSecure, case .target(let target) = listener.destination {
+            return connectToBackend(allocateTCPRequest(on: slot, target: target))
+        }
+        client.pointee.state = .awaitingClientHello
+        setTimer(.clientHello, slot, clientTimeouts.requestHead)
+        if migration.isDeparting { limitWaitIfMoving(slot, client) }
+        engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
+    }
+
+    /// Returns the current settings of a connection's listener, or nil if that no longer forwards TCP.
+    func tcpListener(of slot: ConnectionSlot) -> CompiledTCPListener? {
+        let nameHash = clients[slot].pointee.listenerNameHash
+        return tables.current.pointee.tcpListeners.first { $0.nameHash == nameHash }
+    }
+
+    mutating func registerTCPConnection(_ slot: ConnectionSlot, on listener: CompiledTCPListener) {
+        let counters = listener.state.takeUnretainedValue().counters(of: index)
+        counters.countAccepted()
+        tcpConnections.insert(TCPConnection(listener: listener.state, counters: counters, startedAt: now), at: slot)
+        clients[slot].pointee.isTCP = true
+    }
+
+    /// Handles the first bytes of a connection that is passed through. If TLS ends here, they are the plaintext that
+    /// came with the end of the handshake, and may be empty.
+    mutating func readClientHello(_ slot: ConnectionSlot, _ received: UnsafeMutableRawBufferPointer) {
+        let bytes = UnsafeRawBufferPointer(received)
+        guard let listener = tcpListener(of: slot) else { return refuseTCPConnection(slot, .noBackend) }
+        let target: Int32?
+        switch listener.destination {
+        case .target(let only): target = only
+        case .byServerName(let names):
+            switch ClientHelloParser.parse(bytes, name: scratch.head) {
+            case .incomplete where bytes.count < ReceiveBufferLayout.unreadCapacity:
+                engine.unread(slot, bytes)
+                return engine.receiveMore(slot)
+            case .notTLS where names.fallback != nil: target = names.fallback
+            case .incomplete, .malformed, .notTLS: return refuseTCPConnection(slot, .invalidClientHello)
+            case .complete(let count):
+                let name = UnsafeRawBufferPointer(rebasing: scratch.head[..<count])
+                if accessLog.isEnabled { tcpConnections.keepServerName(name, of: slot) }
+                target = names.value(for: name)
+            }
+        }
+        guard let target else { return refuseTCPConnection(slot, .unknownServerName) }
+        engine.unread(slot, bytes)
+        clients[slot].pointee.state = .open
+        connectToBackend(allocateTCPRequest(on: slot, target: target))
+    }
+
+    /// - Parameter target: The index of the upstream in the targets of the current routing table.
+    mutating func allocateTCPRequest(on slot: ConnectionSlot, target: Int32) -> UnsafeMutablePointer<Request> {
+        let request = allocateRequest(.forTCP, on: slot, clients[slot])
+        clients[slot].pointee.lastRequestAt = now
+        tables.current.pointee.activeRequests += 1
+        request.pointee.startedAt = now
+        request.pointee.attempts.table = tables.current
+        request.pointee.attempts.upstreamIndex = target
+        request.pointee.attempts.needsFreshConnection = true
+        return request
+    }
+
+    @inline(never)
+    mutating func performForTCP(_ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>) {
+        if !actions.isDisjoint(with: .terminalActions) { return finishTCPRequest(request) }
+        if actions.contains(.discardBackend) { discardBackendConnection(of: request) }
+        if actions.contains(.retry) { return retry(request) }
+        if actions.contains(.halfCloseBackend) { engine.finishSending(request.pointee.backendConnection) }
+        if actions.contains(.halfCloseClient) { engine.finishSending(request.pointee.client) }
+        guard actions.contains(.startTunnel) else { return }
+        // The gateway cannot judge the backend's replies, so an accepted connection counts as a success.
+        scheduler.recordProbeResponse(&request.pointee.attempts)
+        scheduler.recordSuccess(request.pointee.attempts, at: now)
+        countInUpstream(request, status: 101)
+        startTCPTunnel(request)
+    }
+
+    private func countInUpstream(_ request: UnsafeMutablePointer<Request>, status: UInt16) {
+        guard let upstream = request.pointee.upstream else { return }
+        UpstreamCounters(upstream.pointee.counters, worker: index).count(
+            status: status, request.pointee.exchange.failure?.failureReason, duration: now - request.pointee.startedAt,
+            bytesReceived: 0, bytesSent: 0)
+    }
+
+    // MARK: - Ending
+
+    /// Closes both connections if both peers have closed theirs. Otherwise it resets them, so that neither peer takes
+    /// an interrupted stream for a complete one.
+    private mutating func finishTCPRequest(_ request: UnsafeMutablePointer<Request>) {
+        let (slot, backendSlot) = (request.pointee.client, request.pointee.backendConnection)
+        let reason = request.pointee.exchange.tunnelEndReason
+        if reason.status >= 500 { countInUpstream(request, status: reason.status) }
+        recordEndOfTCPConnection(slot, reason, request)
+        scheduler.endAttempt(&request.pointee.attempts)
+        scheduler.cancelWaiting(&request.pointee.attempts)
+        if backendSlot != .none { closeBackendConnection(backendSlot, reason == .closed ? .graceful : .reset) }
+        releaseTables(of: request)
+        request.pointee.client = .none
+        requestTimers.cancel(request.pointee.slot)
+        requests.remove(request.pointee.slot)
+        clients[slot].pointee.request = .none
+        if reason == .closed { closeClientGracefully(slot, clients[slot]) } else { closeClient(slot, .reset) }
+    }
+
+    /// Resets a connection that has no upstream yet.
+    mutating func refuseTCPConnection(_ slot: ConnectionSlot, _ reason: TunnelEndReason) {
+        recordEndOfTCPConnection(slot, reason)
+        closeClient(slot, .reset)
+    }
+
+    /// Counts and logs the end of a connection, and removes it from `tcpConnections`.
+    mutating func recordEndOfTCPConnection(
+        _ slot: ConnectionSlot, _ reason: TunnelEndReason, _ request: UnsafeMutablePointer<Request>? = nil
+    ) {
+        let connection = tcpConnections[slot].pointee
+        connection.counters.countEnded(reason)
+        if accessLog.isEnabled {
+            let entry = TCPLogEntry(
+                client: clients[slot].pointee.peer.ip, listener: connection.listener.takeUnretainedValue().name,
+                serverName: connection.serverName, reason: reason, duration: now - connection.startedAt,
+                backend: request?.pointee.backend?.pointee.address, bytesReceived: request?.pointee.receivedBytes ?? 0,
+                bytesSent: request?.pointee.sentBytes ?? 0)
+            accessLog.write(entry, now: now)
+        }
+        tcpConnections.remove(slot)
+        clients[slot].pointee.isTCP = false
+    }
+
+    /// Ends the connections that are still open when the worker has run out of time to drain.
+    mutating func resetTCPConnections() {
+        for index in clients.touchedSlots where tcpConnections.count > 0 {
+            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
+            guard client.pointee.isTCP else { continue }
+            if let request = request(on: client) {
+                abortTunnel(request, .shutdown)
+            } else {
+                recordEndOfTCPConnection(slot, .shutdown)
+            }
+        }
+    }
+
+    // MARK: - Routing tables
+
+    private mutating func releaseTables(of request: UnsafeMutablePointer<Request>) {
+        if let table = request.pointee.planTable, tables.endRequest(table) { publishOldestGeneration() }
+        if let table = request.pointee.table, tables.endRequest(table) { publishOldestGeneration() }
+        request.pointee.planTable = nil
+    }
+
+    /// Moves tunnels to the current routing table if it has their backends. Otherwise each connection that lasts for
+    /// weeks could keep a table of its own alive. This visits every connection, so it waits until several are kept.
+    mutating func releaseOldTablesOfTCPConnections() {
+        guard tcpConnections.count > 0, tables.oldCount >= 8 else { return }
+        var positions: [UInt32: (target: Int32, backend: Int32)] = [:]
+        for (target, upstream) in tables.current.pointee.targets.enumerated() {
+            for (position, backend) in upstream.backends.enumerated() {
+                positions[backend.runtimeID] = (Int32(target), Int32(position))
+            }
+        }
+        for index in clients.touchedSlots {
+            let client = clients[ConnectionSlot(index)]
+            guard client.pointee.isTCP, let request = request(on: client), request.pointee.exchange.isTunnel,
+                let backend = request.pointee.backend, let position = positions[backend.pointee.runtimeID]
+            else { continue }
+            tables.current.pointee.activeRequests += 1
+            releaseTables(of: request)
+            request.pointee.attempts.table = tables.current
+            request.pointee.attempts.upstreamIndex = position.target
+            request.pointee.attempts.current.backendIndex = position.backend
+        }
+    }
+}

@@ -1,0 +1,76 @@
+import HTTP
+import Model
+import Posix
+
+/// What the tunnel of a TCP connection does differently from that of an upgraded request: it splices bulk data, and
+/// sends a FIN only where the other side has sent one.
+extension Worker where E: ~Copyable {
+    /// After this many bytes at once, the next ones are spliced. Fewer are cheaper to copy, because their receives and
+    /// sends share system calls with those of other connections.
+    static var bulkBytes: Int { SendBatch.maxSendBytes }
+
+    /// Starts to relay in both directions. The request's backend connection must be established.
+    mutating func startTCPTunnel(_ request: UnsafeMutablePointer<Request>) {
+        let (slot, client) = (request.pointee.client, clients[request.pointee.client])
+        request.pointee.response.status = 101
+        // Most connections end sooner, and so save the system calls that turn on keepalive.
+        setTimer(.tcpKeepAlive, slot, .seconds(10))
+        notifyDepartureOfResponse(client)
+        client.pointee.isTunnelEnding = migration.isDeparting && isMovingAway(slot)
+        receiveForTunnel(from: slot, request)
+        continueTunnel(request.pointee.backendConnection, request)
+    }
+
+    @inline(__always)
+    mutating func receiveForTCP(from slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, isBulk: Bool) {
+        let (client, connection) = (request.pointee.client, tcpConnections[request.pointee.client])
+        if slot == client ? request.pointee.exchange.clientEnded : request.pointee.exchange.backendEnded { return }
+        if slot == client ? connection.pointee.isClientEOFDeferred : connection.pointee.isBackendEOFDeferred {
+            return passEOF(from: slot, request)
+        }
+        guard isBulk else { return engine.receive(slot, limit: ReceiveBufferLayout.unreadCapacity) }
+        engine.relay(slot, to: slot == client ? request.pointee.backendConnection : client)
+    }
+
+    mutating func handleRelayed(_ slot: ConnectionSlot, _ count: Int) {
+        let isBulk = count >= Self.bulkBytes
+        guard clients.contains(slot) else {
+            let request = requests[backendConnections[slot].pointee.request]
+            counters.pointee.bytesSent.increase(by: UInt64(count))
+            request.pointee.sentBytes += UInt64(count)
+            tcpConnections[request.pointee.client].pointee.counters.countSent(count)
+            return continueTunnel(slot, request, isBulk: isBulk)
+        }
+        let request = requests[clients[slot].pointee.request]
+        counters.pointee.bytesReceived.increase(by: UInt64(count))
+        request.pointee.receivedBytes += UInt64(count)
+        tcpConnections[slot].pointee.counters.countReceived(count)
+        setTimer(.tunnel, request, clientTimeouts.tunnel)
+        receiveForTunnel(from: slot, request, isBulk: isBulk)
+    }
+
+    /// Passes a half-close on, but only once the kernel has taken the bytes before it. The second one closes both
+    /// sockets, which would discard the rest of a batched send that turned out to be short.
+    mutating func passEOF(from slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) {
+        let client = request.pointee.client
+        let target = slot == client ? request.pointee.backendConnection : client
+        engine.flushSends(target)
+        let mustWait = engine.unsentBytes(target) > 0
+        if slot == client {
+            tcpConnections[client].pointee.isClientEOFDeferred = mustWait
+        } else {
+            tcpConnections[client].pointee.isBackendEOFDeferred = mustWait
+            if mustWait { clients[client].pointee.afterSend.insert(.resumeResponse) }
+        }
+        if !mustWait { handleEvent(slot == client ? .clientEOF : .backendEOF(.possiblyReceived), request) }
+    }
+
+    /// Makes the kernel notice within two minutes that a silent peer is gone. The probes also keep the connection in
+    /// the tables of firewalls and NAT routers.
+    func enableTCPKeepAlive(_ client: UnsafeMutablePointer<ClientConnection>) {
+        guard let request = request(on: client) else { return }
+        for slot in [request.pointee.client, request.pointee.backendConnection] {
+            Socket.enableKeepAlive(engine.descriptor(slot), idleSeconds: 60, intervalSeconds: 10, probes: 6)
+        }
+    }
+}

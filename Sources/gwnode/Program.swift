@@ -63,8 +63,9 @@ package enum Program {
                 return try command.run(client)
             case .run(let configPath):
                 return try RunCommand.start(configPath: configPath)
-            case .proxy(let listen, let targets, let directory, let prints):
-                return try ProxyCommand.run(listen: listen, to: targets, directory: directory, printsOnly: prints)
+            case .proxy(let listen, let targets, let directory, let prints, let isTCP):
+                return try ProxyCommand.run(
+                    listen: listen, to: targets, isTCP: isTCP, directory: directory, printsOnly: prints)
             case .demo(let directory, let basePort, let sendsTraffic):
                 return try DemoCommand.start(directory: directory, basePort: basePort, sendsTraffic: sendsTraffic)
             case .demoBackend(let listen, let name):

@@ -6,6 +6,7 @@ private let target: @Sendable (UnsafePointer<UInt8>, Int) -> Int32 =
     case "response": fuzzResponse
     case "chunked": fuzzChunked
     case "introduction": fuzzProxyHeader
+    case "client-hello": fuzzClientHello
     case "names": fuzzDNS
     case "streams": fuzzHTTP2Frontend
     case "answers": fuzzHTTP2Backend

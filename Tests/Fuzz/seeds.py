@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Writes seeds: seeds.py TARGET FOLDER. For request, response and chunked they are the messages of the vector files."""
+import contextlib
 import hashlib
 import pathlib
+import ssl
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "Corpus" / "http"))
@@ -75,11 +77,20 @@ TOKENS = [bytes([len(head)]) + head + CLAIMS for head in HEADERS]
 METHODS = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "CONNECT", "TRACE", "OTHER"]
 
 
+def client_hello(name):
+    sent = ssl.MemoryBIO()
+    with contextlib.suppress(ssl.SSLWantReadError):
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = False
+        context.wrap_bio(ssl.MemoryBIO(), sent, server_hostname=name).do_handshake()
+    return sent.read()
+
+
 def main():
     target, folder = sys.argv[1], pathlib.Path(sys.argv[2])
     folder.mkdir(parents=True, exist_ok=True)
     made = {"introduction": INTRODUCTIONS, "names": ANSWERS, "streams": STREAMS, "answers": REPLIES, "probes": REPLIES,
-            "tokens": TOKENS}
+            "tokens": TOKENS, "client-hello": [client_hello(name) for name in ("db.Example.org", None)]}
     if target in made:
         for message in made[target]:
             (folder / hashlib.sha1(message).hexdigest()).write_bytes(message)

@@ -1,6 +1,7 @@
 import HTTP
 import Model
 import Posix
+import TLS
 
 extension NodeConfiguration {
     /// Returns warnings about backends that this node refuses, or that expose its admin API. Each is formatted as
@@ -24,14 +25,23 @@ extension NodeConfiguration {
         let ports = adminAddresses.compactMap(\.numericAddress)
         let exposing = Set(gateway.upstreams.filter { upstream in ports.contains(where: upstream.reaches) }.map(\.name))
         if exposing.isEmpty { return [] }
-        return gateway.routes.compactMap { route in
-            let upstreams = route.upstreamsAndMirror
-            guard route.behavior.auth.isEmpty, let upstream = upstreams.first(where: exposing.contains) else {
-                return nil
-            }
-            return "routes: \(quoted(route.label)) leads to the admin API through \(upstream) without authentication, "
-                + "so its clients can change the cluster; give the route auth, or set adminToken in the node files"
+        let forwarding = gateway.listeners.compactMap { listener -> String? in
+            guard listener.tls?.settings.clientCertificates?.mode != .required,
+                let upstream = listener.forwarding?.upstreams.first(where: exposing.contains)
+            else { return nil }
+            return "listeners: \(quoted(listener.name)) forwards to the admin API through \(upstream) without "
+                + "authentication, so its clients can change the cluster; set adminToken in the node files"
         }
+        return forwarding
+            + gateway.routes.compactMap { route in
+                let upstreams = route.upstreamsAndMirror
+                guard route.behavior.auth.isEmpty, let upstream = upstreams.first(where: exposing.contains) else {
+                    return nil
+                }
+                return
+                    "routes: \(quoted(route.label)) leads to the admin API through \(upstream) without authentication, "
+                    + "so its clients can change the cluster; give the route auth, or set adminToken in the node files"
+            }
     }
 }
 

@@ -14,7 +14,7 @@ extension CLIInvocation {
         }
         return .proxy(
             listen: try proxyListen(parsed.value("--listen")), to: targets, directory: parsed.value("--directory"),
-            prints: parsed.has("--print"))
+            prints: parsed.has("--print"), isTCP: parsed.has("--tcp"))
     }
 
     /// Parses a `--to` value: `HOST:PORT`, an `http://` URL, or a port alone, which means 127.0.0.1.

@@ -18,7 +18,7 @@ package enum CLIInvocation: Equatable, Sendable {
     case completions(ShellCompletion)
     case setup(SetupInvocation)
     case run(configPath: String)
-    case proxy(listen: SocketAddress, to: [HostPort], directory: String?, prints: Bool)
+    case proxy(listen: SocketAddress, to: [HostPort], directory: String?, prints: Bool, isTCP: Bool = false)
     case demo(directory: String?, basePort: UInt16, sendsTraffic: Bool)
     case demoBackend(listen: SocketAddress, name: String)
     case validate(files: [String], part: String? = nil)

@@ -29,7 +29,8 @@ extension CommandName {
         summary: "Shows which route handles a request, and why.",
         details: """
             Prints the decision of each step, and the request that a backend would receive. Nothing is sent to backends. \
-            METHOD is GET by default. With a main file as FILE, this also works without a cluster.
+            METHOD is GET by default. With a main file as FILE, this also works without a cluster. For a listener with \
+            forwardTo, use tcp://HOST:PORT.
             """,
         examples: [
             ("gwnode explain https://example.org/api/users", "Explain a GET request"),

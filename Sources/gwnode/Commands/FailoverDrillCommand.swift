@@ -98,10 +98,11 @@ enum FailoverDrillCommand {
             throw CommandError(
                 .failure, "cannot read the configuration in force; do the nodes run another version of gwnode?")
         }
-        guard let listener = configuration.listeners.first(where: { $0.tls == nil }) else {
+        guard let listener = configuration.httpListeners.first(where: { $0.tls == nil }) else {
             throw CommandError(
                 .failure,
-                "every listener uses TLS, and the drill uses plain HTTP; add a listener with `redirectTo`")
+                "every listener uses TLS or forwards TCP, and the drill uses plain HTTP; add a listener with `redirectTo`"
+            )
         }
         return SocketAddress(ip: address, port: listener.port)
     }

@@ -29,6 +29,7 @@ package enum ClusterStatusFormatter {
                 : compactBackends(status.upstreams, coloured: coloured)
             lines.append("")
         }
+        lines += tcpListeners(status.tcpListeners ?? [], coloured: coloured, limit: limit)
         lines += dnsNames(status.upstreams, coloured: coloured, limit: limit)
         lines += certificates(status.certificates ?? [], coloured: coloured, limit: limit)
         lines += queues(status.upstreams, coloured: coloured, limit: limit)
@@ -106,6 +107,21 @@ package enum ClusterStatusFormatter {
 
     private static func reason(of backend: StatusDocument.Backend) -> String {
         backend.registration.map { "registered as \($0); \(backend.reason)" } ?? backend.reason
+    }
+
+    private static func tcpListeners(_ listeners: [StatusDocument.TCPListener], coloured: Bool, limit: Int) -> [String]
+    {
+        if listeners.isEmpty { return [] }
+        var table = TextTable(columns: [.left, .right, .left, .right, .left])
+        table.add(heading("TCP LISTENER", "PORT", "TLS", "OPEN", "UPSTREAMS"))
+        for listener in listeners {
+            let others = listener.upstreams.count > 3 ? ["\(listener.upstreams.count - 3) more"] : []
+            table.add([
+                .init(listener.name), .init("\(listener.port)"), .init(listener.tls), .init("\(listener.connections)"),
+                .init((listener.upstreams.prefix(3) + others).joined(separator: ", ")),
+            ])
+        }
+        return table.lines(coloured: coloured, limit: limit) + [""]
     }
 
     /// Returns a line for each DNS name of a backend, with the number of addresses and the age of the DNS answer.

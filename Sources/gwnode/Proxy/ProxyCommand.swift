@@ -15,12 +15,12 @@ enum ProxyCommand {
     /// - Parameter directory: The directory for configuration files and data. If nil, a temporary directory is used and
     ///   removed at exit.
     static func run(
-        listen: SocketAddress, to targets: [HostPort], directory: String?, printsOnly: Bool
+        listen: SocketAddress, to targets: [HostPort], isTCP: Bool, directory: String?, printsOnly: Bool
     ) throws(CommandError) -> ExitCode {
         let plan = ProxyCommandConfiguration(
             listen: listen, backends: ProxyCommandPreflight.backends(targets),
             admin: try ProxyCommandPreflight.freeLoopbackAddress(preferring: 8091),
-            raft: try ProxyCommandPreflight.freeLoopbackAddress(preferring: 8101))
+            raft: try ProxyCommandPreflight.freeLoopbackAddress(preferring: 8101), isTCP: isTCP)
         if printsOnly {
             Terminal.write(
                 "// \(ProxyCommandConfiguration.nodeFileName)\n\(plan.nodeFile)\n// \(ProxyCommandConfiguration.gatewayFileName)\n\(plan.gatewayFile)"

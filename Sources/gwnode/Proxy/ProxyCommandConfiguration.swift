@@ -8,12 +8,17 @@ package struct ProxyCommandConfiguration: Sendable {
     package var backends: [HostPort]
     package var admin: SocketAddress
     package var raft: SocketAddress
+    /// Whether connections are forwarded as they are, instead of as HTTP requests.
+    package var isTCP: Bool
 
-    package init(listen: SocketAddress, backends: [HostPort], admin: SocketAddress, raft: SocketAddress) {
+    package init(
+        listen: SocketAddress, backends: [HostPort], admin: SocketAddress, raft: SocketAddress, isTCP: Bool = false
+    ) {
         self.listen = listen
         self.backends = backends
         self.admin = admin
         self.raft = raft
+        self.isTCP = isTCP
     }
 
     /// The address at which a client on this machine reaches the proxy.
@@ -24,8 +29,10 @@ package struct ProxyCommandConfiguration: Sendable {
     /// The names of the two configuration files, which are written to the same directory.
     package static let (nodeFileName, gatewayFileName) = ("node.json5", "gateway.json5")
 
+    private var listenerName: String { isTCP ? "tcp" : "web" }
+
     package var nodeFile: String {
-        let listenLine = listen.ip.isUnspecified ? "" : "\n    listen: { web: \"\(listen)\" },"
+        let listenLine = listen.ip.isUnspecified ? "" : "\n    listen: { \(listenerName): \"\(listen)\" },"
         return """
             // This machine: its name, its addresses and its data. Start it with `gwnode run --config \(Self.nodeFileName)`.
             {
@@ -49,11 +56,12 @@ package struct ProxyCommandConfiguration: Sendable {
 
     package var gatewayFile: String {
         let list = backends.map { "                { address: \"\($0)\" }," }.joined(separator: "\n")
+        let (forwarding, routes) =
+            isTCP ? (", forwardTo: \"app\"", "") : ("", "\n    routes: [{ path: \"/\", upstream: \"app\" }],")
         return """
             // Listeners, routes and backends, the same for all nodes of a cluster. `gwnode reference` lists all keys.
             {
-                listeners: [{ name: "web", port: \(listen.port) }],
-                routes: [{ path: "/", upstream: "app" }],
+                listeners: [{ name: "\(listenerName)", port: \(listen.port)\(forwarding) }],\(routes)
                 upstreams: [
                     {
                         name: "app",

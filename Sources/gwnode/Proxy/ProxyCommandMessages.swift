@@ -5,8 +5,9 @@ enum ProxyCommandMessages {
     /// Returns the text to print once the proxy accepts connections.
     static func banner(_ plan: ProxyCommandConfiguration, directory: String?) -> String {
         let backends = plan.backends.map(\.description).joined(separator: ", ")
+        let address = plan.isTCP ? "tcp://\(plan.clientAddress)" : "http://\(plan.clientAddress)/"
         return """
-            http://\(plan.clientAddress)/ forwards to \(backends)
+            \(address) forwards to \(backends)
             Dashboard: http://\(plan.admin)/
 
             \(nextSteps(directory))

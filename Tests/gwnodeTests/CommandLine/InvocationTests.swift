@@ -39,6 +39,12 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
                     HostPort(host: "127.0.0.1", port: 3002),
                 ], directory: nil, prints: true)
         ),
+        (
+            "proxy --tcp --listen 127.0.0.1:6432 --to 5432",
+            .proxy(
+                listen: SocketAddress("127.0.0.1:6432")!, to: [HostPort(host: "127.0.0.1", port: 5432)], directory: nil,
+                prints: false, isTCP: true)
+        ),
         ("demo", .demo(directory: nil, basePort: 8080, sendsTraffic: true)),
         ("demo --no-traffic", .demo(directory: nil, basePort: 8080, sendsTraffic: false)),
         ("drill", .drill(defaultOptions, .transfer, count: 5, isConfirmed: false, .table)),

@@ -18,6 +18,7 @@ package struct NodeMetrics: Sendable {
     package var upstreams: [(name: String, stats: UpstreamStats)]
     /// The label and statistics of each route, in configuration order.
     package var routes: [(label: String, stats: RouteStats)] = []
+    package var tcpListeners: [(name: String, stats: TCPListenerStats)] = []
     /// The number of requests that each rate limit rejected, or would have rejected if it were not a dry run.
     package var rateLimits: [(limit: RateLimit, refused: UInt64)] = []
     package var backends: [BackendKey: BackendStats]
@@ -62,6 +63,7 @@ package struct NodeMetrics: Sendable {
         write(routes: &page)
         write(outcomes: &page)
         write(consumers: &page)
+        write(tcpListeners: &page)
         page.family(
             "gwnode_rate_limited_requests_total", .counter,
             "Requests that a rate limit rejected, or would have rejected if it were not a dry run.",

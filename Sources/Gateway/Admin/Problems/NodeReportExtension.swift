@@ -33,6 +33,7 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var dnsReports: [DNSResolutionStatus] = []
     package var routes = RouteTrafficInterval()
     package var traffic = TrafficBreakdown()
+    package var tcpConnections: [OpenTCPConnections] = []
     /// The rate limit keys that are close to their limit or have exceeded it.
     package var busyKeys: [BusyRateLimitKeyStats] = []
     /// The ID of the key with which the node decrypts secrets, or 0 if it has none.
@@ -79,6 +80,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case otherEncryptionKeyIDs = 70
         case unreadableSecrets = 71
         case traffic = 115
+        case tcpConnections = 123
     }
 
     package func encoded() -> [UInt8] {
@@ -104,6 +106,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if !dnsReports.isEmpty { write(.dnsReports) { $0.write(list: DNSResolutionStatus.reported(from: dnsReports)) } }
         if !routes.routes.isEmpty { write(.routes, routes.write) }
         if traffic != TrafficBreakdown() { write(.traffic, traffic.write) }
+        if !tcpConnections.isEmpty { write(.tcpConnections) { $0.write(list: tcpConnections) } }
         if !busyKeys.isEmpty { write(.busyKeys) { $0.write(list: busyKeys) } }
         if encryptionKeyID != 0 { write(.encryptionKeyID) { $0.write(encryptionKeyID) } }
         if !otherEncryptionKeyIDs.isEmpty {
@@ -145,6 +148,8 @@ package struct NodeReportExtension: Equatable, Sendable {
                 dnsReports = try attribute.readList("names", limit: DNSResolutionStatus.Limit.maxReportedNames)
             case .routes: routes = try RouteTrafficInterval(from: &attribute)
             case .traffic: traffic = try TrafficBreakdown(from: &attribute)
+            case .tcpConnections:
+                tcpConnections = try attribute.readList("listeners", limit: GatewayConfiguration.Limit.listeners)
             case .busyKeys: busyKeys = try attribute.readList("busy keys", limit: BusyRateLimitKeyStats.Limit.keys)
             case .encryptionKeyID: encryptionKeyID = try attribute.read()
             case .otherEncryptionKeyIDs:

@@ -98,6 +98,7 @@ package struct ClusterStatusInputs: Sendable {
             })
         document.featureLevel = Int(state.level.rawValue)
         document.certificates = certificateDocuments
+        document.tcpListeners = tcpListenerDocuments
         if configuration?.withoutQuorum == .hold { document.withoutQuorum = WithoutQuorumPolicy.hold.rawValue }
         return document
     }

@@ -30,6 +30,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package var certificates: [Certificate]?
     /// `hold` if a node may hold the virtual addresses without a quorum. Absent with the default, `release`.
     package var withoutQuorum: String?
+    /// The listeners with `forwardTo`. Absent if there are none.
+    package var tcpListeners: [TCPListener]?
 
     package struct Certificate: Codable, Equatable, Sendable {
         package var name: String

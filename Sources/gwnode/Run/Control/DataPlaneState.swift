@@ -154,6 +154,15 @@ final class DataPlaneState: Sendable {
         }
     }
 
+    /// This node's statistics for each listener with `forwardTo`, in configuration order.
+    var tcpListenerStats: [(name: String, stats: TCPListenerStats)] {
+        state.withLock { state in
+            (state.configuration?.listeners ?? []).filter { $0.forwarding != nil }.compactMap { listener in
+                state.registry.stats(tcpListener: listener.name).map { (listener.name, $0) }
+            }
+        }
+    }
+
     /// The number of requests that each rate limit has refused on this node, or would have refused in dry-run mode.
     var limitRefusals: [(limit: RateLimit, refused: UInt64)] {
         state.withLock { state in

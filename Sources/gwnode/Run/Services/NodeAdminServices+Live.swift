@@ -32,6 +32,10 @@ extension NodeAdminServices {
         }
         let busyKeys = limiter.busyKeys.report(at: .now())
         dataPlane.reportExtension.update { $0.busyKeys = busyKeys }
+        let tcpConnections = dataPlane.tcpListenerStats.map {
+            OpenTCPConnections(listener: $0.name, count: $0.stats.open)
+        }
+        dataPlane.reportExtension.update { $0.tcpConnections = tcpConnections }
         compareGatewayFile()
         // Evaluate the cluster's problems periodically, so that their start times are recorded even if nobody requests
         // the status.

@@ -16,6 +16,7 @@ extension NodeAdminServices {
         metrics.totals = traffic.totals
         metrics.failing = traffic.failing
         metrics.routes = dataPlane.routeStats
+        metrics.tcpListeners = dataPlane.tcpListenerStats
         metrics.rateLimits = dataPlane.limitRefusals
         return metrics
     }

@@ -49,15 +49,13 @@ struct RequestRoutingExplainer {
         explainSteps(request, route, path: route.paths[match.path], usableBackends: usableBackends)
     }
 
-    private mutating func record(_ step: String, _ decision: String) {
-        document.steps.append(ExplanationDocument.Step(step: step, decision: decision))
-    }
+    private mutating func record(_ step: String, _ decision: String) { document.record(step, decision) }
 
     /// Returns the listener on the request's port, or else the first one for its scheme. Returns nil if there is none
     /// or it only redirects.
     private mutating func listener(for request: SyntheticRequest) -> Listener? {
         let (port, isSecure) = (request.port, request.isSecure)
-        let candidates = configuration.listeners.filter { ($0.tls != nil) == isSecure }
+        let candidates = configuration.httpListeners.filter { ($0.tls != nil) == isSecure }
         guard let listener = candidates.first(where: { $0.port == port }) ?? candidates.first else {
             record("listener", "no listener for \(isSecure ? "https" : "http")")
             return nil
@@ -135,11 +133,10 @@ struct RequestRoutingExplainer {
         recordBuffering(by: plan)
         let backends = usableBackends(upstream)
         document.upstream = upstream
-        document.backends = backends
         document.head = head(
             request, plan, variables, consumer, backend: backends.first,
             UnsafeMutableRawBufferPointer(rebasing: buffer[Self.bufferSize...]))
-        recordBackends(backends, of: upstream)
+        document.recordBackends(backends, of: upstream, in: configuration)
     }
 
     /// Returns the upstream to which a split assigns the request.
@@ -291,15 +288,6 @@ struct RequestRoutingExplainer {
         }
     }
 
-    private mutating func recordBackends(_ backends: [String], of name: String) {
-        let algorithm = configuration.upstreams.first { $0.name == name }?.algorithm.rawValue ?? ""
-        switch backends.count {
-        case 0: record("backend", "no backend of \(name) is available")
-        case 1: record("backend", "\(backends[0]) of \(name)")
-        case _: record("backend", "one of \(backends.joined(separator: ", ")) of \(name), by \(algorithm)")
-        }
-    }
-
     private static let bufferSize = 64 << 10
 
     private static func text(_ write: (inout HeadWriter) -> Void) -> String {
@@ -339,6 +327,10 @@ extension ExplanationDocument {
         of request: RequestToExplain, in configuration: GatewayConfiguration, consumers: APIConsumers = APIConsumers(),
         reusing directory: APIConsumerDirectory = .none, usableBackends: (String) -> [String]
     ) throws(RequestToExplainError) {
+        if let connection = try Self.ofTCPConnection(request, in: configuration, usableBackends: usableBackends) {
+            self = connection
+            return
+        }
         let sample = try SyntheticRequest(method: request.method, url: request.url, headers: request.headers)
         self =
             RequestRoutingExplainer(

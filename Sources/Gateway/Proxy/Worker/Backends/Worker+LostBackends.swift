@@ -11,7 +11,7 @@ extension Worker where E: ~Copyable {
                 hasLostBackend(request), let backend = request.pointee.backend
             else { continue }
             counts["\(request.pointee.attempts.upstreamName) \(backend.pointee.address)", default: 0] += 1
-            handleEvent(.backendLost(.possiblyReceived), request)
+            abortTunnel(request, .backendDown)
         }
         for (backend, count) in counts {
             Log.info("proxy: closed \(counted(count, "connection")) to \(backend), which is out of service")
@@ -22,6 +22,7 @@ extension Worker where E: ~Copyable {
     /// last call of `closeTunnelsOfLostBackends`.
     func hasLostBackend(_ request: UnsafeMutablePointer<Request>) -> Bool {
         guard let counters = request.pointee.backend?.pointee.counters else { return false }
-        return counters.pointee.mustCloseTunnel(isTCP: false, startedAt: request.pointee.attempts.current.startedAt)
+        return counters.pointee.mustCloseTunnel(
+            isTCP: request.pointee.isTCP, startedAt: request.pointee.attempts.current.startedAt)
     }
 }

@@ -88,11 +88,11 @@ extension Worker where E: ~Copyable {
         startTCPTunnel(request)
     }
 
+    /// Counts the outcome of the attempts as that of a request, so that an upstream that accepts no connections is
+    /// reported like one that fails requests.
     private func countInUpstream(_ request: UnsafeMutablePointer<Request>, status: UInt16) {
-        guard let upstream = request.pointee.upstream else { return }
-        UpstreamCounters(upstream.pointee.counters, worker: index).count(
-            status: status, request.pointee.exchange.failure?.failureReason, duration: now - request.pointee.startedAt,
-            bytesReceived: 0, bytesSent: 0)
+        request.pointee.response.status = status
+        recordRequestStats(request)
     }
 
     // MARK: - Ending

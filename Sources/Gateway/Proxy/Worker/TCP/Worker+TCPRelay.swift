@@ -11,6 +11,7 @@ extension Worker where E: ~Copyable {
 
     /// Starts to relay in both directions. The request's backend connection must be established.
     mutating func startTCPTunnel(_ request: UnsafeMutablePointer<Request>) {
+        if hasLostBackend(request) { return abortTunnel(request, .backendDown) }
         let (slot, client) = (request.pointee.client, clients[request.pointee.client])
         request.pointee.response.status = 101
         // Most connections end sooner, and so save the system calls that turn on keepalive.

@@ -275,7 +275,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
         ),
         (
             upstream("backends: [{address: '10.0.0.1:80'}], health: {path: '/'}"),
-            "upstreams[0].health.path: unknown key; use one of \"type\", \"interval\", \"timeout\", \"rise\", \"fall\""
+            "upstreams[0].health.path: unknown key; add type: \"http\""
         ),
         (
             upstream("backends: [{address: '10.0.0.1:80'}], health: {type: 'htp', path: '/'}"),

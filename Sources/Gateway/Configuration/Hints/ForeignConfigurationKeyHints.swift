@@ -40,6 +40,8 @@ enum ForeignConfigurationKeyHints {
             hint: "the nodes elect the holder of the addresses; `gwnode leader transfer` moves them"),
         Entry("virtualrouterid", beside: "adminToken", hint: "name the cluster in cluster"),
         Entry("advertint", beside: "adminToken", hint: "set timing"),
+        Entry("path host statuses", beside: "expect", hint: "add type: \"http\""),
+        Entry("onmarkeddown shutdownsessions", hint: "set an upstream's closeConnectionsAfter"),
         Entry("url server host ip port target", beside: "backup", hint: "set address, such as \"192.0.2.10:8080\""),
         Entry(
             "hosts host url urls server servers address addresses to nodes members", beside: "backends",

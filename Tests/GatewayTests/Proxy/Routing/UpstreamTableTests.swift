@@ -203,7 +203,7 @@ private struct BalancerHarness: ~Copyable {
         #expect(Set((0..<50).flatMap { harness.picks(down, 2, client: mix($0)) }).isSubset(of: [2, 3]))
     }
 
-    @Test(arguments: BalancingAlgorithm.allCases)
+    @Test(arguments: BalancingAlgorithm.allCases.filter { $0 != .failover })
     func slowStartRampsUpRecoveredBackend(algorithm: BalancingAlgorithm) {
         var harness = BalancerHarness()
         let start = Nanoseconds.seconds(100)

@@ -11,7 +11,7 @@ PRODUCT = $(CURDIR)/.build/release/gwnode
 CHECK = $(CURDIR)/.build/debug/gwnodePackageTests.xctest --testing-library swift-testing
 # Unlike `swift test`, the test binary takes no build lock, so several can run at a time.
 TEST = $(CURDIR)/.build/release/gwnodePackageTests.xctest --testing-library swift-testing
-PARTS = $(addprefix test-,units clusters Clients ACME Packaging networks API Docs Browser Recipes faults Upgrade Released TLS Setup)
+PARTS = $(addprefix test-,units clusters Clients ACME Packaging networks API Docs Browser Recipes Examples faults Upgrade Released TLS Setup)
 PACKAGES = .build/packages
 PREFIX ?= /usr/local
 BASE_PORT ?= 8080
@@ -108,7 +108,7 @@ test-Packaging:
 		Tests/Packaging/run $$package && Tests/Packaging/quick-start $$package && \
 		Tests/Packaging/first-minute $$package $$(packaging/archive/build $(PRODUCT) $(PACKAGES))
 
-test-Clients test-ACME test-API test-Released test-Docs test-Browser test-Recipes test-TLS: test-%:
+test-Clients test-ACME test-API test-Released test-Docs test-Browser test-Recipes test-Examples test-TLS: test-%:
 	Tests/apart Tests/$*/run $(PRODUCT)
 
 test-Setup:
@@ -136,6 +136,8 @@ soak: setup-build
 interop: setup-interop build
 	Tests/Interop/install-identity-tools .build/identity
 	Tests/apart Tests/Interop/run $(PRODUCT)
+	Tests/Examples/install-kubernetes .build/kubernetes
+	Tests/apart Tests/Examples/run $(PRODUCT) --real .build/kubernetes
 
 # This is a separate target, because two builds in one folder would wait for each other.
 write-mutants: setup-build

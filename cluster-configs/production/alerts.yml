@@ -124,11 +124,12 @@ groups:
         annotations:
           summary: "{{ $labels.upstream }} has no usable backend"
           description: "All of them are down, disabled or draining. Run `gwnode status` for details."
-      # Backends that were deliberately disabled or drained are excluded.
+      # Backends that were deliberately disabled or drained are excluded, and so are the standbys of failover upstreams.
       - alert: GatewayBackendDown
         expr: >-
           min by (upstream, backend) (gwnode_backend_healthy) == 0
           and min by (upstream, backend) (gwnode_backend_enabled) == 1
+          unless on (upstream, backend) gwnode_backend_selected == 0
         for: 1m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.backend }} of {{ $labels.upstream }} is down" }

@@ -1,0 +1,20 @@
+"""The etcd in which Patroni and the Kubernetes API keep their state."""
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+
+from harness import free_ports
+from process import serving
+
+
+@contextlib.contextmanager
+def etcd(folder: Path) -> Iterator[str]:
+    """Yields the address for clients."""
+    client, peer = free_ports(2)
+    command = (
+        f"etcd --data-dir data --listen-client-urls http://127.0.0.1:{client}"
+        f" --advertise-client-urls http://127.0.0.1:{client} --listen-peer-urls http://127.0.0.1:{peer}"
+    )
+    with serving(command.split(), client, folder / "etcd"):
+        yield f"127.0.0.1:{client}"

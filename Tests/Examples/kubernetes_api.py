@@ -1,0 +1,48 @@
+"""kubectl works through the gateway while real API servers stop."""
+
+import subprocess
+from pathlib import Path
+
+from etcd_server import etcd
+from example import SERVERS, VIRTUAL_ADDRESS, Example, make_certificate, output_of
+from process import check, spawn, wait_for
+
+
+def run(binary: str, folder: Path) -> None:
+    example = Example("kubernetes", binary, folder)
+    port = example.ports[6443]
+    certificate, key = make_certificate(folder)
+    client = "openssl req -x509 -newkey rsa:2048 -nodes -subj /O=system:masters/CN=eva -out eva.crt -keyout eva.key"
+    subprocess.run(client.split(), cwd=folder, capture_output=True, check=True)
+
+    def kubectl(arguments: str) -> str | None:
+        command = (
+            f"kubectl --kubeconfig /dev/null --cache-dir cache --server https://{VIRTUAL_ADDRESS}:{port}"
+            f" --certificate-authority {certificate} --client-certificate eva.crt --client-key eva.key {arguments}"
+        )
+        return output_of(*command.split(), folder=folder)
+
+    def start(host: str, store: str) -> subprocess.Popen[bytes]:
+        command = (
+            f"kube-apiserver --etcd-servers http://{store} --bind-address {host} --secure-port {port}"
+            f" --tls-cert-file {certificate} --tls-private-key-file {key} --client-ca-file eva.crt"
+            " --advertise-address 192.0.2.10 --endpoint-reconciler-type none --authorization-mode RBAC"
+            f" --service-account-issuer https://kubernetes --service-account-key-file {key}"
+            f" --service-account-signing-key-file {key} --service-cluster-ip-range 10.96.0.0/24"
+        )
+        return spawn(command.split(), folder / f"apiserver-{host}.log")
+
+    with etcd(folder) as store, example.running():
+        servers = {}
+        for host in SERVERS:
+            servers[host] = start(host, store)
+            example.wait_for_backend("api-servers", host, healthy=True, reason="status 200")
+        wait_for("a change", lambda: kubectl("create configmap colors --from-literal sky=blue"))
+        user = kubectl("auth whoami -o jsonpath={.status.userInfo.username}")
+        check("Kubernetes: the API server sees the client's certificate", holds=user == "eva")
+        for host in SERVERS[:-1]:
+            servers[host].kill()
+            colors = [kubectl("get configmap colors -o jsonpath={.data.sky}") for _ in range(6)]
+            check(f"Kubernetes: no command fails after {host} is killed", holds=set(colors) == {"blue"})
+            example.wait_for_backend("api-servers", host, healthy=False)
+        servers[SERVERS[-1]].kill()

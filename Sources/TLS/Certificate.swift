@@ -45,6 +45,18 @@ public final class Certificate {
 
     public var pem: [UInt8] { MemoryBIO.bytes { PEM_write_bio_X509($0, raw) } }
 
+    /// The issuer's key identifier and the content of the DER-encoded serial number, which identify the certificate to
+    /// an ACME server (RFC 9773 section 4.1). Nil if the certificate has no authority key identifier.
+    public var issuerKeyAndSerial: (issuerKey: [UInt8], serial: [UInt8])? {
+        func bytes(_ text: UnsafePointer<ASN1_STRING>) -> [UInt8] {
+            Array(UnsafeBufferPointer(start: ASN1_STRING_get0_data(text), count: Int(ASN1_STRING_length(text))))
+        }
+        defer { ERR_clear_error() }
+        guard let key = X509_get0_authority_key_id(raw), let number = X509_get0_serialNumber(raw) else { return nil }
+        let magnitude = bytes(number)
+        return (bytes(key), (magnitude.first ?? 0x80) >= 0x80 ? [0] + magnitude : magnitude)
+    }
+
     /// Parses the certificates of a PEM file in order, up to the first one that is malformed. Throws if there is no
     /// valid certificate at the start.
     public static func readAll(_ pem: [UInt8]) throws(TLSError) -> [Certificate] {
@@ -106,9 +118,26 @@ private enum MemoryBIO {
         return Array(UnsafeBufferPointer(start: start, count: count))
     }
 
-    static func reading<Value>(_ bytes: [UInt8], _ body: (OpaquePointer) -> Value) -> Value {
-        let bio = BIO_new_mem_buf(bytes, Int32(clamping: bytes.count))!
-        defer { BIO_free(bio) }
-        return body(bio)
+    static func reading<Value>(_ pem: [UInt8], _ body: (OpaquePointer) -> Value) -> Value {
+        separatingBlocks(of: pem).withUnsafeBytes { bytes in
+            let bio = BIO_new_mem_buf(bytes.baseAddress, Int32(clamping: bytes.count))!
+            defer { BIO_free(bio) }
+            return body(bio)
+        }
+    }
+
+    /// Restores the line break that is missing if files without a final one were concatenated. The result ends with a
+    /// line break, so it is never empty.
+    private static func separatingBlocks(of pem: [UInt8]) -> [UInt8] {
+        let (joint, dashes) = (Array("----------BEGIN ".utf8), 5)
+        var (result, start, index): ([UInt8], Int, Int) = ([], 0, 0)
+        while index < pem.count {
+            if pem[index] == joint[0], pem[index...].starts(with: joint) {
+                result += Array(pem[start..<index + dashes]) + [0x0a]
+                start = index + dashes
+            }
+            index += 1
+        }
+        return result + Array(pem[start...]) + [0x0a]
     }
 }

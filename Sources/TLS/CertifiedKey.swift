@@ -28,6 +28,15 @@ struct CertifiedKey {
         }
     }
 
+    /// Makes a connection present this certificate instead of that of its context.
+    func install(onConnection ssl: OpaquePointer) -> Bool {
+        SSL_certs_clear(ssl)
+        return SSL_use_certificate(ssl, chain[0].raw) == 1 && SSL_use_PrivateKey(ssl, key.raw) == 1
+            && chain.dropFirst().allSatisfy {
+                SSL_ctrl(ssl, SSL_CTRL_CHAIN_CERT, 1, UnsafeMutableRawPointer($0.raw)) == 1
+            }
+    }
+
     private var keyMismatchError: TLSError {
         defer { ERR_clear_error() }
         guard let index = chain.firstIndex(where: { X509_check_private_key($0.raw, key.raw) == 1 }), index > 0 else {

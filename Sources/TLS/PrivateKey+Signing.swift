@@ -38,8 +38,8 @@ extension PrivateKey {
         return rawSignature
     }
 
-    /// Returns a DER-encoded certificate signing request (RFC 2986) for a single DNS name.
-    public func certificateRequest(for name: String) throws(TLSError) -> [UInt8] {
+    /// Returns a DER-encoded certificate signing request (RFC 2986) for the DNS names.
+    public func certificateRequest(for hosts: [String]) throws(TLSError) -> [UInt8] {
         let failure = "cannot create a certificate request"
         guard let request = X509_REQ_new(), let extensions = OPENSSL_sk_new_null() else {
             throw .fromErrorQueue(failure)
@@ -50,7 +50,8 @@ extension PrivateKey {
         }
         var context = X509V3_CTX()
         X509V3_set_ctx(&context, nil, nil, request, nil, 0)
-        guard let names = X509V3_EXT_conf_nid(nil, &context, NID_subject_alt_name, "DNS:\(name)") else {
+        let list = hosts.map { "DNS:\($0)" }.joined(separator: ",")
+        guard let names = X509V3_EXT_conf_nid(nil, &context, NID_subject_alt_name, list) else {
             throw .fromErrorQueue(failure)
         }
         defer { X509_EXTENSION_free(names) }

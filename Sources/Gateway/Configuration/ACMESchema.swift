@@ -10,11 +10,7 @@ extension Schema where Value == ACMESettings {
             "Directory URL of the ACME server. Default: Let's Encrypt. For tests, use its staging directory, "
                 + "which has higher rate limits."
         ).example("\"https://acme-staging-v02.api.letsencrypt.org/directory\""),
-        .optional(
-            "names", .array(of: .certificateName.distinct(), count: 1...GatewayLimits.managedNames), default: [],
-            "Host names to get certificates for, one certificate each. Default: the hosts of the listener's routes, "
-                + "except wildcards and names that are not public."
-        ).example("[\"shop.example.org\"]"),
+        .acmeNames,
         .optional(
             "authority", .absolutePath,
             "PEM file with the CA certificates that verify the ACME server. Must exist on every node. "
@@ -26,12 +22,49 @@ extension Schema where Value == ACMESettings {
             "Prove control of the names with DNS records (dns-01), as wildcards require: by dynamic updates, or "
                 + "\"hook\" to run the node file's dnsHook. Default: the listeners answer the challenges."
         ).since(.third).example("{ server: \"192.0.2.53\", keyName: \"acme\", key: \"${secret:tsig}\" }"),
-        make: Value.init)
+        .acmeProfile, .ordersPerHour,
+        make: Value.init
+    ).rule(
+        at: "names", { $0.dns != nil || !$0.names.contains { $0.hasPrefix("*.") } },
+        message: "a wildcard needs the dns-01 challenge",
+        hint: "set dns, or list wildcard certificate files in certificates")
+}
+
+extension SchemaField where Value == [String] {
+    fileprivate static var acmeNames: SchemaField {
+        let names = Schema<[String]>.array(
+            of: Schema<String>.certificateName.distinct(), count: 1...GatewayLimits.managedNames)
+        return .optional(
+            "names", names.requiring(.third) { $0.count > GatewayLimits.legacyManagedNames }, default: [],
+            "Host names to get certificates for, one certificate each. A wildcard needs dns, and shares its certificate "
+                + "with its apex if both are listed. Default: the public hosts of the listener's routes, including "
+                + "wildcards if dns is set."
+        ).example("[\"shop.example.org\"]")
+    }
+}
+
+extension SchemaField where Value == String? {
+    fileprivate static var acmeProfile: SchemaField {
+        .optional(
+            "profile", Schema<String>.token("a profile name"),
+            "Certificate profile to ask for, among those that the ACME server lists. Default: the server's choice."
+        ).since(.third).example("\"shortlived\"")
+    }
+}
+
+extension SchemaField where Value == Int? {
+    fileprivate static var ordersPerHour: SchemaField {
+        .optional(
+            "ordersPerHour", Schema<Int>.integer(1...100_000),
+            "No new order is placed while the cluster has placed this many within the last hour. "
+                + "Default: \(ACMESettings.defaultOrdersPerHour)."
+        ).since(.third).example("100")
+    }
 }
 
 extension Schema where Value == ACMESettings.ExternalAccount {
     fileprivate static let externalAccount = object(
-        .required("id", .accountID, "Key identifier issued by the CA."),
+        .required("id", .token("a key identifier"), "Key identifier issued by the CA."),
         .required(
             "key", .absolutePath, "File with the Base64url-encoded HMAC key issued by the CA. Must exist on every node."
         ),
@@ -39,11 +72,11 @@ extension Schema where Value == ACMESettings.ExternalAccount {
 }
 
 extension Schema where Value == String {
-    fileprivate static var accountID: Schema {
-        let expected = "a key identifier of 1 to 256 visible characters"
+    fileprivate static func token(_ kind: String) -> Schema {
+        let expected = "\(kind) of 1 to 256 visible characters"
         return text(expected) { text throws(SchemaValueError) in
             guard 1...256 ~= text.utf8.count, text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }) else {
-                throw SchemaValueError(message: "\(quoted(text)) is not a key identifier", hint: "use \(expected)")
+                throw SchemaValueError(message: "\(quoted(text)) is not \(kind)", hint: "use \(expected)")
             }
             return text
         }
@@ -74,11 +107,9 @@ extension Schema where Value == String {
         let expected = "a host name such as \"shop.example.org\""
         return text(expected) { text throws(SchemaValueError) in
             let name = text.lowercased()
-            guard isHostName(name[...]), name.contains("."), !name.contains("_") else {
-                let isWildcard = name.hasPrefix("*.")
-                throw SchemaValueError(
-                    message: "\(quoted(text)) is \(isWildcard ? "a wildcard" : "not a host name")",
-                    hint: isWildcard ? "list wildcard certificate files in certificates" : "use \(expected)")
+            let host = name.dropFirst(name.hasPrefix("*.") ? 2 : 0)
+            guard isHostName(host), host.contains("."), !host.contains("_"), name.utf8.count <= 253 else {
+                throw SchemaValueError(message: "\(quoted(text)) is not a host name", hint: "use \(expected)")
             }
             return name
         }

@@ -1,4 +1,5 @@
 import Glibc
+import HTTP
 import Model
 import Posix
 import TLS
@@ -31,13 +32,17 @@ extension GatewayConfiguration {
         for (index, listener) in listeners.enumerated() {
             guard let settings = listener.tls?.settings else { continue }
             let previousSettings = previous?.listeners.first { $0.name == listener.name }?.tls?.settings
-            diagnostics.check(at: settings, previousSettings: previousSettings, "listeners[\(index)].tls", now)
+            diagnostics.check(
+                at: settings, previousSettings: previousSettings, hosts: hosts(of: listener), "listeners[\(index)].tls",
+                now)
             if let acme = listener.tls?.acme {
                 let isAlreadyInUse = previous?.listeners.first { $0.name == listener.name }?.tls?.acme == acme
                 diagnostics.check(at: acme, isAlreadyInUse: isAlreadyInUse, "listeners[\(index)].tls.acme")
                 diagnostics.warn(nonPublicNamesWarning(of: listener, acme), "listeners[\(index)].tls.acme")
+                diagnostics.warn(sharedAccountWarning(acme), "listeners[\(index)].tls.acme")
             }
         }
+        diagnostics.warn(tooManyNamesWarning, "acme")
         // Many upstreams may share the same TLS settings, and loading the system's CA certificates is slow, so build
         // one TLS client context for each distinct set of settings.
         var clients: [TLSClientSettings: Result<TLSClientContext, TLSError>] = [:]
@@ -61,6 +66,39 @@ extension GatewayConfiguration {
 }
 
 extension GatewayConfiguration {
+    /// Returns the hosts that the listener's routes serve, or nil if any name may be meant for it.
+    private func hosts(of listener: Listener) -> [HostPattern]? {
+        guard listener.forwarding == nil, partGrants.isEmpty, listener.tls?.settings.certificates.isEmpty == false
+        else { return nil }
+        let hosts = routes(of: listener).flatMap(\.hosts)
+        return hosts.isEmpty || hosts.contains(.any) ? nil : hosts
+    }
+
+    private func sharedAccountWarning(_ acme: ACMESettings) -> String? {
+        let shared = withSharedAccount(acme)
+        let isIgnored =
+            acme.email != nil && acme.email != shared.email
+            || acme.externalAccount != nil && acme.externalAccount != shared.externalAccount
+        return isIgnored
+            ? "listeners share one account for each directory, so an earlier listener's email and externalAccount apply"
+            : nil
+    }
+
+    private var tooManyNamesWarning: String? {
+        let count = wantedNames().count
+        if count > GatewayLimits.managedNames {
+            return
+                "there are \(count) names, but only the first \(GatewayLimits.managedNames) get certificates; use wildcards"
+        }
+        let raisesLevel = listeners.compactMap(\.tls?.acme).contains {
+            $0.dns != nil || $0.profile != nil || $0.ordersPerHour != nil
+                || $0.names.count > GatewayLimits.legacyManagedNames
+        }
+        guard count > GatewayLimits.legacyManagedNames, !raisesLevel, partGrants.isEmpty else { return nil }
+        return "there are \(count) names, but below feature level 3 only the first \(GatewayLimits.legacyManagedNames) "
+            + "get certificates; set ordersPerHour, which raises the level"
+    }
+
     /// Returns a warning if the listener has no name to certify, or lists names that are not public and so get no ACME
     /// certificate.
     private func nonPublicNamesWarning(of listener: Listener, _ acme: ACMESettings) -> String? {
@@ -68,7 +106,7 @@ extension GatewayConfiguration {
         if names.isEmpty, acme.names.isEmpty {
             return "no route has a public host name, so there will be no certificate; add hosts, or set names"
         }
-        let nonPublic = acme.names.filter { !names.contains($0) }
+        let nonPublic = Set(acme.names).subtracting(names).sorted()
         return nonPublic.isEmpty
             ? nil
             : "\(nonPublic.joined(separator: ", ")): not a public name, so there will be no certificate; set directory"
@@ -84,7 +122,8 @@ extension CertificateDiagnostics {
     }
 
     fileprivate mutating func check(
-        at settings: TLSServerSettings, previousSettings: TLSServerSettings?, _ keyPath: String, _ now: Int
+        at settings: TLSServerSettings, previousSettings: TLSServerSettings?, hosts: [HostPattern]?, _ keyPath: String,
+        _ now: Int
     ) {
         for files in settings.certificates {
             let isAlreadyInUse = previousSettings?.certificates.contains(files) ?? false
@@ -92,6 +131,10 @@ extension CertificateDiagnostics {
                 let certificate = try ServerCertificate(files)
                 warn(certificate.expiry.warning(at: now), keyPath)
                 warn(certificate.warning, keyPath)
+                if let hosts, !hosts.contains(where: { $0.isCovered(byOneOf: certificate.names) }) {
+                    let names = certificate.names.prefix(3).joined(separator: ", ")
+                    warn("\(files.certificate) is for \(names), which is no route's host; check the hosts", keyPath)
+                }
                 if let parseError = PEMFile.parseError(in: files.certificate) {
                     add("\(keyPath): \(parseError)", isAlreadyInUse: isAlreadyInUse)
                 }
@@ -103,5 +146,19 @@ extension CertificateDiagnostics {
             warn(try ClientCABundle(authority).expiry.warning(at: now), keyPath)
             if let parseError = PEMFile.parseError(in: authority) { throw parseError }
         } catch { add("\(keyPath): \(error)", isAlreadyInUse: isAlreadyInUse) }
+    }
+}
+
+extension HostPattern {
+    /// Returns whether a certificate with these names may be valid for a host that this pattern matches.
+    fileprivate func isCovered(byOneOf names: [String]) -> Bool {
+        switch self {
+        case .any: true
+        // A certificate's names do not include its IP addresses.
+        case .exact(let host):
+            !isHostName(host[...])
+                || names.contains { [host, "*" + host.drop { $0 != "." }].contains($0.lowercased()) }
+        case .wildcard(let suffix): names.contains { $0.lowercased().hasSuffix("." + suffix) }
+        }
     }
 }

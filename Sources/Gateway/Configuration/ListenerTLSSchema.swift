@@ -75,10 +75,12 @@ extension Schema where Value == TLSServerSettings.CertificateFiles {
         .required(
             "certificate", .absolutePath,
             "PEM file with the certificate, followed by its intermediate certificates. Must exist on every node."),
-        .required(
-            "key", .absolutePath,
-            "PEM file with the private key. Must exist on every node and must not be world-readable."),
-        make: Value.init)
+        SchemaField<String?>.optional(
+            "key", Schema<String>.absolutePath,
+            "PEM file with the private key. Must exist on every node and must not be world-readable. "
+                + "Default: the certificate's file."
+        ).optional(since: .third),
+        make: { (certificate: String, key: String?) in Value(certificate: certificate, key: key ?? certificate) })
 }
 
 extension Schema where Value == TLSServerSettings.ClientCertificates {

@@ -5,7 +5,9 @@ package enum GatewayLimits {
     /// The maximum number of DNS names among the backends of all upstreams.
     package static let dnsNames = 1_000
     /// The maximum number of host names with ACME certificates.
-    package static let managedNames = 500
+    package static let managedNames = 5_000
+    /// The same limit below feature level 3.
+    package static let legacyManagedNames = 500
     package static let authMethodsPerRoute = 8
     package static let rateLimitsPerRoute = 8
     /// The maximum length of the name of an upstream, a consumer (API client) or a cluster member.

@@ -43,6 +43,29 @@ package struct ReplicatedSessionTicketKeys: Equatable, Sendable {
     }
 }
 
+/// Decides when the leader rotates the session ticket keys, even if a wrong clock has dated the newest one ahead.
+package struct TicketKeyRotationSchedule {
+    /// The date of the newest key if that is in the future, and when to replace that key.
+    private var postdated: (at: WallTime, due: Instant)?
+
+    package init() {}
+
+    /// Returns the date for a new key, or nil if none is due.
+    package mutating func dateOfNextKey(after keys: ReplicatedSessionTicketKeys, at now: Instant, _ wallTime: WallTime)
+        -> WallTime?
+    {
+        let interval = ReplicatedSessionTicketKeys.rotationInterval
+        guard let newest = keys.entries.first?.at, newest > wallTime + interval else {
+            return keys.isDue(at: wallTime) ? wallTime : nil
+        }
+        // The age of the first such key is unknown. Later ones are timed by the monotonic clock.
+        let due = postdated.map { $0.at == newest ? $0.due : now + interval } ?? now
+        postdated = (newest, due)
+        // Nodes accept only a key that is dated after the newest one.
+        return now >= due ? newest + .milliseconds(1) : nil
+    }
+}
+
 extension ReplicatedSessionTicketKeys.Entry: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset

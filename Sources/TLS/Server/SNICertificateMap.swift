@@ -21,10 +21,33 @@ public struct SNICertificateMap: Sendable {
     /// Returns the index of the certificate for a server name. An exact match wins over a wildcard, which matches
     /// exactly one label.
     public func certificate(for name: String) -> Int? {
+        let name = Self.normalized(name)
+        return exact[name] ?? Self.parent(of: name).flatMap { wildcards[$0] }
+    }
+
+    enum Match {
+        case listed(index: Int)
+        case acme(ServerCertificate)
+    }
+
+    /// Selects among these certificates and those from ACME. At equal precision, these win.
+    func match(_ name: String, or acme: ListenerACMECertificates?) -> Match? {
+        guard let acme else { return certificate(for: name).map(Match.listed) }
+        let name = Self.normalized(name)
+        if let index = exact[name] { return .listed(index: index) }
+        if let certificate = acme.certificate(of: name) { return .acme(certificate) }
+        guard let parent = Self.parent(of: name) else { return nil }
+        return wildcards[parent].map(Match.listed) ?? acme.certificate(of: "*." + parent).map(Match.acme)
+    }
+
+    static func normalized(_ name: String) -> String {
         var name = name.lowercased()
         if name.hasSuffix(".") { name.removeLast() }
-        if let index = exact[name] { return index }
+        return name
+    }
+
+    private static func parent(of name: String) -> String? {
         guard let dot = name.firstIndex(of: "."), dot != name.startIndex else { return nil }
-        return wildcards[String(name[name.index(after: dot)...])]
+        return String(name[name.index(after: dot)...])
     }
 }

@@ -1,14 +1,16 @@
 import COpenSSL
 import Posix
 
-/// The OpenSSL contexts of one TLS listener. Immutable: renewing a certificate creates a new instance, and open
-/// connections keep the one that they started with.
+/// The OpenSSL contexts of one TLS listener. Immutable: a changed certificate file creates a new instance, and open
+/// connections keep the one that they started with. ACME certificates are looked up during each handshake.
 public final class TLSServerContext: @unchecked Sendable {
-    /// One `SSL_CTX` per certificate, or a single one that rejects all handshakes if there is no certificate. The ACME
-    /// challenge context, if any, comes last.
+    /// One `SSL_CTX` per listed certificate, or a single one without a certificate. The context for ACME challenges, if
+    /// any, comes last.
     private let contexts: [OpaquePointer]
     private let challenge: OpaquePointer?
     private let names: SNICertificateMap
+    private let acme: ListenerACMECertificates?
+    private let hasDefaultCertificate: Bool
     private let rejectsUnknownNames: Bool
     public let supportsHTTP2: Bool
     public let servesHTTP: Bool
@@ -23,43 +25,41 @@ public final class TLSServerContext: @unchecked Sendable {
     /// Creates the TLS contexts of a listener.
     ///
     /// - Parameters:
-    ///   - certificates: The first is the default for unknown names. If empty, all handshakes fail.
+    ///   - certificates: The first is the default for unknown names. If empty, the first one of `acme` is.
     ///   - clientCAs: The CAs for client certificates, or nil if the settings request none.
     ///   - name: The listener's name.
-    ///   - challenge: The certificate to present to an ACME server that validates a challenge.
+    ///   - acme: The listener's ACME certificates and challenges, or nil if it does not use ACME.
     public init(
         _ settings: TLSServerSettings, _ certificates: [ServerCertificate], clientCAs: ClientCABundle?, name: String,
-        ticketKeys: SessionTicketKeyRing, challenge: ACMEChallengeCertificate? = nil
+        ticketKeys: SessionTicketKeyRing, acme: ListenerACMECertificates? = nil
     ) throws(TLSError) {
         var contexts: [OpaquePointer] = []
         var names = SNICertificateMap()
         let sessionIDContext = Self.sessionIDContext(settings, clientCAs, name: name)
         do throws(TLSError) {
-            for (index, certificate) in certificates.enumerated() {
+            for index in 0..<max(certificates.count, 1) {
                 let context = try Self.makeContext(settings)
                 contexts.append(context)
-                try certificate.certifiedKey.install(in: context)
                 gw_verify_clients(context, settings.clientCertificates?.mode.verifyMode ?? SSL_VERIFY_NONE)
                 try clientCAs?.install(in: context)
-                names.add(certificate.names, index: index)
                 SSL_CTX_set_session_id_context(context, sessionIDContext, UInt32(sessionIDContext.count))
+                guard index < certificates.count else { continue }
+                try certificates[index].certifiedKey.install(in: context)
+                names.add(certificates[index].names, index: index)
             }
-            if certificates.isEmpty { contexts.append(try Self.makeContext(settings)) }
-            if let challenge {
-                let context = try Self.makeContext(settings)
-                contexts.append(context)
-                try challenge.certifiedKey.install(in: context)
-            }
+            if acme != nil { contexts.append(try Self.makeContext(settings)) }
         } catch {
             for context in contexts { SSL_CTX_free(context) }
             throw error
         }
         self.contexts = contexts
-        self.challenge = challenge == nil ? nil : contexts.last
+        challenge = acme == nil ? nil : contexts.last
+        self.acme = acme
+        hasDefaultCertificate = !certificates.isEmpty
         self.names = names
         self.ticketKeys = ticketKeys
         secret = nil
-        rejectsUnknownNames = settings.unknownName == .refuse || certificates.isEmpty
+        rejectsUnknownNames = settings.unknownName == .refuse
         supportsHTTP2 = settings.supportsHTTP2
         servesHTTP = settings.servesHTTP
         let userData = Unmanaged.passUnretained(self).toOpaque()
@@ -69,7 +69,7 @@ public final class TLSServerContext: @unchecked Sendable {
             if settings.issuesTickets { ticketKeys.attach(to: context) } else { gw_disable_tickets(context) }
         }
         guard let challengeContext = self.challenge else { return }
-        gw_set_sni_callback(challengeContext, { _, _, _ in SSL_TLSEXT_ERR_OK }, nil)
+        gw_set_sni_callback(challengeContext, Self.selectChallenge, userData)
         SSL_CTX_set_alpn_select_cb(challengeContext, ACMEChallengeCertificate.selectProtocol, nil)
         SSL_CTX_set_client_hello_cb(initialContext, Self.onClientHello, userData)
     }
@@ -85,6 +85,8 @@ public final class TLSServerContext: @unchecked Sendable {
         }
         contexts = [context]
         challenge = nil
+        acme = nil
+        hasDefaultCertificate = true
         names = SNICertificateMap()
         ticketKeys = SessionTicketKeyRing()
         rejectsUnknownNames = false
@@ -106,7 +108,7 @@ public final class TLSServerContext: @unchecked Sendable {
     /// Returns whether a request for `host` may use a connection that was opened with a different SNI name. It may
     /// unless a handshake for `host` would have been rejected.
     public func mayServe(_ host: UnsafeRawBufferPointer) -> Bool {
-        !rejectsUnknownNames || names.certificate(for: String(decoding: host, as: UTF8.self)) != nil
+        !rejectsUnknownNames || names.match(String(decoding: host, as: UTF8.self), or: acme) != nil
     }
 
     /// Returns whether the handshake was an ACME validation, which skips client authentication. The negotiated ALPN
@@ -153,22 +155,49 @@ public final class TLSServerContext: @unchecked Sendable {
         guard let ssl, let argument, ACMEChallengeCertificate.isRequested(by: ssl) else {
             return SSL_CLIENT_HELLO_SUCCESS
         }
-        SSL_set_SSL_CTX(ssl, Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue().challenge)
+        let server = Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue()
+        guard server.acme?.table.hasChallenges == true else { return SSL_CLIENT_HELLO_SUCCESS }
+        SSL_set_SSL_CTX(ssl, server.challenge)
         SSL_set_verify(ssl, SSL_VERIFY_NONE, nil)
         return SSL_CLIENT_HELLO_SUCCESS
+    }
+
+    private static let selectChallenge: gw_sni_callback = { ssl, alert, argument in
+        guard let ssl, let argument else { return SSL_TLSEXT_ERR_NOACK }
+        let server = Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue()
+        let challenge = serverName(of: ssl).flatMap {
+            server.acme?.table.challenge(of: SNICertificateMap.normalized($0))
+        }
+        return present(challenge?.certifiedKey, on: ssl, alert) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL
     }
 
     private static let selectCertificate: gw_sni_callback = { ssl, alert, argument in
         guard let ssl, let argument else { return SSL_TLSEXT_ERR_NOACK }
         let server = Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue()
-        let name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name)
-        if let name, let index = server.names.certificate(for: String(cString: name)) {
+        switch serverName(of: ssl).flatMap({ server.names.match($0, or: server.acme) }) {
+        case .listed(let index):
             if index > 0 { SSL_set_SSL_CTX(ssl, server.contexts[index]) }
             return SSL_TLSEXT_ERR_OK
+        case .acme(let certificate):
+            return present(certificate.certifiedKey, on: ssl, alert) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL
+        case nil:
+            if server.hasDefaultCertificate, !server.rejectsUnknownNames { return SSL_TLSEXT_ERR_NOACK }
+            let fallback = server.rejectsUnknownNames ? nil : server.acme?.first
+            return present(fallback?.certifiedKey, on: ssl, alert) ? SSL_TLSEXT_ERR_NOACK : SSL_TLSEXT_ERR_ALERT_FATAL
         }
-        guard server.rejectsUnknownNames else { return SSL_TLSEXT_ERR_NOACK }
-        alert?.pointee = SSL_AD_UNRECOGNIZED_NAME
-        return SSL_TLSEXT_ERR_ALERT_FATAL
+    }
+
+    private static func serverName(of ssl: OpaquePointer) -> String? {
+        SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name).map { String(cString: $0) }
+    }
+
+    /// Installs a certificate on the connection. If there is none or that fails, sets the alert and returns false.
+    private static func present(_ key: CertifiedKey?, on ssl: OpaquePointer, _ alert: UnsafeMutablePointer<Int32>?)
+        -> Bool
+    {
+        if key?.install(onConnection: ssl) == true { return true }
+        alert?.pointee = key == nil ? SSL_AD_UNRECOGNIZED_NAME : SSL_AD_INTERNAL_ERROR
+        return false
     }
 
     /// The ALPN callback. It selects HTTP/2 if both sides support it, otherwise HTTP/1.1, and rejects a client that

@@ -144,9 +144,12 @@ package enum ClusterStatusFormatter {
     private static func certificates(
         _ certificates: [StatusDocument.Certificate], coloured: Bool, limit: Int
     ) -> [String] {
-        let lines = certificates.flatMap { certificate -> [String] in
+        let shown =
+            certificates.count <= maxCertificateLines
+            ? certificates : Array(certificates.filter { $0.problem != nil }.prefix(maxCertificateLines))
+        var lines = shown.flatMap { certificate -> [String] in
             func day(_ time: String?) -> String? { time.map { String($0.prefix(10)) } }
-            var text = "certificate \(certificate.name): "
+            var text = "certificate \(certificate.name)\(certificate.apex.map { " and \($0)" } ?? ""): "
             text += day(certificate.expiresAt).map { "expires \($0)" } ?? "none yet"
             if let renewal = day(certificate.renewsAt) { text += ", renews \(renewal)" }
             if certificate.problem != nil {
@@ -156,8 +159,16 @@ package enum ClusterStatusFormatter {
             let isBad = coloured && certificate.problem != nil
             return wrapped(text, to: limit).map { isBad ? Terminal.Style.bad.applied(to: $0) : $0 }
         }
+        if shown.count < certificates.count {
+            let expiries = certificates.compactMap(\.expiresAt)
+            let first = expiries.min().map { ", the first expires \($0.prefix(10))" } ?? ""
+            lines += wrapped(
+                "certificates: \(expiries.count) of \(certificates.count) issued\(first); --json lists all", to: limit)
+        }
         return lines.isEmpty ? [] : lines + [""]
     }
+
+    private static let maxCertificateLines = 20
 
     /// Returns a line for each upstream that has queued requests, with the reason why they are waiting.
     private static func queues(_ upstreams: [StatusDocument.Upstream], coloured: Bool, limit: Int) -> [String] {

@@ -63,6 +63,35 @@ import Testing
         #expect(gateway.wait { gateway.pool.statistics.failedHandshakes[.unknownServerName, default: 0] >= 2 })
     }
 
+    @Test func servesACMECertificatesAsTheyArrive() throws {
+        let pki = try TestPKI()
+        let backend = try TestBackend(named: "one")
+        let gateway = try gateway(pki, .epoll, backend: backend)
+        let table = ACMECertificateTable()
+        func add(_ names: String...) throws {
+            table.setCertificate(try ServerCertificate(pki.issue("acme", for: names)), of: names[0])
+        }
+        func served() throws -> [String] {
+            try ["a.test", "x.w.test", "w.test", "other.test", "test"].filter {
+                handshakeError(gateway, try pki.client($0)) == nil
+            }
+        }
+        let server = try TLSServerContext(
+            TLSServerSettings(certificates: []), [], clientCAs: nil, name: "web", ticketKeys: pki.tickets,
+            acme: ListenerACMECertificates(table, names: ["a.test", "*.w.test", "w.test"]))
+        var settingsMap = ListenerSettingsMap()
+        settingsMap.set(ListenerSettings(tlsServer: server), port: 0)
+        gateway.pool.setSettings(settingsMap)
+        #expect(gateway.wait { (try? served()) == [] })
+        try add("a.test")
+        try add("other.test")
+        #expect(try served() == ["a.test"], "the other name belongs to another listener")
+        #expect(try connect(gateway, pki.client()).get().text == "one", "the first name is the default")
+        try add("*.w.test", "w.test")
+        table.setCertificate(nil, of: "a.test")
+        #expect(try served() == ["x.w.test", "w.test"])
+    }
+
     private func makeSettings(
         _ pki: TestPKI, _ change: (inout TLSServerSettings) -> Void
     ) throws -> ListenerSettingsMap {
@@ -79,10 +108,11 @@ import Testing
         let settings = TLSServerSettings(
             certificates: [pki.pair("server")],
             clientCertificates: .init(authority: pki.authorityFile, mode: .required))
+        let table = ACMECertificateTable()
+        table.setChallenge(try ACMEChallengeCertificate(name: "test", keyAuthorization: "a.b"), of: "test")
         let server = try TLSServerContext(
             settings, [ServerCertificate(pki.pair("server"))], clientCAs: ClientCABundle(pki.authorityFile),
-            name: "web", ticketKeys: pki.tickets,
-            challenge: ACMEChallengeCertificate(name: "test", keyAuthorization: "a.b"))
+            name: "web", ticketKeys: pki.tickets, acme: ListenerACMECertificates(table, names: ["test"]))
         var settingsMap = ListenerSettingsMap()
         settingsMap.set(ListenerSettings(tlsServer: server), port: 0)
         gateway.pool.setSettings(settingsMap)

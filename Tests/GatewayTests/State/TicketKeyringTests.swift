@@ -35,6 +35,19 @@ import Testing
         #expect(!state.ticketKeys.isDue(at: time(1)))
     }
 
+    @Test func keyFromAWrongClockDoesNotStopRotation() {
+        var (state, schedule, rotations) = (ClusterState(), TicketKeyRotationSchedule(), [Int]())
+        _ = rotated(&state, atHour: 30 * 24)
+        for hour in 0..<30 {
+            let now = Instant.zero + .seconds(UInt64(hour) * 3600)
+            while let date = schedule.dateOfNextKey(after: state.ticketKeys, at: now, time(hour)), rotations.count < 9 {
+                #expect(state.apply(.rotateTicketKeys(.init(key: .random(), at: date))) == .applied)
+                rotations.append(hour)
+            }
+        }
+        #expect(rotations == [0, 8, 16, 24])
+    }
+
     @Test func keysSurviveCommandsAndSnapshots() throws {
         var state = ClusterState()
         let entry = rotated(&state, atHour: 3)

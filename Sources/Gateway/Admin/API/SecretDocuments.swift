@@ -54,9 +54,7 @@ package struct StoredCertificatesDocument: Codable, Sendable {
 
     /// - Parameter loaded: All certificates that the node has loaded, from files or not.
     init(_ state: ClusterState, loaded: [CertificateExpiry]) {
-        let fromFiles = loaded.filter {
-            state.certificates.entries[$0.file] == nil && !$0.file.hasPrefix("certificate ")
-        }
+        let fromFiles = loaded.filter { !$0.file.hasPrefix("certificate ") }
         files = Dictionary(fromFiles.map { ($0.file, $0.seconds) }, uniquingKeysWith: min).sorted { $0.key < $1.key }
             .map { File(path: $0.key, expiresAt: WallTime(secondsSince1970: $0.value).description) }
         certificates = state.secrets.certificates.sorted { $0.key < $1.key }.map { name, stored in

@@ -109,13 +109,14 @@ extension NodeMetrics {
         page.gauge(
             "gwnode_certificate_problems", "Certificate and key files that this node cannot use.",
             status.localReport.problems.count)
+        let managed = status.configuration?.managedNames().map(\.name) ?? []
+        let state = status.state.certificates
+        let issued = managed.compactMap { name in state.entries[name].map { (name, Int($0.notAfterSeconds)) } }
         page.family(
             "gwnode_certificate_expiration_timestamp_seconds", .gauge,
             "Expiry time of each certificate in use, in seconds since the Unix epoch.",
-            Dictionary(certificates.map { ($0.file, $0.seconds) }, uniquingKeysWith: min)
+            Dictionary(certificates.map { ($0.file, $0.seconds) } + issued, uniquingKeysWith: min)
                 .sorted { $0.key < $1.key }.map { .init(Double($0.value), ("file", $0.key)) })
-        let managed = status.configuration?.managedNames().map(\.name) ?? []
-        let state = status.state.certificates
         page.family(
             "gwnode_acme_certificate_renewal_timestamp_seconds", .gauge,
             "Renewal time of each ACME certificate, in seconds since the Unix epoch; 0 until it is issued.",

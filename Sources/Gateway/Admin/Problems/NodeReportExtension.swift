@@ -42,7 +42,7 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var otherEncryptionKeyIDs: [UInt64] = []
     /// The number of secrets and certificates in use for which the node lacks the encryption key.
     package var unreadableSecrets: UInt16 = 0
-    /// The `ACMEChallenge.fingerprint` of the challenge that this node serves to the CA, or 0 if there is none. The
+    /// The `ReplicatedACMEState.challengeMark` of the challenges that this node serves, or 0 if there are none. The
     /// leader waits for all nodes to report it before it requests validation.
     package var acmeChallengeMark: UInt64 = 0
     /// The secret with which peers authenticate to fetch from the node's cache, or nil if the node does not serve peer

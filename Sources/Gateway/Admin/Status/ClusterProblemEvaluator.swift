@@ -165,7 +165,7 @@ package enum ClusterProblemEvaluator {
     /// automatically.
     @Sendable private static func managedCertificates(_ status: StatusDocument) -> [Finding] {
         let now = WallTime.now().description
-        return (status.certificates ?? []).compactMap { certificate in
+        let findings = (status.certificates ?? []).compactMap { certificate -> Finding? in
             guard let problem = certificate.problem else { return nil }
             let validUntil = certificate.expiresAt.flatMap { $0 > now ? $0 : nil }
             let effect =
@@ -175,8 +175,16 @@ package enum ClusterProblemEvaluator {
                 subject: "ACME certificate \(certificate.name)", severity: validUntil == nil ? .outage : .warning,
                 summary: "no new certificate for \(certificate.name): \(problem)",
                 effect: effect + (certificate.help.map { "; \($0)" } ?? ""))
-        }
+        }.sorted { $0.severity > $1.severity }
+        guard findings.count > maxCertificateProblems else { return findings }
+        let rest = Finding(
+            subject: "ACME certificates", severity: findings[maxCertificateProblems].severity,
+            summary: "no new certificate for \(counted(findings.count - maxCertificateProblems, "other name"))",
+            effect: "each has its own reason", command: "gwnode status --json")
+        return findings.prefix(maxCertificateProblems) + [rest]
     }
+
+    private static let maxCertificateProblems = 10
 
     /// Returns an outage for each upstream without a usable backend. Upstreams that no route uses are skipped because
     /// they affect no clients.

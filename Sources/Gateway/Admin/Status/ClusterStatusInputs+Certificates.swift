@@ -11,7 +11,8 @@ extension ClusterStatusInputs {
             let entry = state.certificates.entries[managed.name]
             let failure = state.certificates.failures[managed.name]
             return StatusDocument.Certificate(
-                name: managed.name, expiresAt: entry.map { Self.timestamp($0.notAfterSeconds) },
+                name: managed.name, apex: managed.identifiers.dropFirst().first,
+                expiresAt: entry.map { Self.timestamp($0.notAfterSeconds) },
                 renewsAt: entry.map { Self.timestamp($0.renewalSeconds) }, problem: failure?.reason,
                 help: failure?.help,
                 retriesAt: failure?.retryAt.description)

@@ -35,6 +35,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
 
     package struct Certificate: Codable, Equatable, Sendable {
         package var name: String
+        /// The apex that the certificate of a wildcard covers too. Absent if there is none.
+        package var apex: String?
         /// The certificate's expiry time, or null until it has been issued.
         @NullIfAbsent package var expiresAt: String?
         @NullIfAbsent package var renewsAt: String?

@@ -1,6 +1,7 @@
 import HTTP
 import Model
 import Posix
+import State
 import TLS
 
 /// The state machine that obtains one certificate from an ACME server (RFC 8555). The caller performs `step` and
@@ -18,9 +19,9 @@ package struct ACMEIssuanceStateMachine {
         }
     }
 
-    /// The name to certify, the ACME server to use, and the keys for one certificate order.
+    /// The names to certify, the ACME server to use, and the keys for one certificate order.
     package struct Parameters {
-        package var name: String
+        package var identifiers: [String]
         package var directory: HTTPURL
         package var email: String?
         package var externalAccount: ExternalAccount?
@@ -29,12 +30,17 @@ package struct ACMEIssuanceStateMachine {
         package var accountKey: PrivateKey
         /// The private key of the certificate being ordered.
         package var key: PrivateKey
+        package var profile: String?
+        /// The identifier of the certificate that is being renewed (RFC 9773 section 5).
+        package var replaces: String?
+        /// Whether to send the contact address for an existing account first.
+        package var updatesAccount = false
 
         package init(
-            name: String, directory: HTTPURL, email: String?, externalAccount: ExternalAccount? = nil,
+            identifiers: [String], directory: HTTPURL, email: String?, externalAccount: ExternalAccount? = nil,
             challenges: [ACMEChallenge.Kind], accountKey: PrivateKey, key: PrivateKey
         ) {
-            self.name = name
+            self.identifiers = identifiers
             self.directory = directory
             self.email = email
             self.externalAccount = externalAccount
@@ -48,47 +54,64 @@ package struct ACMEIssuanceStateMachine {
         /// The caller must send this HTTP request to the ACME server and pass the result to `receive`. After every
         /// other step except `issued` and `failed`, it calls `proceed`.
         case send(HTTPClientRequest)
-        /// The caller must persist this ACME account URL, so that the next leader can use the same account.
+        /// The account is registered or updated. The caller must persist its URL for the next leader.
         case storeAccount(String)
+        /// The caller must count a new order against its limits. A state machine creates at most one.
+        case reserveOrder
         /// The caller must persist this ACME order URL, so that the next leader can resume the order.
         case storeOrder(String)
-        /// Make every node serve this challenge before the ACME server validates it.
-        case publishChallenge(ACMEChallenge)
+        /// The caller must make these challenges visible to the ACME server. Only dns-01 has more than one.
+        case publishChallenges([ACMEChallenge])
         case wait(until: Instant)
         /// The issued certificate in PEM, followed by its issuer chain.
         case issued([UInt8])
         case failed(ACMEError)
     }
 
-    private enum RequestKind {
-        case directory, nonce, account, order, orderStatus, authorization, challenge, finalization, certificate
+    enum RequestKind: Equatable {
+        case directory, newAccount, accountUpdate, accountStatus, newOrder, orderStatus, finalization, certificate
+        /// The payload is the index in `authorizations`.
+        case authorization(Int)
+        case challenge(Int)
     }
 
-    private enum Limit {
+    enum Limit {
         /// The maximum number of consecutive `badNonce` errors to retry. A server may reject even a valid nonce.
-        static let maxBadNonceRetries = 20
-        static let maxNonceBytes = 512
+        static let badNonceRetries = 20
+        static let nonceBytes = 512
+        /// The number of times that a state machine repeats a request after a server or network error.
+        static let retries = 3
+        static let finalizations = 3
+        /// No sequence of responses makes a state machine send more requests than this.
+        static let requests = 200
         static let timeout = Nanoseconds.seconds(600)
-        static let pollSeconds = 1...60
-        static let retryAfterSeconds = 1...(7 * 86_400)
+        static let longestWait = Nanoseconds.seconds(60)
     }
 
-    package private(set) var step: Step
-    private let parameters: Parameters
-    private let deadline: Instant
-    private var accountURL: String?
-    private var orderURL: String?
-    private var directory: ACMEMessages.Directory?
-    private var request = RequestKind.directory
-    /// The ACME request to send once a fresh nonce has arrived or the polling interval has passed.
-    private var pendingRequest = RequestKind.directory
-    private var nonce: String?
-    private var badNonceCount = 0
-    private var orderState: ACMEMessages.Order?
-    private var challengeURL = ""
-    /// Whether the ACME server has been asked to validate the challenge.
-    private var isValidationRequested = false
-    private var isAuthorized = false
+    package internal(set) var step: Step
+    /// The reason why the ACME server did not accept the contact address for the existing account.
+    package internal(set) var contactProblem: ACMEProblem?
+    var parameters: Parameters
+    var accountURL: String?
+    var orderURL: String?
+    var directory: ACMEMessages.Directory?
+    var order: ACMEMessages.Order?
+    var authorizations: [Authorization] = []
+    /// The request that is in flight, or that is sent once a nonce has arrived or a pause has passed.
+    var request = RequestKind.directory
+    var nonce: String?
+    var isFetchingNonce = false
+    var requestCount = 0
+    var badNonceCount = 0
+    var retryCount = 0
+    /// The refusal of a new order, kept while the state machine finds out whether the account is the reason.
+    var orderRefusal: ACMEError?
+    /// Whether the order stems from an earlier attempt, and nothing has been done with it in this one.
+    var isResuming: Bool
+    private var directoryRequest: ACMEDirectoryRequest
+    private var deadline: Instant
+    private var waitCount: UInt64 = 0
+    private var finalizationCount = 0
 
     /// Starts or resumes the issuance of a certificate.
     ///
@@ -97,226 +120,155 @@ package struct ACMEIssuanceStateMachine {
     ///   - order: The URL of an order to resume, or nil to create an order.
     package init(_ parameters: Parameters, account: String?, order: String?, at now: Instant) {
         self.parameters = parameters
-        self.accountURL = account
-        self.orderURL = account == nil ? nil : order
+        accountURL = account
+        orderURL = account == nil ? nil : order
+        isResuming = orderURL != nil
         deadline = now + Limit.timeout
-        step = .send(HTTPClientRequest(.get, parameters.directory))
+        directoryRequest = ACMEDirectoryRequest(parameters.directory)
+        step = .send(directoryRequest.request)
     }
 
-    /// Continues after the caller has completed a `.storeAccount`, `.storeOrder`, `.publishChallenge` or `.wait` step.
+    /// Continues after the caller has completed a step other than `send`.
     package mutating func proceed(at now: Instant) {
         switch step {
-        case .storeAccount: send(.order)
+        case .storeAccount: startOrder()
+        case .reserveOrder: send(.newOrder)
         case .storeOrder: advanceOrder(at: now)
-        case .publishChallenge: send(.challenge)
-        case .wait: send(pendingRequest)
+        case .publishChallenges:
+            // DNS records may have taken minutes to propagate.
+            deadline = now + Limit.timeout
+            advanceAuthorizations(at: now)
+        case .wait: send(request)
         case .send, .issued, .failed: break
         }
     }
 
-    /// Ends the certificate issuance with `failure`. The caller uses this if the issued certificate turns out to be
-    /// unusable.
+    /// Ends the certificate issuance with a failure that the caller has found.
     package mutating func abandon(_ failure: ACMEError) { step = .failed(failure) }
 
     /// Handles the result of the HTTP request of a `.send` step.
-    package mutating func receive(_ result: Result<HTTPClientResponse, HTTPClientError>, at now: Instant) {
+    package mutating func receive(
+        _ result: Result<HTTPClientResponse, HTTPClientError>, at now: Instant, _ wallTime: WallTime
+    ) {
         guard case .send = step else { return }
         let response: HTTPClientResponse
         switch result {
         case .success(let received): response = received
-        case .failure(let failure): return step = .failed(.unreachable(failure))
+        case .failure(let failure): return retry(after: .unreachable(failure), at: now)
         }
-        let replayNonce = response["Replay-Nonce"]
-        nonce = replayNonce.flatMap { 1...Limit.maxNonceBytes ~= $0.utf8.count ? $0 : nil }
-        if response.status < 400 {
-            if request != .nonce { badNonceCount = 0 }
-            handleSuccess(response, at: now)
+        nonce = response["Replay-Nonce"].flatMap { 1...Limit.nonceBytes ~= $0.utf8.count ? $0 : nil }
+        let delay = response.retryAfter(at: wallTime)
+        if request == .directory {
+            handleDirectory(response, wallTime)
+        } else if response.status >= 400 {
+            handleError(response.problem, retryAfter: delay, at: now)
+        } else if isFetchingNonce {
+            if nonce == nil { fail("the Replay-Nonce header is missing or invalid") } else { send(request) }
+        } else if response.status >= 300 {
+            fail("HTTP status \(response.status)")
         } else {
-            handleError(response, at: now)
+            badNonceCount = 0
+            handleSuccess(response, retryAfter: delay, at: now)
         }
     }
 
-    private mutating func handleError(_ response: HTTPClientResponse, at now: Instant) {
-        var problem = ACMEMessages.decode(ACMEProblem.self, response.body) ?? ACMEProblem()
-        problem.status = response.status
-        if problem.kind == .badNonce, badNonceCount < Limit.maxBadNonceRetries {
-            badNonceCount += 1
-            return send(request)
-        }
-        if problem.kind == .accountDoesNotExist, accountURL != nil {
-            (accountURL, orderURL) = (nil, nil)
-            return send(.account)
-        }
-        // A "malformed" error for a challenge is taken to mean that another node has already requested its validation,
-        // so poll for the result.
-        if request == .challenge, problem.kind == .malformed {
-            isValidationRequested = true
-            return wait(for: .authorization, response, at: now)
-        }
-        // The ACME server may have deleted an old order that is being resumed, so create a new one.
-        if request == .orderStatus, orderState == nil, response.status < 500, problem.kind != .rateLimited {
-            orderURL = nil
-            return send(.order)
-        }
-        if problem.kind == .externalAccountRequired { return step = .failed(.needsExternalAccount) }
-        let retryAfter = response["Retry-After"].flatMap { Int($0) }.map { Self.seconds($0, Limit.retryAfterSeconds) }
-        step = .failed(.refused(problem, retryAfter: retryAfter))
-    }
-
-    private mutating func handleSuccess(_ response: HTTPClientResponse, at now: Instant) {
-        switch request {
-        case .directory:
-            guard let decoded = ACMEMessages.decode(ACMEMessages.Directory.self, response.body) else {
-                return fail("no ACME directory at \(parameters.directory)")
-            }
+    private mutating func handleDirectory(_ response: HTTPClientResponse, _ wallTime: WallTime) {
+        switch directoryRequest.receive(response, at: wallTime) {
+        case .redirected: step = .send(directoryRequest.request)
+        case .failed(let failure): step = .failed(failure)
+        case .done(let decoded):
             directory = decoded
-            if decoded.meta?.externalAccountRequired == true, parameters.externalAccount == nil, accountURL == nil {
-                return step = .failed(.needsExternalAccount)
-            }
-            send(accountURL == nil ? .account : orderURL == nil ? .order : .orderStatus)
-        case .nonce:
-            if nonce == nil { fail("the Replay-Nonce header is missing or invalid") } else { send(pendingRequest) }
-        case .account:
+            if decoded.renewalInfo?.value == nil { parameters.replaces = nil }
+            if accountURL != nil { return parameters.updatesAccount ? send(.accountUpdate) : startOrder() }
+            let lacksBinding = decoded.meta?.externalAccountRequired == true && parameters.externalAccount == nil
+            if lacksBinding { step = .failed(.needsExternalAccount) } else { send(.newAccount) }
+        }
+    }
+
+    mutating func startOrder() {
+        if orderURL != nil { return send(.orderStatus) }
+        (request, order, authorizations, isResuming) = (.newOrder, nil, [], false)
+        let profiles = (directory?.meta?.profiles?.value ?? [:]).keys.sorted()
+        if let profile = parameters.profile, !profiles.contains(profile) {
+            return step = .failed(.unknownProfile(profile, offered: profiles))
+        }
+        step = .reserveOrder
+    }
+
+    /// Replaces an order from an earlier attempt that has expired or that the ACME server no longer knows.
+    mutating func replaceOrder() {
+        orderURL = nil
+        startOrder()
+    }
+
+    private mutating func handleSuccess(_ response: HTTPClientResponse, retryAfter: Nanoseconds?, at now: Instant) {
+        switch request {
+        case .directory: break
+        case .newAccount:
             guard let url = response["Location"], isValidURL(url) else {
                 return fail("the new account has no valid URL")
             }
             accountURL = url
             step = .storeAccount(url)
-        case .order:
-            guard let url = response["Location"], isValidURL(url) else {
-                return fail("the new order has no valid URL")
+        case .accountUpdate, .accountStatus:
+            let status = ACMEMessages.decode(ACMEMessages.Account.self, response.body)?.status
+            if let status, status == .deactivated || status == .revoked {
+                return step = .failed(.accountRefused(ACMEProblem(detail: "it is \(status)")))
             }
+            continueWithValidAccount()
+        case .newOrder, .orderStatus, .finalization:
             guard let decoded = ACMEMessages.decode(ACMEMessages.Order.self, response.body) else {
                 return fail("invalid order object")
             }
-            (orderURL, orderState) = (url, decoded)
+            order = decoded
+            guard request == .newOrder else { return advanceOrder(retryAfter: retryAfter, at: now) }
+            guard let url = response["Location"], isValidURL(url) else { return fail("the new order has no valid URL") }
+            (orderURL, request) = (url, .orderStatus)
             step = .storeOrder(url)
-        case .orderStatus, .finalization:
-            guard let decoded = ACMEMessages.decode(ACMEMessages.Order.self, response.body) else {
-                return fail("invalid order object")
-            }
-            orderState = decoded
-            advanceOrder(response, at: now)
-        case .authorization, .challenge: handleAuthorization(response, at: now)
+        case .authorization(let index): handleAuthorization(index, response.body, retryAfter: retryAfter, at: now)
+        case .challenge(let index): noteValidationRequested(index, retryAfter: retryAfter, at: now)
         case .certificate: step = .issued(response.body)
         }
     }
 
+    mutating func continueWithValidAccount() {
+        if let orderRefusal {
+            (request, step) = (.newOrder, .failed(orderRefusal))
+        } else if let accountURL {
+            step = .storeAccount(accountURL)
+        }
+    }
+
     /// Chooses the next step from the status of the ACME order.
-    private mutating func advanceOrder(_ response: HTTPClientResponse? = nil, at now: Instant) {
-        guard let orderState else { return send(.orderStatus) }
-        switch orderState.status {
-        case .pending where isAuthorized: wait(for: .orderStatus, response, at: now)
-        case .pending: send(.authorization)
-        case .ready: send(.finalization)
-        case .processing: wait(for: .orderStatus, response, at: now)
+    private mutating func advanceOrder(retryAfter: Nanoseconds? = nil, at now: Instant) {
+        guard let order else { return send(.orderStatus) }
+        let wasResuming = isResuming
+        isResuming = false
+        switch order.status {
+        case .pending where authorizations.isEmpty: startAuthorizations(order.authorizations ?? [], at: now)
+        case .pending, .processing: wait(for: .orderStatus, retryAfter, at: now)
+        case .ready where request == .finalization: wait(for: .orderStatus, retryAfter, at: now)
+        case .ready:
+            finalizationCount += 1
+            if finalizationCount > Limit.finalizations { fail("the order stays ready") } else { send(.finalization) }
         case .valid: send(.certificate)
         case .invalid, .deactivated, .expired, .revoked:
-            // An ACME order that was resumed from an earlier attempt may simply have expired, so create a new one.
-            guard isValidationRequested || orderState.error != nil else {
-                (orderURL, self.orderState) = (nil, nil)
-                return send(.order)
-            }
-            step = .failed(
-                .validationFailed(orderState.error ?? ACMEProblem(detail: "the order is \(orderState.status)")))
+            if wasResuming, order.error == nil { replaceOrder() } else { step = .failed(.orderInvalid(order.error)) }
         }
     }
 
-    private mutating func handleAuthorization(_ response: HTTPClientResponse, at now: Instant) {
-        if request == .challenge {
-            isValidationRequested = true
-            return wait(for: .authorization, response, at: now)
-        }
-        guard let decoded = ACMEMessages.decode(ACMEMessages.Authorization.self, response.body) else {
-            return fail("invalid authorization object")
-        }
-        let challenges = decoded.challenges ?? []
-        switch decoded.status {
-        case .valid:
-            isAuthorized = true
-            send(.orderStatus)
-        case .pending, .processing, .ready:
-            if isValidationRequested { return wait(for: .authorization, response, at: now) }
-            let usable = parameters.challenges.lazy.compactMap { kind in
-                challenges.first { $0.type == kind.rawValue }.map { (kind, $0) }
-            }
-            guard let (kind, challenge) = usable.first else {
-                return step = .failed(.noSupportedChallenge(offered: challenges.prefix(8).map(\.type)))
-            }
-            guard let token = challenge.token, ACMEChallenge.isValidToken(token), let url = challenge.url,
-                isValidURL(url)
-            else { return fail("the challenge has no valid token or URL") }
-            challengeURL = url
-            let thumbprint = PublicJWK(parameters.accountKey).thumbprint
-            step = .publishChallenge(
-                ACMEChallenge(kind: kind, token: token, keyAuthorization: "\(token).\(thumbprint)"))
-        case .invalid, .deactivated, .expired, .revoked:
-            let problem = challenges.lazy.compactMap(\.error).first
-            step = .failed(.validationFailed(problem ?? ACMEProblem(detail: "the authorization is \(decoded.status)")))
-        }
-    }
-
-    private mutating func wait(for request: RequestKind, _ response: HTTPClientResponse?, at now: Instant) {
+    /// Sends `request` after the delay that the server asks for, or else after a pause that grows from 1 s to 15 s.
+    mutating func wait(for request: RequestKind, _ delay: Nanoseconds?, at now: Instant) {
         guard now < deadline else { return step = .failed(.timedOut) }
-        pendingRequest = request
-        let seconds = response?["Retry-After"].flatMap { Int($0) } ?? Limit.pollSeconds.lowerBound
-        step = .wait(until: now + Self.seconds(seconds, Limit.pollSeconds))
-    }
-
-    private static func seconds(_ count: Int, _ range: ClosedRange<Int>) -> Nanoseconds {
-        .seconds(UInt64(min(max(count, range.lowerBound), range.upperBound)))
-    }
-
-    private mutating func fail(_ detail: String) { step = .failed(.unexpectedResponse(detail)) }
-
-    private func isValidURL(_ text: String) -> Bool { HTTPURL(text)?.isHTTPS == parameters.directory.isHTTPS }
-
-    // MARK: Requests
-
-    private mutating func send(_ request: RequestKind) {
-        guard let directory else { return fail("no directory") }
         self.request = request
-        if nonce == nil {
-            (pendingRequest, self.request) = (request, .nonce)
-            guard let url = HTTPURL(directory.newNonce) else { return fail("invalid newNonce URL") }
-            return step = .send(HTTPClientRequest(.head, url))
-        }
-        do throws(TLSError) {
-            switch request {
-            case .directory, .nonce: step = .send(HTTPClientRequest(.get, parameters.directory))
-            case .account: try post(newAccount(directory.newAccount), to: directory.newAccount)
-            case .order:
-                let identifiers = [ACMEMessages.NewOrder.Identifier(value: parameters.name)]
-                try post(ACMEMessages.encode(ACMEMessages.NewOrder(identifiers: identifiers)), to: directory.newOrder)
-            case .orderStatus: try post(nil, to: orderURL)
-            case .authorization: try post(nil, to: orderState?.authorizations?.first)
-            case .challenge: try post(ACMEMessages.encode(ACMEMessages.Empty()), to: challengeURL)
-            case .finalization:
-                let csr = Base64.url.encode(try parameters.key.certificateRequest(for: parameters.name))
-                try post(ACMEMessages.encode(ACMEMessages.FinalizeRequest(csr: csr)), to: orderState?.finalize)
-            case .certificate: try post(nil, to: orderState?.certificate)
-            }
-        } catch { step = .failed(.tlsError(error)) }
+        let growing = Nanoseconds.seconds(min(1 + waitCount / 3, 15))
+        waitCount += 1
+        step = .wait(until: now + min(max(delay ?? growing, growing), Limit.longestWait))
     }
 
-    private func newAccount(_ url: String) -> [UInt8] {
-        var account = ACMEMessages.NewAccount(contact: parameters.email.map { ["mailto:\($0)"] })
-        account.externalAccountBinding = parameters.externalAccount.map {
-            FlattenedJWS(binding: parameters.accountKey, to: $0, address: url)
-        }
-        return ACMEMessages.encode(account)
-    }
+    mutating func fail(_ detail: String) { step = .failed(.unexpectedResponse(detail)) }
 
-    private mutating func post(_ payload: [UInt8]?, to text: String?) throws(TLSError) {
-        guard let text, isValidURL(text), let url = HTTPURL(text) else { return fail("a URL is missing or invalid") }
-        let message = try FlattenedJWS(
-            payload, to: text, nonce: nonce ?? "", key: parameters.accountKey,
-            account: request == .account ? nil : accountURL)
-        // An ACME replay nonce is valid for only one request.
-        nonce = nil
-        step = .send(
-            HTTPClientRequest(
-                .post, url, fields: [("Content-Type", "application/jose+json")], body: ACMEMessages.encode(message))
-        )
+    func isValidURL(_ text: String) -> Bool {
+        text.utf8.count <= ReplicatedACMEState.Limit.urlBytes && HTTPURL(text)?.isHTTPS == parameters.directory.isHTTPS
     }
 }

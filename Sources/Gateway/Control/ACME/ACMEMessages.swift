@@ -8,12 +8,40 @@ enum ACMEMessages {
     struct Directory: Decodable {
         struct Metadata: Decodable {
             var externalAccountRequired: Bool?
+            /// The descriptions of the certificate profiles, by name.
+            var profiles: Lenient<[String: Lenient<String>]>?
         }
 
         var newNonce: String
         var newAccount: String
         var newOrder: String
+        var renewalInfo: Lenient<String>?
         var meta: Metadata?
+    }
+
+    /// A member that is ignored if it has another type, because certificates can be obtained without it.
+    struct Lenient<Value: Decodable>: Decodable {
+        var value: Value?
+
+        init(from decoder: any Decoder) { value = try? decoder.singleValueContainer().decode(Value.self) }
+    }
+
+    struct Account: Decodable {
+        var status: Status?
+    }
+
+    struct AccountUpdate: Encodable {
+        var contact: [String]
+    }
+
+    /// The period in which the CA wants a certificate to be renewed (RFC 9773 section 4.2).
+    struct RenewalInfo: Decodable {
+        struct Window: Decodable {
+            var start: String
+            var end: String
+        }
+
+        var suggestedWindow: Window
     }
 
     enum Status: String, Decodable {
@@ -54,6 +82,8 @@ enum ACMEMessages {
         }
 
         var identifiers: [Identifier]
+        var profile: String?
+        var replaces: String?
     }
 
     struct FinalizeRequest: Encodable {

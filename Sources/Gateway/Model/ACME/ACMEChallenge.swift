@@ -8,6 +8,8 @@ package struct ACMEChallenge: Equatable, Sendable {
         case http = "http-01"
         /// The ACME server validates the name by checking the certificate of a TLS handshake on port 443.
         case tls = "tls-alpn-01"
+        /// The ACME server validates the name by looking up a TXT record.
+        case dns = "dns-01"
     }
 
     package var kind: Kind
@@ -43,12 +45,12 @@ package struct ACMEChallenge: Equatable, Sendable {
 }
 
 extension GatewayConfiguration {
-    /// Returns the configuration with a route added for an http-01 challenge, or unchanged for any other challenge or
-    /// nil.
-    package func withChallengeRoute(_ challenge: ACMEChallenge?) -> GatewayConfiguration {
-        guard let challenge, challenge.kind == .http else { return self }
+    /// Returns the configuration with a route added for each http-01 challenge.
+    package func withChallengeRoutes(_ challenges: [ACMEChallenge]) -> GatewayConfiguration {
+        let byToken = Dictionary(challenges.filter { $0.kind == .http }.map { ($0.token, $0) }) { first, _ in first }
+        if byToken.isEmpty { return self }
         var configuration = self
-        configuration.routes.appendToMainFile([challenge.route])
+        configuration.routes.appendToMainFile(byToken.values.map(\.route))
         return configuration
     }
 }

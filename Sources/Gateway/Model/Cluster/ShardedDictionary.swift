@@ -37,3 +37,13 @@ package enum DictionaryShards {
         return index(of: key.withUTF8 { StableHash.hash(UnsafeRawBufferPointer($0)) })
     }
 }
+
+extension ShardedDictionary {
+    /// Returns the keys that were added, removed or given another value since `earlier`.
+    package func changedKeys(since earlier: ShardedDictionary) -> [String] {
+        if shards == earlier.shards { return [] }
+        return zip(shards, earlier.shards).filter { $0 != $1 }.flatMap { new, old in
+            new.keys.filter { new[$0] != old[$0] } + old.keys.filter { new[$0] == nil }
+        }
+    }
+}

@@ -2,64 +2,68 @@ import Model
 import Posix
 import TLS
 
+/// The pauses between attempts to obtain a certificate.
+package enum ACMEBackoff {
+    /// The shortest time between two orders for one name, and the shortest pause after a failure.
+    package static let minimum = Nanoseconds.seconds(60)
+    /// The initial backoff after a failure that ends an ACME order. CAs allow five failed validations per hour.
+    private static let afterRejection = Nanoseconds.seconds(300)
+    private static let maximum = Nanoseconds.seconds(3600)
+    /// The longest `Retry-After` that is honored.
+    package static let maximumRetryAfter = Nanoseconds.seconds(7 * 86_400)
+
+    /// Returns the pause after the `count`th consecutive failure.
+    package static func pause(afterFailures count: UInt32, _ failure: ACMEError? = nil) -> Nanoseconds {
+        let initial = failure?.endsOrder == true ? afterRejection : minimum
+        return max(min(initial * (1 << UInt64(min(max(count, 1) - 1, 16))), maximum), failure?.retryAfter ?? .zero)
+    }
+}
+
 extension ReplicatedACMEState {
-    /// Returns the name whose certificate should be ordered next, or nil if none is due.
+    /// Returns whether the name needs a new certificate.
     ///
     /// - Parameters:
     ///   - keyID: The ID of the available encryption key. A certificate whose private key was sealed with another key
     ///     is unusable and must be ordered again.
-    ///   - revision: The revision of the active configuration.
-    package func nextDue(
-        of configured: [ACMEManagedName], keyID: UInt64, revision: ConfigurationRevision, at now: WallTime
-    ) -> ACMEManagedName? {
-        let due = configured.filter { isDue($0, keyID: keyID, at: now) && mayAttempt($0.name, revision, at: now) }
-        // Names without a certificate come first, followed by those that expire soonest.
-        return due.min { notAfterSeconds(of: $0) < notAfterSeconds(of: $1) }
-    }
-
-    private func notAfterSeconds(of configured: ACMEManagedName) -> Int64 {
-        entries[configured.name]?.notAfterSeconds ?? 0
-    }
-
-    private func isDue(_ configured: ACMEManagedName, keyID: UInt64, at now: WallTime) -> Bool {
-        guard let entry = entries[configured.name] else { return true }
-        return entry.directory != configured.directory || entry.key.keyID != keyID
-            || now.millisecondsSince1970 / 1000 >= entry.renewalSeconds
+    ///   - suggestion: The renewal time that the CA suggests, if it is not replicated.
+    package func isDue(_ managed: ACMEManagedName, keyID: UInt64, suggestion: Int64? = nil, at now: WallTime) -> Bool {
+        guard let entry = entries[managed.name] else { return true }
+        if entry.directory != managed.directory || entry.options != managed.options || entry.key.keyID != keyID {
+            return true
+        }
+        let earliest = WallTime(secondsSince1970: Int(entry.notBeforeSeconds)) + ACMEBackoff.minimum
+        return now >= earliest && now.secondsSince1970 >= suggestion ?? entry.renewalSeconds
     }
 
     /// Returns whether a certificate for `name` may be ordered again, because the backoff after the last failure has
     /// elapsed. A new configuration revision shortens the backoff to the minimum.
     package func mayAttempt(_ name: String, _ revision: ConfigurationRevision, at now: WallTime) -> Bool {
         guard let failure = failures[name], now < failure.retryAt else { return true }
-        let age = now.millisecondsSince1970 - failure.at.millisecondsSince1970
-        return failure.revision != revision && age >= Int64(Self.minBackoff.count / 1_000_000)
+        // A failure in the future was recorded by a wrong clock.
+        if failure.at > now + ACMEBackoff.minimum { return true }
+        return failure.revision != revision && now >= failure.at + ACMEBackoff.minimum
     }
-
-    private static let minBackoff = Nanoseconds.seconds(60)
-    /// The initial backoff after a failure that ends an ACME order. CAs allow five failed validations per hour.
-    private static let backoffAfterRejection = Nanoseconds.seconds(300)
-    private static let maxBackoff = Nanoseconds.seconds(3600)
 
     /// Returns the record of one more consecutive failure to obtain a certificate for `name`, with the retry time set
     /// by exponential backoff.
     package func failureRecord(
-        _ failure: ACMEError, of name: String, revision: ConfigurationRevision, at now: WallTime
+        _ failure: ACMEError, of name: String, revision: ConfigurationRevision, level: FeatureLevel, at now: WallTime
     ) -> ACMEFailureRecord {
-        let count = (failures[name]?.count ?? 0) + 1
-        let initialBackoff = failure.endsOrder ? Self.backoffAfterRejection : Self.minBackoff
-        let exponentialBackoff = min(initialBackoff * (1 << UInt64(min(count - 1, 16))), Self.maxBackoff)
-        let backoff = max(exponentialBackoff, failure.retryAfter ?? .zero)
+        let count = min(failures[name]?.count ?? 0, .max - 1) + 1
         return ACMEFailureRecord(
-            count: count, reason: "\(failure)", help: failure.hint, at: now,
-            retryAt: WallTime(millisecondsSince1970: now.millisecondsSince1970 + Int64(backoff.count / 1_000_000)),
+            count: count, reason: "\(failure)".shortenedKeepingLinks(toBytes: Limit.textBytes(at: level)),
+            help: failure.hint, at: now, retryAt: now + ACMEBackoff.pause(afterFailures: count, failure),
             revision: revision)
     }
 
-    /// Returns the host names whose ACME state can be removed: those that are no longer configured and whose
-    /// certificate has expired or was never issued.
-    package func obsoleteNames(besides configured: [ACMEManagedName], at now: WallTime) -> [String] {
-        let names = Set(configured.map(\.name))
-        let expired = entries.filter { $0.value.notAfterSeconds <= now.millisecondsSince1970 / 1000 }.keys
-        return Set(expired).union(failures.keys.filter { entries[$0] == nil }).subtracting(names).sorted()
+    /// Returns the names whose ACME state can be removed. A name that is no longer configured keeps its certificate
+    /// until it expires or the configured names need the room.
+    package func obsoleteNames(besides configured: some Collection<String>, level: FeatureLevel, at now: WallTime)
+        -> [String]
+    {
+        let known = Set(entries.map(\.key) + failures.map(\.key) + orders.map(\.key))
+        let unused = known.subtracting(configured).map { (entries[$0]?.notAfterSeconds ?? .min, $0) }.sorted { $0 < $1 }
+        let excess = unused.count + configured.count - Limit.names(at: level)
+        return unused.prefix(max(excess, unused.count { $0.0 <= now.secondsSince1970 })).map(\.1)
     }
 }

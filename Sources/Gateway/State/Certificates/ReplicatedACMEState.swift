@@ -8,12 +8,20 @@ import TLS
 package struct ReplicatedACMEState: Equatable, Sendable {
     /// The ACME accounts, keyed by the CA's directory URL. All account keys are sealed with the same encryption key.
     package internal(set) var accounts: [String: ACMEAccount] = [:]
-    /// The ACME certificate order in progress. The cluster runs at most one order at a time.
-    package internal(set) var order: ACMEOrderRecord?
-    /// The issued certificates, keyed by the single host name that each covers.
-    package internal(set) var entries: [String: IssuedACMECertificate] = [:]
+    /// The unfinished orders, by name. Below feature level 3, only the latest is kept.
+    package private(set) var orders = ShardedDictionary<ACMEOrderRecord>()
+    /// The challenges of `orders`, which all nodes must serve.
+    package private(set) var challenges: [String: ACMEChallenge] = [:]
+    /// The issued certificates, by name.
+    package private(set) var entries = ShardedDictionary<IssuedACMECertificate>()
+    /// The number of `entries` and `orders` that each encryption key has sealed.
+    private var sealedCounts: [UInt64: Int] = [:]
+    /// The TXT records of dns-01 challenges that may exist and must be removed, with the name that each was added for.
+    package internal(set) var dnsRecords: [DNSChallengeRecord: String] = [:]
+    /// The orders of the last hour, by the leaders' wall clocks. It stays empty below feature level 3.
+    package internal(set) var recentOrders = ACMEOrderWindow()
     /// The failures to issue or renew a certificate since the last success, keyed by host name.
-    package internal(set) var failures: [String: ACMEFailureRecord] = [:]
+    package internal(set) var failures = ShardedDictionary<ACMEFailureRecord>()
     /// The Raft term of the leader that last changed the ACME state. Changes from earlier terms are refused.
     package internal(set) var term = Term.zero
 
@@ -25,11 +33,52 @@ package struct ReplicatedACMEState: Equatable, Sendable {
         /// The maximum size of a certificate together with its intermediates.
         package static let chainBytes = 32 << 10
         package static let keyBytes = 8 << 10
-        package static let textBytes = 512
+        package static let dnsRecords = 1_024
+
+        package static func names(at level: FeatureLevel) -> Int {
+            level >= .third ? GatewayLimits.managedNames : GatewayLimits.legacyManagedNames
+        }
+
+        package static func textBytes(at level: FeatureLevel) -> Int { level >= .third ? 2_048 : 512 }
     }
 
     /// The ID of the encryption key that the private keys are sealed with, or nil if nothing is sealed yet.
     package var sealingKeyID: UInt64? { accounts.values.first?.key.keyID }
+
+    /// The IDs of all encryption keys that a private key is sealed with.
+    package var usedKeyIDs: Set<UInt64> { Set(sealedCounts.keys).union(accounts.values.map(\.key.keyID)) }
+
+    /// A value that identifies `challenges`. Nodes report it to confirm that they serve them.
+    package var challengeMark: UInt64 { challenges.values.reduce(0) { $0 &+ $1.fingerprint } }
+
+    mutating func setOrder(_ order: ACMEOrderRecord?, of name: String) {
+        guard orders[name] != order else { return }
+        count(order?.key, insteadOf: orders[name]?.key)
+        (orders[name], challenges[name]) = (order, order?.challenge)
+    }
+
+    mutating func setEntry(_ entry: IssuedACMECertificate?, of name: String) {
+        guard entries[name] != entry else { return }
+        count(entry?.key, insteadOf: entries[name]?.key)
+        entries[name] = entry
+    }
+
+    private mutating func count(_ new: SealedSecret?, insteadOf old: SealedSecret?) {
+        if let id = new?.keyID { sealedCounts[id, default: 0] += 1 }
+        if let id = old?.keyID, let count = sealedCounts[id] { sealedCounts[id] = count > 1 ? count - 1 : nil }
+    }
+
+    mutating func updateSealedValues(_ body: (inout SealedSecret, _ purpose: String) -> Void) {
+        accounts.update { body(&$1.key, ACMEAccount.sealingContext($0)) }
+        for (name, var entry) in entries {
+            body(&entry.key, IssuedACMECertificate.sealingContext(name))
+            setEntry(entry, of: name)
+        }
+        for (name, var order) in orders {
+            body(&order.key, IssuedACMECertificate.sealingContext(name))
+            setOrder(order, of: name)
+        }
+    }
 }
 
 package struct ACMEAccount: Equatable, Sendable {
@@ -52,6 +101,7 @@ package struct ACMEOrderRecord: Equatable, Sendable {
     package var key: SealedSecret
     /// The ACME challenge that all nodes must currently serve, if any.
     package var challenge: ACMEChallenge?
+    package var options = ACMEOrderOptions()
 
     package init(name: String, directory: String, url: String, key: SealedSecret, challenge: ACMEChallenge? = nil) {
         self.name = name
@@ -67,9 +117,13 @@ package struct IssuedACMECertificate: Equatable, Sendable {
     /// The certificate followed by its intermediates, in PEM format.
     package var chain: [UInt8]
     package var key: SealedSecret
-    /// The start of the validity period, in seconds since the Unix epoch.
+    /// The time from which the lifetime counts, in seconds since the Unix epoch. For a backdated certificate, this is
+    /// its arrival.
     package var notBeforeSeconds: Int64
     package var notAfterSeconds: Int64
+    package var options = ACMEOrderOptions()
+    /// The renewal time that follows from the CA's renewal information (RFC 9773), if it has any.
+    package var suggestedRenewalSeconds: Int64?
 
     package init(directory: String, chain: [UInt8], key: SealedSecret, notBeforeSeconds: Int64, notAfterSeconds: Int64)
     {
@@ -80,9 +134,11 @@ package struct IssuedACMECertificate: Equatable, Sendable {
         self.notAfterSeconds = notAfterSeconds
     }
 
-    /// The time at which to renew the certificate, in seconds since the Unix epoch. This is when a third of the
-    /// validity period remains, regardless of its length.
-    package var renewalSeconds: Int64 { notBeforeSeconds + max(0, notAfterSeconds - notBeforeSeconds) / 3 * 2 }
+    /// The time at which to renew the certificate, in seconds since the Unix epoch. Unless the CA suggests another, this
+    /// is when a third of the lifetime remains.
+    package var renewalSeconds: Int64 {
+        suggestedRenewalSeconds ?? notBeforeSeconds + max(0, notAfterSeconds - notBeforeSeconds) / 3 * 2
+    }
 
     /// Returns the context that binds a sealed private key to its certificate, so that it cannot be substituted for
     /// another certificate's key.
@@ -104,34 +160,10 @@ package struct ACMEFailureRecord: Equatable, Sendable {
         count: UInt32, reason: String, help: String, at: WallTime, retryAt: WallTime, revision: ConfigurationRevision
     ) {
         self.count = count
-        self.reason = reason.truncated(toBytes: ReplicatedACMEState.Limit.textBytes)
-        self.help = help.truncated(toBytes: ReplicatedACMEState.Limit.textBytes)
+        self.reason = reason
+        self.help = help
         self.at = at
         self.retryAt = retryAt
         self.revision = revision
-    }
-}
-
-/// A command with which the leader records its progress in obtaining ACME certificates.
-package struct ACMEStateChange: Equatable, Sendable {
-    package enum Change: Equatable, Sendable {
-        case account(directory: String, ACMEAccount)
-        /// An ACME certificate order was started or has advanced.
-        case order(ACMEOrderRecord)
-        /// The certificate was issued, which completes its order.
-        case issued(name: String, IssuedACMECertificate)
-        case failed(name: String, ACMEFailureRecord, endsOrder: Bool)
-        /// Removes the ACME state of these host names, which are no longer configured and have no valid certificate.
-        case remove([String])
-    }
-
-    package var change: Change
-    package var term: Term
-    package var at: WallTime
-
-    package init(_ change: Change, term: Term, at: WallTime) {
-        self.change = change
-        self.term = term
-        self.at = at
     }
 }

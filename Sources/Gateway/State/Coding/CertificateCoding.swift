@@ -51,11 +51,35 @@ extension ACMEChallenge: BinaryCodable {
     }
 }
 
+extension ACMEOrderOptions: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        let (includesApex, profile) = (try reader.readBool("apex flag"), try reader.readName())
+        self.init(includesApex: includesApex, profile: profile.isEmpty ? nil : profile)
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(includesApex)
+        writer.write(profile ?? "")
+    }
+}
+
+extension DNSChallengeRecord: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        self.init(name: try reader.readName(), value: try reader.readName())
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(name)
+        writer.write(value)
+    }
+}
+
 extension ACMEOrderRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             name: try reader.readName(), directory: try reader.readURL(), url: try reader.readURL(),
             key: try reader.read(), challenge: try reader.readOptional("challenge"))
+        if reader.level >= .third { options = try reader.read() }
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -64,6 +88,7 @@ extension ACMEOrderRecord: BinaryCodable {
         writer.write(url)
         writer.write(key)
         writer.write(optional: challenge)
+        if writer.level >= .third { writer.write(options) }
     }
 }
 
@@ -73,6 +98,9 @@ extension IssuedACMECertificate: BinaryCodable {
             directory: try reader.readURL(),
             chain: try reader.readBytes("certificate", limit: ReplicatedACMEState.Limit.chainBytes),
             key: try reader.read(), notBeforeSeconds: try reader.read(), notAfterSeconds: try reader.read())
+        guard reader.level >= .third else { return }
+        options = try reader.read()
+        if try reader.readBool("renewal flag") { suggestedRenewalSeconds = try reader.read(Int64.self) }
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -81,12 +109,16 @@ extension IssuedACMECertificate: BinaryCodable {
         writer.write(key)
         writer.write(notBeforeSeconds)
         writer.write(notAfterSeconds)
+        guard writer.level >= .third else { return }
+        writer.write(options)
+        writer.write(suggestedRenewalSeconds != nil)
+        if let suggestedRenewalSeconds { writer.write(suggestedRenewalSeconds) }
     }
 }
 
 extension ACMEFailureRecord: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        let limit = ReplicatedACMEState.Limit.textBytes
+        let limit = ReplicatedACMEState.Limit.textBytes(at: reader.level)
         self.init(
             count: try reader.read(), reason: try reader.readString("reason", limit: limit),
             help: try reader.readString("help", limit: limit), at: try reader.read(), retryAt: try reader.read(),
@@ -116,10 +148,15 @@ extension ACMEStateChange: BinaryCodable {
                 name: try reader.readName(), try reader.read(), endsOrder: try reader.readBool("order end flag"))
         case 5:
             change = .remove(
-                try reader.readList("names", limit: GatewayLimits.managedNames) {
+                try reader.readList("names", limit: ReplicatedACMEState.Limit.names(at: reader.level)) {
                     reader throws(BinaryDecodingError) in
                     try reader.readName()
                 })
+        case 6 where reader.level >= .third: change = .countOrder(number: try reader.read())
+        case 7 where reader.level >= .third:
+            change = .scheduleRenewal(name: try reader.readName(), seconds: try reader.read())
+        case 8 where reader.level >= .third: change = .addDNSRecord(try reader.read(), name: try reader.readName())
+        case 9 where reader.level >= .third: change = .forgetDNSRecord(try reader.read())
         case _: throw .invalid(label: "certificate change", offset: offset)
         }
         self.init(change, term: try reader.read(), at: try reader.read())
@@ -146,6 +183,20 @@ extension ACMEStateChange: BinaryCodable {
         case .remove(let names):
             writer.write(UInt8(5))
             writer.write(list: names) { $0.write($1) }
+        case .countOrder(let number):
+            writer.write(UInt8(6))
+            writer.write(number)
+        case .scheduleRenewal(let name, let seconds):
+            writer.write(UInt8(7))
+            writer.write(name)
+            writer.write(seconds)
+        case .addDNSRecord(let record, let name):
+            writer.write(UInt8(8))
+            writer.write(record)
+            writer.write(name)
+        case .forgetDNSRecord(let record):
+            writer.write(UInt8(9))
+            writer.write(record)
         }
         writer.write(term)
         writer.write(at)
@@ -159,26 +210,41 @@ extension ReplicatedACMEState: BinaryCodable {
         for entry in try reader.readList(of: NamedSnapshotEntry<ACMEAccount>.self, "accounts", limit: Limit.accounts) {
             accounts[entry.name] = entry.value
         }
-        order = try reader.readOptional("order")
+        let limit = Limit.names(at: reader.level)
+        let orders: [ACMEOrderRecord] =
+            reader.level >= .third
+            ? try reader.readList("orders", limit: limit)
+            : (try reader.readOptional("order") as ACMEOrderRecord?).map { [$0] } ?? []
+        for order in orders { setOrder(order, of: order.name) }
         for entry in try reader.readList(
-            of: NamedSnapshotEntry<IssuedACMECertificate>.self, "certificates", limit: GatewayLimits.managedNames)
+            of: NamedSnapshotEntry<IssuedACMECertificate>.self, "certificates", limit: limit)
         {
-            entries[entry.name] = entry.value
+            setEntry(entry.value, of: entry.name)
         }
-        for entry in try reader.readList(
-            of: NamedSnapshotEntry<ACMEFailureRecord>.self, "failures", limit: GatewayLimits.managedNames)
-        {
+        for entry in try reader.readList(of: NamedSnapshotEntry<ACMEFailureRecord>.self, "failures", limit: limit) {
             failures[entry.name] = entry.value
         }
         term = try reader.read()
+        guard reader.level >= .third else { return }
+        recentOrders = try reader.read()
+        for entry in try reader.readList(
+            of: NamedSnapshotEntry<DNSChallengeRecord>.self, "TXT records", limit: Limit.dnsRecords)
+        {
+            dnsRecords[entry.value] = entry.name
+        }
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(list: NamedSnapshotEntry.sorted(accounts))
-        writer.write(optional: order)
+        let orders = orders.map(\.value).sorted { $0.name < $1.name }
+        if writer.level >= .third { writer.write(list: orders) } else { writer.write(optional: orders.first) }
         writer.write(list: NamedSnapshotEntry.sorted(entries))
         writer.write(list: NamedSnapshotEntry.sorted(failures))
         writer.write(term)
+        guard writer.level >= .third else { return }
+        writer.write(recentOrders)
+        let records = dnsRecords.sorted { ($0.key.name, $0.key.value) < ($1.key.name, $1.key.value) }
+        writer.write(list: records.map { NamedSnapshotEntry(name: $0.value, value: $0.key) })
     }
 
     private static let formatVersion: UInt8 = 1
@@ -196,11 +262,11 @@ private struct NamedSnapshotEntry<Value: BinaryCodable>: BinaryCodable {
     let name: String
     let value: Value
 
-    static func sorted(_ values: [String: Value]) -> [NamedSnapshotEntry] {
+    static func sorted(_ values: some Sequence<(key: String, value: Value)>) -> [NamedSnapshotEntry] {
         values.sorted { $0.key < $1.key }.map { NamedSnapshotEntry(name: $0.key, value: $0.value) }
     }
 
-    private init(name: String, value: Value) {
+    init(name: String, value: Value) {
         self.name = name
         self.value = value
     }

@@ -21,8 +21,9 @@ extension ClusterStateCommand {
         case .signOut, .importConsumers: .third
         case .changeSecrets: .third
         case .changeAdminToken: .third
-        case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeCertificates, .changeIssuerKeys:
+        case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeIssuerKeys:
             .second
+        case .changeCertificates(let change): change.change.requiredLevel
         case .purgeCache(let change): change.purge.requiredLevel
         case .changeTrust: TrustChange.requirement.level
         case .applyConfiguration(let change): change.levelRequirement?.level ?? .released

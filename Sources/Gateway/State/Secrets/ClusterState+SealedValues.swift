@@ -8,12 +8,7 @@ extension ClusterState {
         secrets.values.update { body(&$1.value, StoredSecret.sealingContext($0)) }
         secrets.certificates.update { body(&$1.key, StoredCertificate.sealingContext($0)) }
         trust.updateSealedValues(body)
-        certificates.accounts.update { body(&$1.key, ACMEAccount.sealingContext($0)) }
-        certificates.entries.update { body(&$1.key, IssuedACMECertificate.sealingContext($0)) }
-        if var order = certificates.order {
-            body(&order.key, IssuedACMECertificate.sealingContext(order.name))
-            certificates.order = order
-        }
+        certificates.updateSealedValues(body)
     }
 
     package var sealedValues: [(value: SealedSecret, purpose: String)] {
@@ -27,7 +22,11 @@ extension ClusterState {
 
     /// The IDs of the current encryption key and of all others that a value is still sealed with.
     package var usedEncryptionKeyIDs: Set<UInt64> {
-        Set(sealedValues.map(\.value.keyID) + [encryptionKeyID].compactMap(\.self))
+        // There may be thousands of ACME certificates, so they keep count themselves.
+        var rest = self
+        rest.certificates = ReplicatedACMEState()
+        return certificates.usedKeyIDs.union(
+            rest.sealedValues.map(\.value.keyID) + [encryptionKeyID].compactMap(\.self))
     }
 
     /// Seals the next batch of values with the current key. The result is empty once `keyring` can open no value that

@@ -1,43 +1,42 @@
+import Glibc
 import Model
 import Posix
 import State
 import TLS
 
-/// The cluster's ACME certificates, decrypted and ready to serve. A copy with encrypted keys is saved in the data
-/// directory, because releases before 0.2.0 start from that copy when they have no quorum.
+/// Decrypts the cluster's ACME certificates and tls-alpn-01 challenges into the table that listeners use. Below feature
+/// level 3, a copy with encrypted keys is saved in the data directory, because releases before 0.2.0 start from that
+/// copy when they have no quorum.
 struct ACMECertificateStore {
     private let path: String
+    private let table: ACMECertificateTable
     private var known = ReplicatedACMEState()
+    private var level = FeatureLevel.released
     private var keyring = EncryptionKeyring()
     private var isUnsaved = false
-    /// The certificates that this node could decrypt and load, by host name. Each certificate has exactly one name.
-    private(set) var usable: [String: ServerCertificate] = [:]
-    private(set) var challenge: ACMEChallengeCertificate?
 
-    init(dataDirectory: String) { path = "\(dataDirectory)/last-known-certificates" }
-
-    /// Loads the ACME certificates from the replicated state, decrypting their private keys. Returns true if
-    /// the certificates or the ACME challenge to serve may have changed.
-    mutating func update(_ state: ReplicatedACMEState, _ keyring: EncryptionKeyring) -> Bool {
-        guard state != known || keyring != self.keyring else { return false }
-        let isNew = state.entries != known.entries
-        let hasChanged = isNew || keyring != self.keyring || state.order?.challenge != known.order?.challenge
-        apply(state, keyring)
-        if isNew { isUnsaved = true }
-        return hasChanged
+    init(dataDirectory: String, _ table: ACMECertificateTable) {
+        path = "\(dataDirectory)/last-known-certificates"
+        self.table = table
     }
 
-    private mutating func apply(_ state: ReplicatedACMEState, _ keyring: EncryptionKeyring) {
-        let previous = (entries: known.entries, keyring: self.keyring, challenge: known.order?.challenge)
-        (known, self.keyring) = (state, keyring)
-        var next: [String: ServerCertificate] = [:]
-        for (name, entry) in state.entries {
-            next[name] =
-                previous.entries[name] == entry && previous.keyring == keyring
-                ? usable[name] : Self.read(entry, name, keyring)
+    /// Loads the certificates and challenges that have changed.
+    mutating func update(_ state: ReplicatedACMEState, at level: FeatureLevel, _ keyring: EncryptionKeyring) {
+        var changed = state.entries.changedKeys(since: known.entries)
+        if !changed.isEmpty || level != self.level && !state.entries.isEmpty { isUnsaved = true }
+        if keyring != self.keyring {
+            changed += state.entries.filter { name, entry in
+                known.entries[name] == entry && keyring.keys[entry.key.keyID] != self.keyring.keys[entry.key.keyID]
+            }.map(\.key)
         }
-        usable = next
-        if state.order?.challenge != previous.challenge { challenge = Self.challenge(of: state.order) }
+        for name in changed {
+            table.setCertificate(state.entries[name].flatMap { Self.read($0, name, keyring) }, of: name)
+        }
+        for name in Set(state.challenges.keys).union(known.challenges.keys)
+        where state.challenges[name] != known.challenges[name] {
+            table.setChallenge(state.challenges[name].flatMap { Self.certificate(for: $0, name) }, of: name)
+        }
+        (known, self.level, self.keyring) = (state, level, keyring)
     }
 
     private static func read(_ entry: IssuedACMECertificate, _ name: String, _ keyring: EncryptionKeyring)
@@ -54,10 +53,10 @@ struct ACMECertificateStore {
         }
     }
 
-    private static func challenge(of order: ACMEOrderRecord?) -> ACMEChallengeCertificate? {
-        guard let order, let challenge = order.challenge, challenge.kind == .tls else { return nil }
+    private static func certificate(for challenge: ACMEChallenge, _ name: String) -> ACMEChallengeCertificate? {
+        guard challenge.kind == .tls else { return nil }
         do throws(TLSError) {
-            return try ACMEChallengeCertificate(name: order.name, keyAuthorization: challenge.keyAuthorization)
+            return try ACMEChallengeCertificate(name: name, keyAuthorization: challenge.keyAuthorization)
         } catch {
             Log.error("acme: cannot create the TLS-ALPN-01 challenge certificate: \(error)")
             return nil
@@ -67,6 +66,7 @@ struct ACMECertificateStore {
     mutating func saveChanges() {
         guard isUnsaved else { return }
         isUnsaved = false
+        guard level < .third else { return _ = unlink(path) }
         do throws(SystemError) { try replaceFile(path, with: known.encoded()) } catch {
             Log.warning("acme: cannot save the last known certificates: \(error)")
         }

@@ -15,11 +15,9 @@ final class ListenerTLSController {
     private let tickets = SessionTicketKeyRing()
     private var keyring = ReplicatedSessionTicketKeys()
     private var listeners: [Listener] = []
-    /// The host names for which the cluster obtains ACME certificates, by listener name.
-    private var managedNames: [String: [String]] = [:]
-    /// The usable ACME certificates, by host name. Each certificate has exactly one name.
-    private var managed: [String: ServerCertificate] = [:]
-    private var challenge: ACMEChallengeCertificate?
+    let acmeTable = ACMECertificateTable()
+    /// The ACME certificates that each listener serves, by listener name.
+    private var managed: [String: ListenerACMECertificates] = [:]
     private var stored = StoredCertificateCache()
     private var certificates = CertificateFileCache<KeyPair, ServerCertificate>(
         paths: { [$0.certificate, $0.key] },
@@ -38,20 +36,16 @@ final class ListenerTLSController {
 
     func adopt(_ gateway: GatewayConfiguration) {
         listeners = gateway.listeners
-        managedNames = Dictionary(
+        managed = Dictionary(
             uniqueKeysWithValues: listeners.compactMap { listener in
-                listener.tls?.acme.map { (listener.name, gateway.names(of: listener, $0)) }
+                listener.tls?.acme.map {
+                    (listener.name, ListenerACMECertificates(acmeTable, names: gateway.names(of: listener, $0)))
+                }
             })
         stored.setNames(gateway.storedCertificateNames)
         let settings = listeners.compactMap(\.tls?.settings)
         certificates.setSources(Set(settings.flatMap(\.certificates)))
         authorities.setSources(Set(settings.compactMap(\.clientCertificates?.authority)))
-        updateTLSStates()
-    }
-
-    /// Applies the cluster's ACME certificates and the certificate for a pending TLS-ALPN-01 challenge.
-    func adopt(_ store: ACMECertificateStore) {
-        (managed, challenge) = (store.usable, store.challenge)
         updateTLSStates()
     }
 
@@ -96,8 +90,7 @@ final class ListenerTLSController {
                 stored: (listener.tls?.storedCertificates ?? []).compactMap { reference in
                     (try? stored.entries[reference.name]?.get()).map { (reference.position, $0) }
                 },
-                managed: managedNames[listener.name]?.compactMap { managed[$0] },
-                challenge: listener.tls?.acme == nil ? nil : challenge,
+                managed: managed[listener.name],
                 clients: settings.clientCertificates.flatMap { authorities.entries[$0.authority]?.value },
                 previous: previous[listener.name], tickets: tickets)
         }

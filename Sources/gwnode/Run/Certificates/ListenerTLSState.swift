@@ -21,14 +21,13 @@ package struct ListenerTLSState {
     ///   - stored: The usable certificates from the cluster, each with its index among all configured ones.
     ///   - managed: The listener's ACME certificates, or nil if it does not use ACME. Without ACME, at least one
     ///     certificate is required.
-    ///   - challenge: The certificate for a pending TLS-ALPN-01 challenge.
     ///   - clients: The client CAs, or nil if none are configured or they cannot be loaded.
     ///   - previous: The listener's TLS state until now.
     /// - Returns: Nil if the listener must not serve clients.
     package init?(
         _ name: String, _ settings: TLSServerSettings, certificates: [KeyPair: ServerCertificate],
-        stored: [(position: Int, certificate: ServerCertificate)] = [], managed: [ServerCertificate]? = nil,
-        challenge: ACMEChallengeCertificate? = nil, clients: ClientCABundle?,
+        stored: [(position: Int, certificate: ServerCertificate)] = [], managed: ListenerACMECertificates? = nil,
+        clients: ClientCABundle?,
         previous: ListenerTLSState?, tickets: SessionTicketKeyRing
     ) {
         var settings = settings
@@ -51,11 +50,10 @@ package struct ListenerTLSState {
                 }
             }
         }
-        usable += managed ?? []
         if usable.isEmpty, managed == nil { return nil }
         do throws(TLSError) {
             server = try TLSServerContext(
-                settings, usable, clientCAs: clients, name: name, ticketKeys: tickets, challenge: challenge)
+                settings, usable, clientCAs: clients, name: name, ticketKeys: tickets, acme: managed)
         } catch {
             Log.error("tls: cannot serve TLS on listener \(name): \(error)")
             return nil

@@ -43,6 +43,7 @@ final class AutomaticProposalController {
     private var reportSchedule = NodeReportScheduler()
     private var lastSentExtension: (report: NodeReportExtension, openedConnections: UInt64)?
     private var nextExtensionSend = Instant.zero
+    private var ticketKeySchedule = TicketKeyRotationSchedule()
     private var absences = AbsentNodeTracker()
     private var leases = BackendRegistrationLeases()
     private let renewals: SharedRegistrationRenewals
@@ -208,10 +209,10 @@ final class AutomaticProposalController {
 
     /// Returns the command that rotates the session ticket keys, if a rotation is due and a listener uses TLS.
     private func rotateTicketKeysCommand(_ view: ClusterStateView) -> ClusterStateCommand? {
-        guard view.state.ticketKeys.isDue(at: .now()),
+        guard let date = ticketKeySchedule.dateOfNextKey(after: view.state.ticketKeys, at: .now(), .now()),
             dataPlane.configuration?.listeners.contains(where: { $0.tls != nil }) == true
         else { return nil }
-        return .rotateTicketKeys(ReplicatedSessionTicketKeys.Entry(key: .random(), at: .now()))
+        return .rotateTicketKeys(ReplicatedSessionTicketKeys.Entry(key: .random(), at: date))
     }
 
     /// Returns the command that stores a cluster-wide secret for sticky sessions, if an upstream needs one and has no

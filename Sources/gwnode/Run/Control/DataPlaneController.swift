@@ -35,7 +35,9 @@ final class DataPlaneController {
     private var servedSecret: String?
     /// The number of cache purges already applied to the local cache. Nil before the first update.
     private var seenPurges: UInt64?
-    private var servedChallenge: ACMEChallenge?
+    /// The configuration of the newest routing table, without the routes for ACME challenges.
+    private var withoutChallenges: GatewayConfiguration?
+    private var challengeRoutes = ACMEChallengeRoutes()
     private var quorumDeadline = Instant.zero
     private static let quorumTimeout = Nanoseconds.seconds(1)
     private let listenerTLS: ListenerTLSController
@@ -67,13 +69,13 @@ final class DataPlaneController {
         self.cachePeers = cachePeers
         self.encryption = encryption
         secrets = SecretController(dataPlane)
-        managed = ACMECertificateStore(dataDirectory: node.dataDirectory)
         self.configureVirtualIP = configureVirtualIP
         self.onConfigurationAdopted = onConfigurationAdopted
         listenerTLS = ListenerTLSController(node: node) { [workers, dataPlane] plan in
             workers.setSettings(plan)
             dataPlane.withState { $0.settings = plan }
         }
+        managed = ACMECertificateStore(dataDirectory: node.dataDirectory, listenerTLS.acmeTable)
         certificates = CertificateMonitor(node, dataPlane)
         buffering = BufferingMonitor(workers.bufferStorage, dataPlane.reportExtension)
         fileRoots = FileRootMonitor(workers, dataPlane.reportExtension)
@@ -128,7 +130,7 @@ final class DataPlaneController {
         // Apply certificates and ticket keys before the configuration, because a new listener needs them for its first
         // handshake.
         adoptSecrets(of: served)
-        adopt(served.certificates)
+        adoptACME(of: served, view)
         listenerTLS.adopt(served.ticketKeys)
         // Consumers come first too, so that no routing table admits one that the same update has removed.
         let consumersChanged = adopt(served.consumers)
@@ -187,18 +189,18 @@ final class DataPlaneController {
         certificates.checkCertificates(of: listenerTLS, upstreamTLS)
     }
 
-    /// Applies the cluster's ACME certificates and the pending ACME challenge.
-    private func adopt(_ state: ReplicatedACMEState) {
-        if managed.update(state, encryption.keyring) {
-            listenerTLS.adopt(managed)
-            listeners.closeListenersWithoutTLS()
-            certificates.checkCertificates(of: listenerTLS, upstreamTLS)
+    /// Applies the cluster's ACME certificates and the pending ACME challenges.
+    private func adoptACME(of served: ClusterState, _ view: ClusterStateView) {
+        let state = served.certificates
+        managed.update(state, at: served.level, encryption.keyring)
+        if challengeRoutes.update(state.challenges.values, at: .now()), let withoutChallenges {
+            let configuration = withoutChallenges.withChallengeRoutes(challengeRoutes.served)
+            dataPlane.withState { $0.configuration = configuration }
+            publish(view, configurationHasChanged: true)
+            challengeRoutes.noteRebuilt(at: .now())
         }
-        let challenge = state.order?.challenge
-        guard challenge != servedChallenge else { return }
-        servedChallenge = challenge
-        if let base { serve(base) }
-        dataPlane.reportExtension.update { $0.acmeChallengeMark = challenge?.fingerprint ?? 0 }
+        guard challengeRoutes.isComplete else { return }
+        dataPlane.reportExtension.update { $0.acmeChallengeMark = state.challengeMark }
     }
 
     /// Saves the current configuration and ACME certificates to disk if they are unsaved. Call once, after the last
@@ -249,12 +251,13 @@ final class DataPlaneController {
         servedSecret = served.stickySecret
         refusedBackends.update(base.refusedBackends(of: servedSources))
         let configuration = secrets.resolved(base).merged(with: servedSources).applying(stickySecret: servedSecret)
-            .withSignInRoutes.withChallengeRoute(servedChallenge)
+            .withSignInRoutes
+        withoutChallenges = configuration
         let tlsContexts = upstreamTLS.tlsContexts
         let targets = node.isWitness ? [] : configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
         let checked = Set(targets.map(\.backend))
         dataPlane.withState { state in
-            state.configuration = configuration
+            state.configuration = configuration.withChallengeRoutes(challengeRoutes.served)
             state.failover.adopt(configuration)
             state.tlsContexts = tlsContexts
             state.verdicts = state.verdicts.filter { checked.contains($0.key) }

@@ -44,8 +44,7 @@ extension GatewayNode {
             send: { raft.send(peerMessage: $0, to: $1) })
         let certificates = ACMECertificateController(
             view: view, reportExtension: dataPlane.reportExtension, keys: encryption,
-            lookUp: DNSConfigurationSources(servers: configuration.nameServers).lookUp,
-            propose: proposer.propose, wake: { events.post(.perform {}) })
+            tasks: ACMETaskRunner(configuration) { events.post(.perform {}) }, propose: proposer.propose)
         let control = DataPlaneController(
             node: configuration, view: view, dataPlane: dataPlane, workers: workers, prober: prober,
             names: dnsController,

@@ -91,7 +91,7 @@ final class SecretController {
     private func countUnreadableValues() -> Int {
         guard let configuration else { return 0 }
         func lacksKey(_ value: SealedSecret?) -> Bool { value.map { keyring.keys[$0.keyID] == nil } ?? false }
-        let hasUnreadableACME = acme.entries.values.contains { lacksKey($0.key) }
+        let hasUnreadableACME = acme.usedKeyIDs.contains { keyring.keys[$0] == nil }
         let managed = hasUnreadableACME ? configuration.managedNames().map { acme.entries[$0.name]?.key } : []
         let stored = configuration.storedCertificateNames.map { secrets.certificates[$0]?.key }
         let lacksDerivedKey = derivesKeys && keyring.currentID != nil && keyring.current == nil

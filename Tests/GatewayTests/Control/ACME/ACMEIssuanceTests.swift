@@ -46,7 +46,8 @@ import Testing
         _ challenges: [ACMEChallenge.Kind] = [.http, .tls], external: ACMEIssuanceStateMachine.ExternalAccount? = nil
     ) throws -> ACMEIssuanceStateMachine.Parameters {
         ACMEIssuanceStateMachine.Parameters(
-            name: "shop.test", directory: try #require(HTTPURL("https://ca.test/directory")), email: "ops@shop.test",
+            identifiers: ["shop.test"], directory: try #require(HTTPURL("https://ca.test/directory")),
+            email: "ops@shop.test",
             externalAccount: external, challenges: challenges, accountKey: try .generate(), key: try .generate())
     }
 
@@ -76,11 +77,12 @@ import Testing
                 let fields = scripted.fields + (currentNonce.map { [("Replay-Nonce", $0)] } ?? [])
                 let response = HTTPClientResponse(
                     status: scripted.status, fields: fields, body: Array(scripted.body.utf8))
-                run.receive(.success(response), at: now)
+                run.receive(.success(response), at: now, WallTime(secondsSince1970: 0))
                 continue
             case .storeAccount(let address): steps.append("account \(address.dropFirst(16))")
             case .storeOrder(let address): steps.append("order \(address.dropFirst(16))")
-            case .publishChallenge(let challenge): steps.append("show \(challenge.kind.rawValue) \(challenge.token)")
+            case .reserveOrder: break
+            case .publishChallenges(let challenges): steps += challenges.map { "show \($0.kind.rawValue) \($0.token)" }
             case .wait(let deadline):
                 steps.append("wait \((deadline - now).seconds)")
                 now = deadline
@@ -124,14 +126,14 @@ import Testing
             try play(&run, script + Self.finalization) == ["show tls-alpn-01 t2", "wait 1.0", "wait 3.0", "issued PEM"])
     }
 
-    @Test func recreatesUnknownAccountAndInvalidOrder() throws {
+    @Test func reportsUnknownAccountAndReplacesExpiredOrder() throws {
         let known = ("https://ca.test/acct/0", "https://ca.test/order/0")
         var run = ACMEIssuanceStateMachine(try Self.parameters(), account: known.0, order: known.1, at: .zero)
         let forgotten: ScriptedExchange = ("POST /order/0", 400, [], Self.problem("accountDoesNotExist"))
         let steps = try play(
             &run,
-            [Self.orderCreation[0], Self.orderCreation[1], forgotten, Self.orderCreation[2], Self.orderCreation[3]])
-        #expect(steps == ["account acct/1", "order order/1", "asks POST /authz"])
+            [Self.orderCreation[0], Self.orderCreation[1], forgotten])
+        #expect(steps == ["failed: the ACME server rejected the account: no"])
         var other = ACMEIssuanceStateMachine(
             try Self.parameters(), account: "https://ca.test/acct/1", order: known.1, at: .zero)
         let expired: ScriptedExchange = ("POST /order/0", 200, [], Self.order("invalid"))
@@ -189,7 +191,7 @@ import Testing
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes.append(Route(host: .exact("shop.test"), path: "/.well-known", upstream: "main"))
         let challenge = ACMEChallenge(kind: .http, token: "t1", keyAuthorization: "t1.print")
-        let gateway = try TestGateway(configuration.withChallengeRoute(challenge), pki: nil)
+        let gateway = try TestGateway(configuration.withChallengeRoutes([challenge]), pki: nil)
         var settingsMap = ListenerSettingsMap()
         let listenAddress = SocketAddress("127.0.0.2:0")!
         settingsMap.set(ListenerSettings(redirectPort: 8443), at: listenAddress)

@@ -36,7 +36,7 @@ import Testing
             key: try sealingKey.seal(secret, for: "certificate a.test"))
         order.challenge = ACMEChallenge(kind: .tls, token: "t", keyAuthorization: "t.x")
         let failure = ReplicatedACMEState().failureRecord(
-            .timedOut, of: "b.test", revision: ConfigurationRevision(1), at: Self.timestamp)
+            .timedOut, of: "b.test", revision: ConfigurationRevision(1), level: .second, at: Self.timestamp)
         let changes: [ACMEStateChange.Change] = [
             .account(directory: Self.directory, account), .order(order),
             .failed(name: "b.test", failure, endsOrder: true),
@@ -48,7 +48,7 @@ import Testing
             #expect(state.apply(command) == .unchanged)
             #expect(try ClusterState(decoding: state.encoded()) == state)
         }
-        #expect(state.certificates.order == order, "another name's failure ends no order")
+        #expect(state.certificates.orders["a.test"] == order, "another name's failure ends no order")
         #expect(state.certificates.sealingKeyID == sealingKey.id)
         let text = String(decoding: state.encoded(), as: UTF8.self)
         #expect(!text.contains("PRIVATE KEY"))
@@ -56,7 +56,7 @@ import Testing
         #expect(
             state.apply(change(issued)) == .refused(.staleTerm(Term(1), current: Term(2))), "a former leader's word")
         #expect(state.apply(change(issued, term: 3)) == .applied)
-        #expect(state.certificates.order == nil && state.certificates.entries.count == 1)
+        #expect(state.certificates.orders.isEmpty && state.certificates.entries.count == 1)
         #expect(state.journal.entries.last?.event.description == "new certificate for a.test")
         var file = BinaryReader(state.certificates.encoded())
         try file.expectVersion(1)
@@ -75,31 +75,36 @@ import Testing
         func next(_ names: [ACMEManagedName], atSeconds seconds: Int64, key: UInt64? = nil, revision: UInt64 = 1)
             -> String?
         {
-            state.certificates.nextDue(
-                of: names, keyID: key ?? sealingKey.id, revision: ConfigurationRevision(revision),
-                at: WallTime(millisecondsSince1970: seconds * 1000))?.name
+            let now = WallTime(millisecondsSince1970: seconds * 1000)
+            return names.first {
+                state.certificates.isDue($0, keyID: key ?? sealingKey.id, at: now)
+                    && state.certificates.mayAttempt($0.name, ConfigurationRevision(revision), at: now)
+            }?.name
         }
         #expect(next([managedName("a.test")], atSeconds: 2999) == nil)
         #expect(next([managedName("a.test")], atSeconds: 3000) == "a.test", "a third of its life is left")
-        #expect(
-            next([managedName("a.test"), managedName("b.test")], atSeconds: 3000) == "b.test",
-            "those without any come first")
         #expect(next([managedName("a.test", "https://other.test/")], atSeconds: 1000) == "a.test")
         #expect(next([managedName("a.test")], atSeconds: 1000, key: 1) == "a.test", "nobody has its key any more")
 
         let refusal = ACMEError.refused(ACMEProblem(type: "urn:ietf:params:acme:error:dns"), retryAfter: nil)
         for backoff in [300, 600, 1200] as [Int64] {
             let failure = state.certificates.failureRecord(
-                refusal, of: "b.test", revision: ConfigurationRevision(1), at: Self.timestamp)
+                refusal, of: "b.test", revision: ConfigurationRevision(1), level: .second, at: Self.timestamp)
             _ = state.apply(change(.failed(name: "b.test", failure, endsOrder: true)))
             #expect(next([managedName("b.test")], atSeconds: 999 + backoff) == nil)
             #expect(next([managedName("b.test")], atSeconds: 1000 + backoff) == "b.test")
         }
         #expect(next([managedName("b.test")], atSeconds: 1059, revision: 2) == nil)
         #expect(next([managedName("b.test")], atSeconds: 1060, revision: 2) == "b.test", "a new configuration may help")
-        #expect(state.certificates.obsoleteNames(besides: [managedName("a.test")], at: Self.timestamp) == ["b.test"])
+        #expect(next([managedName("b.test")], atSeconds: 100) == "b.test", "the failure is dated in the future")
+        #expect(state.certificates.obsoleteNames(besides: ["c.test"], level: .second, at: Self.timestamp) == ["b.test"])
+        let many = (0..<500).map { "n\($0).test" }
+        #expect(
+            state.certificates.obsoleteNames(besides: many, level: .second, at: Self.timestamp) == ["b.test", "a.test"])
+        #expect(state.certificates.obsoleteNames(besides: many, level: .third, at: Self.timestamp) == ["b.test"])
         let later = WallTime(millisecondsSince1970: 4_000_000)
-        #expect(state.certificates.obsoleteNames(besides: [], at: later) == ["a.test", "b.test"])
+        #expect(
+            state.certificates.obsoleteNames(besides: [String](), level: .second, at: later) == ["b.test", "a.test"])
     }
 
     @Test func sealedSecretOpensOnlyWithItsKeyAndPurpose() throws {
@@ -142,6 +147,32 @@ import Testing
         #expect(privateName.managedNames().isEmpty)
     }
 
+    @Test func wildcardSharesACertificateWithItsApex() throws {
+        let routes = """
+            [{ host: ["*.gwnode.net", "gwnode.net", "shop.gwnode.net", "a.b.gwnode.net", "*.gwnode.org"], respond: {} }]
+            """
+        let names = try read("{ acme: { dns: \"hook\" } }", routes: routes).value.managedNames()
+        #expect(names.map(\.identifiers) == [["*.gwnode.net", "gwnode.net"], ["*.gwnode.org"], ["a.b.gwnode.net"]])
+    }
+
+    @Test func moreThan500NamesNeedTheThirdLevel() throws {
+        let hosts = (0...500).map { "'h\($0).gwnode.net'" }
+        let listed = try read("{ acme: { names: [\(hosts.joined(separator: ","))] } }")
+        #expect(listed.levelRequirement?.level == .third && listed.value.certificateDiagnostics().warnings.isEmpty)
+        let routes = hosts.map { "{ host: \($0), path: '/', respond: {} }" }.joined(separator: ",")
+        let implied = try read("{ acme: {} }", routes: "[\(routes)]")
+        #expect(implied.levelRequirement?.level == .second)
+        #expect(implied.value.certificateDiagnostics().warnings.first?.contains("only the first 500") == true)
+    }
+
+    @Test func listenersBehindALoadBalancerAnswerChallengesToo() throws {
+        var configuration = try read("{ acme: {} }, proxyProtocolFrom: ['10.0.0.0/8']").value
+        configuration.listeners[0].proxyProtocolSources = configuration.listeners[1].proxyProtocolSources
+        #expect(configuration.supportedChallenges == [.http, .tls])
+        configuration.listeners[1].proxyProtocolSources = []
+        #expect(configuration.supportedChallenges == [.tls, .http])
+    }
+
     @Test func topLevelACMEImpliesDefaultListeners() throws {
         func read(_ extraKeys: String) throws -> LoadedConfiguration<GatewayConfiguration> {
             let text = "{ acme: { email: \"ops@example.org\" }, \(extraKeys) routes: [], upstreams: [] }"
@@ -159,7 +190,7 @@ import Testing
         ("{}", "listeners[1].tls: there is no certificate; add certificates or acme"),
         (
             "{ acme: { names: [\"*.a.org\"] } }",
-            "\"*.a.org\" is a wildcard; list wildcard certificate files in certificates"
+            "a wildcard needs the dns-01 challenge; set dns"
         ),
         ("{ acme: { names: [\"10.0.0.1\"] } }", "\"10.0.0.1\" is not a host name"),
         ("{ acme: { directory: \"http://ca.test/\" } }", "\"http://ca.test/\" is not an https URL"),

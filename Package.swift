@@ -77,7 +77,7 @@ let package = Package(
         .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
         .systemLibrary(
             name: "CCompression", providers: [.apt(["zlib1g-dev", "libbrotli-dev", "libzstd-dev"])]),
-        .target(name: "Dashboard", exclude: ["dashboard.html", "dashboard.css", "dashboard.js"]),
+        .target(name: "Dashboard", exclude: ["dashboard.html", "scripts", "styles"]),
         .target(name: "TLS", dependencies: ["COpenSSL", "Posix"], swiftSettings: strict),
         .target(name: "Raft", dependencies: ["TLS", "Posix", "CLinux"], swiftSettings: strict),
         .target(name: "VirtualIP", dependencies: ["Raft", "Posix", "CLinux"], swiftSettings: strict),

@@ -27,7 +27,7 @@ enum DemoTraffic {
         switch number % 20 {
         case 0: Sample(path: "/api/orders", key: nil)
         case 3, 9, 15: Sample(path: "/api/orders/\(number % 97)", key: Consumer.mobile.key)
-        case 1, 5, 7, 11, 13, 17: Sample(path: "/api/stock", key: Consumer.partner.key)
+        case 1, 5, 7, 11, 13, 17, 19: Sample(path: "/api/stock", key: Consumer.partner.key)
         default: Sample(path: "/shop/products/\(number % 11)", key: nil)
         }
     }

@@ -14,6 +14,14 @@ package struct ListenersDocument: Codable, Sendable {
         package var proxyProtocol: [String]
         /// Absent for a listener without TLS.
         package var tls: TLSSettings?
+        /// The upstreams that get the listener's TCP connections. Absent for a listener that serves HTTP.
+        package var forwardTo: [Destination]?
+    }
+
+    package struct Destination: Codable, Sendable {
+        /// The pattern for the server name with TLS passthrough. Absent otherwise.
+        package var serverName: String?
+        package var upstream: String
     }
 
     package struct TLSSettings: Codable, Sendable {
@@ -36,7 +44,16 @@ extension ListenersDocument.Entry {
         self.init(
             name: listener.name, port: listener.port, http2: listener.supportsHTTP2, redirectTo: listener.redirectTo,
             proxyProtocol: listener.proxyProtocolSources.map(\.description),
-            tls: listener.tls.map(ListenersDocument.TLSSettings.init))
+            tls: listener.tls.map(ListenersDocument.TLSSettings.init),
+            forwardTo: listener.forwarding.map(Self.destinations))
+    }
+
+    private static func destinations(of forwarding: TCPForwarding) -> [ListenersDocument.Destination] {
+        switch forwarding.destination {
+        case .upstream(let name): [.init(upstream: name)]
+        case .byServerName(let upstreams):
+            upstreams.map { ($0.key.description, $0.value) }.sorted(by: <).map { .init(serverName: $0, upstream: $1) }
+        }
     }
 }
 

@@ -1,0 +1,71 @@
+// Requests to the admin API of the node that served the page.
+
+const tokenKey = "gwnode-token";
+const retryDelayMs = 1000;
+
+const pause = milliseconds => new Promise(resolve => setTimeout(resolve, milliseconds));
+
+/** Like a template literal, but escapes the values as segments of a path or as parameters. */
+const url = (texts, ...values) => String.raw({ raw: texts }, ...values.map(encodeURIComponent));
+
+/** Throws an error with the node's explanation unless the request succeeds. `json` becomes the body. */
+async function request(path, { json, ...options } = {}) {
+    const headers = {};
+    const token = sessionStorage.getItem(tokenKey);
+    if (token) headers.Authorization = "Bearer " + token;
+    if (json) headers["Content-Type"] = "application/json";
+    const response = await fetch(path, { ...options, headers, body: json && JSON.stringify(json), cache: "no-store" });
+    if (response.ok) return response;
+    const problem = await response.json().catch(() => ({}));
+    if (response.status === 401)
+        askForToken(token ? "The node does not accept this token." : "This node needs a token.");
+    throw new Error(
+        [problem.detail ?? `the node responded with ${response.status}`, problem.right].filter(Boolean).join("; "),
+    );
+}
+
+const requestJSON = async (path, options) => (await request(path, options)).json();
+
+const documents = new Map();
+
+/** Returns `{ data }`, `{ error }`, or neither while the document loads. It is fetched again when `version` changes,
+    and the earlier data is returned until then. Only the latest document for each `name` is kept. */
+function useDocument(name, path, version, read = response => response.json()) {
+    if (documents.get(name)?.path !== path) documents.set(name, { path });
+    const entry = documents.get(name);
+    const wanted = `${state.connections} ${version}`;
+    const isDue = entry.version !== wanted || (entry.error && Date.now() > entry.failedAt + 5 * retryDelayMs);
+    if (isDue && !entry.isLoading) {
+        Object.assign(entry, { version: wanted, isLoading: true });
+        request(path)
+            .then(read)
+            .then(
+                data => Object.assign(entry, { data, error: null }),
+                error => Object.assign(entry, { error: error.message, failedAt: Date.now() }),
+            )
+            .finally(() => {
+                entry.isLoading = false;
+                scheduleRender();
+            });
+    }
+    return entry;
+}
+
+let isChanging = false;
+
+/** Sends a change and reports its result. Returns the response's document, or undefined if the change failed. A click
+    is ignored while another change is under way, so that a double click does not make two. */
+async function change(description, method, path, json) {
+    if (isChanging) return;
+    isChanging = true;
+    try {
+        const result = await requestJSON(path, { method, json });
+        showMessage(`${description}: done`, "good");
+        return result;
+    } catch (error) {
+        showMessage(`${description}: ${error.message}`, "bad");
+    } finally {
+        isChanging = false;
+        state.ownChanges++;
+    }
+}

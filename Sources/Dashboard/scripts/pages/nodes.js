@@ -1,0 +1,143 @@
+// The cluster's nodes and virtual addresses. An operator can drain a node and move the leader.
+
+const nodesPage = {
+    id: "nodes",
+    title: "Nodes",
+    search: "Search nodes and addresses",
+    icon: "M6 1.5h4v4H6zM1.5 10.5h4v4h-4zM10.5 10.5h4v4h-4zM7 5.5l-3 5M9 5.5l3 5M5.5 12.5h5",
+    problemCount: () => state.status.nodes.filter(node => !node.alive || node.problems.length > 0).length,
+    view: () => {
+        const { nodes, term, quorum, featureLevel, olderMembers } = state.status;
+        const found = search(nodes, state.location.query, node => [
+            node.name,
+            node.role,
+            node.raft,
+            node.admin,
+            node.version,
+            heldAddresses(node),
+        ]);
+        return [
+            figures([
+                ["Nodes up", `${nodes.filter(node => node.alive).length} of ${nodes.length}`],
+                ["Quorum", quorum ? "yes" : h("span.bad", "no")],
+                ["Term", term],
+                ["Feature level", featureLevel],
+            ]),
+            olderMembers &&
+                h(
+                    "section.card",
+                    olderMembers.map(reason => h("p.empty.warn", reason)),
+                ),
+            h(
+                "ul.nodes",
+                { "aria-label": "Nodes" },
+                found.map(node => nodeCard(node, nodeDetails(node))),
+            ),
+            card("Virtual addresses", null, addressTable()),
+        ];
+    },
+};
+
+const heldAddresses = node =>
+    state.status.virtualAddresses.filter(({ holder }) => holder === node.id).map(({ address }) => address);
+
+function nodeCard(node, details) {
+    const sample = state.live.latest.nodes.find(({ id, known }) => id === node.id && known);
+    const membership = node.transition ?? (node.drained ? "drained" : node.witness ? "witness" : node.member);
+    const held = heldAddresses(node);
+    const errors = sample?.rates.errorsPerSecond;
+    return h(
+        "li.card.node",
+        { key: node.id, class: node.role },
+        h(
+            "div.card-head",
+            h("h2", node.name),
+            tag(node.role, { leader: "good", candidate: "warn", unreachable: "bad" }[node.role]),
+            membership !== "voter" && tag(membership, "blue"),
+            h(
+                "div.aside",
+                held.length > 0 &&
+                    h(
+                        "span",
+                        "holds ",
+                        h("b.blue", held.length > 2 ? `${held.length} addresses` : held.join(", ")),
+                        node.holdsAloneSince && h("b.warn", " alone"),
+                    ),
+            ),
+        ),
+        facts("stats", [
+            ["Requests/s", formatNumber(sample?.rates.requestsPerSecond)],
+            ["5xx/s", h("span", { class: errors > 0 && "bad" }, formatNumber(errors))],
+            ["p99", formatMilliseconds(sample?.rates.p99Milliseconds)],
+            ["Clients", formatNumber(sample?.clientConnections)],
+        ]),
+        details,
+    );
+}
+
+function nodeDetails(node) {
+    const sample = state.live.latest.nodes.find(({ id, known }) => id === node.id && known);
+    const moved = node.movedConnections;
+    return [
+        facts("facts", [
+            ["Version", node.version && `${node.version}, ${node.engine ?? "starting"}`],
+            ["Admin API", [h("code", node.admin), node.id === state.node.id && " (this page)"]],
+            ["Raft", h("code", node.raft)],
+            ["Log", node.term !== null && `term ${node.term}, ${node.trailing ?? dash} behind`],
+            [
+                "Traffic",
+                sample &&
+                    `${formatBytes(sample.receivedBytesPerSecond)}/s in, ${formatBytes(sample.sentBytesPerSecond)}/s out`,
+            ],
+            ["Fence", node.fence],
+            ["Connections", moved && `${moved.here} moved here, ${moved.away} away, ${moved.lost} lost`],
+            ["Problems", node.problems.map(problem => h("p.bad", problem))],
+        ]),
+        hasRole("operate") && h("div.pager", nodeActions(node)),
+    ];
+}
+
+function nodeActions({ id, name, role, member, drained, witness }) {
+    const action = (text, description, question, ...request) =>
+        actionButton(text, description, () => (!question || confirm(question)) && change(description, ...request));
+    const canLead = role === "follower" && member === "voter" && !drained && !witness;
+    return [
+        canLead &&
+            action(
+                "Make leader",
+                `Make ${name} the leader`,
+                `Make ${name} the leader? Virtual addresses may move to it.`,
+                "POST",
+                "/v1/leader/transfer",
+                { to: id },
+            ),
+        drained
+            ? action("Undrain", `Undrain ${name}`, null, "DELETE", `/v1/members/${id}/drain`)
+            : action(
+                  "Drain",
+                  `Drain ${name}`,
+                  `Drain ${name}? It hands over its virtual addresses and the leadership.`,
+                  "PUT",
+                  `/v1/members/${id}/drain`,
+              ),
+    ];
+}
+
+function addressTable() {
+    const holder = ({ holder }) => (holder === null ? "no node" : nodeName(holder));
+    return table({
+        name: "Virtual addresses",
+        items: state.status.virtualAddresses,
+        key: entry => entry.address,
+        text: entry => [entry.address, holder(entry)],
+        empty: "There are no virtual addresses.",
+        columns: [
+            textColumn(
+                "Address",
+                entry => entry.address,
+                entry => h("code", entry.address),
+            ),
+            textColumn("Held by", holder, entry => condition(holder(entry), entry.holder === null ? "bad" : "good")),
+        ],
+    });
+}

@@ -80,11 +80,10 @@ class Browser:
         self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": name}])
 
     def screenshot(self, path):
-        height = self.run("return document.documentElement.scrollHeight")
+        height = self.run("return document.documentElement.clientHeight")
         width = self.run("return document.documentElement.clientWidth")
         shot = self.devtools(
-            "Page.captureScreenshot", captureBeyondViewport=True,
-            clip={"x": 0, "y": 0, "width": width, "height": height, "scale": 1})
+            "Page.captureScreenshot", clip={"x": 0, "y": 0, "width": width, "height": height, "scale": 1})
         pathlib.Path(path).write_bytes(base64.b64decode(shot["data"]))
 
     def log(self):

@@ -1,193 +1,179 @@
-"""The dashboard of a real cluster. Arguments: the binary, and where screenshots go, if they are wanted."""
-import contextlib
-import pathlib
-import signal
-import subprocess
+"""Chromium uses the dashboard of a real cluster: main.py BINARY [DIRECTORY FOR SCREENSHOTS]."""
+
+import itertools
 import sys
+import tempfile
 import time
-import urllib.error
-import urllib.request
+from pathlib import Path
 
-import cluster
 from browser import Browser
+from dashboard import Dashboard
+from dashboard_pages import CHECKS
+from dashboard_site import Site, running_site
+from harness import ending_descendants
 
-LEADERS = "return [...document.querySelectorAll('#nodes .leader h3')].map(e => e.textContent)"
-ROLES = "return Object.fromEntries([...document.querySelectorAll('#nodes li')].map(e => [e.querySelector('h3').textContent, e.className]))"
-# When a node is first shown as dead, and another one as the leader.
-STOPWATCH = """
-window.seen = {};
-new MutationObserver(() => {
-  const of = role => [...document.querySelectorAll('#nodes .' + role + ' h3')].map(e => e.textContent);
-  if (of('unreachable').includes(arguments[0])) window.seen.dead ??= Date.now();
-  if (of('leader').some(name => name !== arguments[0])) window.seen.leader ??= Date.now();
-}).observe(document.getElementById('nodes'), { subtree: true, childList: true, attributes: true });
+NAMES = """
+return [...document.querySelectorAll('button, a, input, select, [role=img], table')].filter(e => e.checkVisibility())
+  .map(e => [e.outerHTML, e.getAttribute('aria-label') || e.labels?.[0]?.textContent || e.textContent.trim()])
 """
-BACKEND = "127.0.0.1:1"
+HEADINGS = "return [...document.querySelectorAll('h1, h2, h3')].map(e => +e.tagName[1])"
+OVERFLOWS = """
+return [document.documentElement, ...document.querySelectorAll('.scroll')].some(e => e.scrollWidth > e.clientWidth)
+"""
+ITEM_PAGES = ["routes/api", "upstreams/app", "consumers/mobile"]
+SCREENSHOTS = Path(sys.argv[2]) if len(sys.argv) > 2 else None
 
 
-class Watching:
-    def __init__(self, browser, nodes):
-        self.browser = browser
-        self.nodes = nodes
-
-    def shows_all(self) -> bool:
-        # On a busy machine another node may lead by now.
-        self.leader = self.nodes.get(self.nodes.admins[self.here], "/v1/leader")["leader"]
-        return self.browser.run(LEADERS) == [f"gw{self.leader}"] and len(self.browser.run(ROLES)) == 3
-
-    def opens_and_shows_three_nodes(self):
-        self.leader = self.nodes.get(self.nodes.admins[0], "/v1/leader")["leader"]
-        # The page is one of a follower: the leader is killed while it is looked at.
-        self.here = next(i for i in range(3) if i + 1 != self.leader)
-        self.browser.open(self.nodes.admins[self.here] + "/")
-        self.browser.wait(
-            lambda: self.browser.run("return document.activeElement.id") == "token-value", "no token is asked for")
-        self.browser.type(self.nodes.token_file.read_text() + "\ue007")
-        self.browser.wait(self.shows_all, "three nodes and one leader are not shown")
-        self.browser.wait(
-            lambda: self.browser.run("return document.querySelectorAll('#events .election').length") > 0,
-            "no election is in the timeline")
-        self.browser.wait(
-            lambda: "backends" in self.browser.run("return document.getElementById('diff').textContent"),
-            "the configuration is not shown")
-
-    def mode(self, admin):
-        backends = self.nodes.get(admin, "/v1/status?stale")["upstreams"][0]["backends"]
-        return next(b["mode"] for b in backends if b["address"] == BACKEND)
-
-    def is_usable_without_sight_or_mouse(self):
-        names = self.browser.run(
-            "return [...document.querySelectorAll('button, a, input, svg')].filter(e => e.checkVisibility())"
-            ".map(e => e.getAttribute('aria-label') || e.textContent.trim() || e.labels?.[0]?.textContent || '')")
-        assert names and all(names), "something to use has no name"
-        headings = self.browser.run("return [...document.querySelectorAll('h1, h2, h3')].map(e => +e.tagName[1])")
-        steps = zip(headings, headings[1:])
-        assert headings[0] == 1 and all(after - before <= 1 for before, after in steps), f"headings leap: {headings}"
-        reached = []
-        for _ in range(20):
-            self.browser.type("\ue004")
-            reached.append(self.browser.run("return document.activeElement.getAttribute('aria-label') ?? ''"))
-            if reached[-1] == f"Drain {BACKEND} of app":
-                return
-        raise AssertionError(f"the tabulator key does not lead to a backend's buttons: {reached}")
-
-    def fits_a_phone(self):
-        self.browser.size(375, 800)
-        width = self.browser.run("return document.documentElement.scrollWidth")
-        assert width <= 375, f"the page is {width} wide on a phone"
-        self.browser.size(1280, 1100)
-
-    def drains_by_button(self):
-        other = self.nodes.admins[(self.here + 1) % 3]
-        assert self.mode(other) == "enabled"
-        # The focus is on the button from before.
-        self.browser.type("\ue007")
-        self.browser.wait(lambda: self.mode(other) == "draining", "the other node does not know of the drain")
-        self.browser.wait(
-            lambda: self.browser.run("return document.querySelector('.state.draining')?.textContent") == "draining",
-            "the page does not show the drain")
-        self.browser.click(f"[aria-label='Enable {BACKEND} of app']")
-        self.browser.wait(lambda: self.mode(other) == "enabled", "the other node does not know that the drain is over")
-
-    def explains_a_request(self):
-        self.browser.click("#explain-url")
-        self.browser.type("http://example.org/split\ue007")
-        text = self.browser.wait(
-            lambda: self.browser.run("return document.getElementById('explanation').textContent"), "nothing is explained")
-        assert "/split" in text, text
-
-    def makes_a_consumer_with_a_key(self):
-        self.browser.click("#consumer-name")
-        self.browser.type("mobile\ue007")
-        self.browser.wait(
-            lambda: self.browser.run("return document.querySelector('#consumers td')?.textContent") == "mobile",
-            "the new consumer is not shown")
-        self.browser.click("[aria-label='New key for mobile']")
-        key = self.browser.wait(
-            lambda: self.browser.run("return document.querySelector('#new-key dd')?.textContent"), "no key is shown")
-        assert key.startswith("gw_"), key
-        consumers = self.nodes.get(self.nodes.admins[(self.here + 1) % 3], "/v1/consumers")["consumers"]
-        assert [key.startswith(one["id"]) for one in consumers[0]["keys"]] == [True], consumers
-
-    def shows_busy_routes(self):
-        def is_shown():
-            # No backend is there, so these are errors; they count, too.
-            with contextlib.suppress(urllib.error.HTTPError):
-                urllib.request.urlopen(self.nodes.gateways[(self.here + 1) % 3], timeout=60)
-            return self.browser.run("return document.querySelector('#routes td')?.textContent") == "* /"
-        self.browser.wait(is_shown, "a route that another node serves is not shown")
-
-    def another_node_leads(self) -> bool:
-        if not self.shows_all():
-            return False
-        if self.leader == self.here + 1:
-            admin = self.nodes.admins[self.here].removeprefix("http://")
-            command = [self.nodes.binary, "leader", "transfer", "--admin", admin, "--token-file", self.nodes.token_file]
-            subprocess.run(command, check=False)
-            return False
-        return True
-
-    def shows_the_death_of_the_leader(self):
-        self.browser.wait(self.another_node_leads, "the node of the page keeps leading")
-        self.browser.run("window.opened = true")
-        name = f"gw{self.leader}"
-        self.browser.run(STOPWATCH, name)
-        killed = time.time() * 1000
-        self.nodes.nodes[self.leader - 1].send_signal(signal.SIGKILL)
-        seen = self.browser.wait(
-            lambda: (seen := self.browser.run("return window.seen")).keys() == {"dead", "leader"} and seen,
-            "another leader is not shown")
-        assert self.browser.run("return window.opened"), "the page was loaded again"
-        print(f"browser: the leader's death is shown after {seen['dead'] - killed:.0f} ms, "
-              f"its successor after {seen['leader'] - killed:.0f} ms")
-
-    def says_so_when_its_own_node_dies_and_comes_back(self):
-        node = self.nodes.nodes[self.here]
-        node.send_signal(signal.SIGKILL)
-        node.wait()
-        text = self.browser.wait(
-            lambda: self.browser.run("return document.getElementById('notice').checkVisibility()"
-                                     " && document.getElementById('notice').textContent"), "no notice is shown")
-        assert f"gw{self.here + 1} does not answer" in text and "The other nodes serve the same page" in text, text
-        assert len(self.browser.run(ROLES)) == 3, "what was known last is not shown"
-        self.nodes.nodes[self.here] = self.nodes.again(self.here)
-        self.browser.wait(
-            lambda: not self.browser.run("return document.getElementById('notice').checkVisibility()"
-                                         " || document.body.classList.contains('stale')"),
-            "the page does not come back to its node")
-        assert self.browser.run("return window.opened"), "the page was loaded again"
-
-    def breaks_no_rule(self):
-        # The browser's own pages complain, too, when the machine is busy.
-        problems = [line for line in self.browser.log()
-                    if "ERR_" not in line and "status of 401" not in line and not line.startswith("chrome://")]
-        assert not problems, f"the browser complains: {problems}"
+def take_screenshots(page: Dashboard, name: str) -> None:
+    if SCREENSHOTS is None:
+        return
+    SCREENSHOTS.mkdir(parents=True, exist_ok=True)
+    for suffix, scheme, width in [("phone", "light", 390), ("dark", "dark", 1280), ("light", "light", 1280)]:
+        page.browser.scheme(scheme)
+        page.browser.size(width, 800)
+        page.browser.size(width, min(2400, page.browser.run("return document.documentElement.scrollHeight")))
+        page.browser.screenshot(SCREENSHOTS / f"{name.replace('/', '-')}-{suffix}.png")
 
 
-def pictures(browser, directory):
-    directory = pathlib.Path(directory)
-    directory.mkdir(parents=True, exist_ok=True)
-    for name, scheme, width in [("light", "light", 1280), ("dark", "dark", 1280), ("phone", "light", 390)]:
-        browser.scheme(scheme)
-        # As high as the page: what is outside the window need not be drawn.
-        browser.size(width, 1000)
-        browser.size(width, browser.run("return document.documentElement.scrollHeight"))
-        browser.screenshot(directory / f"{name}.png")
+def check_accessibility(page: Dashboard, name: str) -> None:
+    page.go(name)
+    take_screenshots(page, name)
+    unnamed = [element for element, label in page.browser.run(NAMES) if not label]
+    assert not unnamed, f"{name}: these have no name: {unnamed}"
+    levels = page.browser.run(HEADINGS)
+    assert all(after - before <= 1 for before, after in itertools.pairwise([0, *levels])), f"{name}: headings {levels}"
+    assert not page.texts("img"), f"{name}: a user's text has become markup"
+    assert not any(word in page.texts("main")[0] for word in ("undefined", "NaN", "[object")), page.texts("main")
+    page.browser.size(375, 800)
+    assert not page.browser.run(OVERFLOWS), f"{name} is too wide for a phone"
+    page.browser.size(1280, 1100)
+
+
+def check_many_routes(page: Dashboard, site: Site) -> None:
+    routes = [{"host": f"shop{number}.example.org", "path": "/cart", "upstream": "app"} for number in range(10_000)]
+    site.cluster.write("many.json5", {"routes": routes})
+    site.command("config", "apply", "--part", "many", "many.json5")
+    start = time.monotonic()
+    page.go("routes")
+    page.sees(".pager", "1.50 of 10,005")
+    loaded = time.monotonic()
+    assert len(page.rows("Routes")) == 50
+    page.search("shop9876.example.org/cart")
+    page.sees_only("Routes", r"^many/shop9876\.")
+    print(
+        f"10,000 routes are shown after {loaded - start:.2f} s, and one is found in {time.monotonic() - loaded:.2f} s"
+    )
+    page.go("routes")
+    page.press("Next page")
+    page.sees(".pager", "51.100 of 10,005")
+    page.press("Requests/s")
+    page.wait(lambda: page.rows("Routes")[0].startswith("api "), "the busiest route does not come first")
+    take_screenshots(page, "many-routes")
+    site.cluster.write("many.json5", {"routes": routes[:2]})
+    site.command("config", "apply", "--part", "many", "many.json5")
+    page.wait(lambda: len(page.rows("Routes")) == 7, "the list does not follow the configuration")
+
+
+def check_roles(page: Dashboard, site: Site) -> None:
+    def offers() -> set[str]:
+        found = set()
+        for name in ("routes", "upstreams", "consumers", "cache", "nodes", "history"):
+            page.go(name)
+            assert not page.texts(".empty.bad"), f"{name} asks for what the role may not see"
+            found |= set(page.texts("main button")) | ({"text"} if page.texts(".diff pre") else set())
+        return found & {"Disable", "Purge path", "Drain", "Explain", "text", "Add"}
+
+    def sign_in(**grant: str) -> None:
+        token = site.create_token(**grant)
+
+        # The page's node may learn of the token a moment later.
+        def is_known() -> bool:
+            script = "return fetch('/v1/access', {headers: {Authorization: 'Bearer ' + arguments[0]}}).then(r => r.ok)"
+            return bool(page.browser.run(script, token))
+
+        page.wait(is_known, "the node does not accept the token")
+        page.sign_in(token)
+
+    assert offers() == {"Disable", "Purge path", "Drain", "Explain", "text", "Add"}
+    for role, expected in [("read", set()), ("operate", {"Disable", "Purge path", "Drain"})]:
+        sign_in(role=role)
+        assert offers() == expected, role
+    sign_in(role="configure", part="many")
+    page.sees_only("Routes", "^many/")
+    assert page.texts("nav a") == ["Requests", "Routes", "History"]
+    page.go("history")
+    page.sees(".diff", r"shop0\.example\.org")
+    page.go("requests")
+    page.sees(".empty", "No such request has failed")
+    sign_in(role="register")
+    page.sees("main", "may not see the dashboard")
+    take_screenshots(page, "sign-in")
+    page.sign_in("wrong")
+    page.sees("main", "does not accept this token")
+
+
+def check_failover(page: Dashboard, site: Site) -> None:
+    """The page comes from gw1."""
+    page.go("nodes")
+
+    def third_node_leads() -> bool:
+        if site.call("GET", "/v1/leader")["leader"] != 3:
+            site.cluster.run("leader", "transfer", "gw3")
+        return page.texts(".node.leader h2") == ["gw3"]
+
+    page.wait(third_node_leads, "gw3 does not become the leader")
+    page.go("overview")
+    page.browser.run("window.isSamePage = true")
+    site.cluster.kill(3)
+    page.sees(".node.unreachable h2", "gw3")
+    page.sees(".node.leader h2", "gw[12]")
+    page.sees(".problems", "gw3")
+    take_screenshots(page, "node-down")
+
+    site.cluster.kill(1)
+    page.sees(".notice", "gw1 does not answer.*The other nodes serve the same page: gw2, gw3")
+    page.sees(".verdict", "health unknown")
+    assert len(page.texts(".node")) == 3, "the last known state is not shown"
+    take_screenshots(page, "disconnected")
+    site.cluster.start(1)
+    page.wait(lambda: not page.texts(".notice, .stale"), "the page does not reconnect")
+    assert page.browser.run("return window.isSamePage"), "the page was loaded again"
+
+
+def check_log(browser: Browser) -> None:
+    # Refused requests and dead nodes are expected. The browser's own pages complain too when the machine is busy.
+    lines = [line for line in browser.log() if "Failed to load resource" not in line and not line.startswith("chrome:")]
+    assert not lines, f"the browser complains: {lines}"
+
+
+def scenario(page: Dashboard, site: Site) -> None:
+    page.sign_in(site.token)
+    for name, check in CHECKS.items():
+        page.go(name)
+        check(page, site)
+        print(f"ok: the page {name}", flush=True)
+    assert len(page.texts("nav a")) == len(CHECKS), "a page has no test"
+    for name in [*CHECKS, *ITEM_PAGES]:
+        check_accessibility(page, name)
+    print("ok: every page fits a phone, names its controls, and shows users' text as text")
+    check_many_routes(page, site)
+    check_roles(page, site)
+    print("ok: each role is offered only what it may use")
+    page.sign_in(site.token)
+    check_failover(page, site)
+    print("ok: the dashboard shows a failover, and the loss and return of its own node")
+    check_log(page.browser)
+
+
+def main() -> None:
+    with (
+        tempfile.TemporaryDirectory() as name,
+        ending_descendants(),
+        running_site(sys.argv[1], Path(name)) as site,
+        Browser(Path(name) / "browser") as browser,
+    ):
+        scenario(Dashboard(browser, site.address(1)), site)
 
 
 if __name__ == "__main__":
-    with cluster.Cluster(sys.argv[1], timing="cautious") as nodes, Browser(nodes.directory / "browser") as browser:
-        watching = Watching(browser, nodes)
-        watching.opens_and_shows_three_nodes()
-        watching.is_usable_without_sight_or_mouse()
-        watching.drains_by_button()
-        watching.fits_a_phone()
-        watching.explains_a_request()
-        watching.makes_a_consumer_with_a_key()
-        watching.shows_busy_routes()
-        if len(sys.argv) > 2:
-            pictures(browser, sys.argv[2])
-        watching.breaks_no_rule()
-        watching.shows_the_death_of_the_leader()
-        watching.says_so_when_its_own_node_dies_and_comes_back()
-        print("browser: the dashboard shows and does what it should")
+    main()

@@ -1,0 +1,97 @@
+"""Uses the dashboard in a browser, and waits for what it should show."""
+
+import re
+from collections.abc import Callable
+
+from browser import Browser
+
+ENTER, TAB, LEFT = "\ue007", "\ue004", "\ue012"
+TEXTS = "return [...document.querySelectorAll(arguments[0])].map(e => e.innerText.replace(/\\s+/g, ' ').trim())"
+BUTTON = """
+const matches = e => (e.getAttribute('aria-label') ?? e.textContent).startsWith(arguments[0]);
+const button = [...document.querySelectorAll('button:not([aria-disabled])')].find(matches);
+button?.click();
+return Boolean(button);
+"""
+
+
+class Dashboard:
+    def __init__(self, browser: Browser, address: str) -> None:
+        self.browser, self.address = browser, address
+
+    def sign_in(self, token: str) -> None:
+        self.browser.open(self.address + "/")
+        if self.browser.run(BUTTON, "Sign out"):
+            self.sees("h1", "Sign in")
+        self.wait(lambda: self.browser.run("return document.activeElement.name") == "token", "no token is asked for")
+        self.browser.run("window.isOld = true")
+        self.browser.type(token + ENTER)
+        self.wait(lambda: self.browser.run("return !window.isOld && document.querySelector('h1') != null"), "no page")
+        # A test that does not expect a question fails at its next step.
+        self.browser.run("window.questions = []; window.confirm = question => questions.push(question)")
+
+    def go(self, page: str) -> None:
+        """Returns when the page has loaded its documents."""
+        self.browser.run(
+            "if (location.hash == arguments[0]) return;"
+            "return new Promise(done => { onhashchange = () => done(); location.hash = arguments[0] })",
+            f"#/{page}",
+        )
+        self.wait(lambda: self.texts("main") and not self.texts("[aria-busy]"), f"{page} does not load")
+
+    def texts(self, selector: str) -> list[str]:
+        return list(self.browser.run(TEXTS, selector))
+
+    def rows(self, table: str) -> list[str]:
+        return self.texts(f"table[aria-label='{table}'] tbody tr")
+
+    def wait(self, condition: Callable[[], object], problem: str) -> None:
+        try:
+            self.browser.wait(condition, problem)
+        except AssertionError as error:
+            error.add_note("\n".join([*self.texts("body"), *self.browser.log()]))
+            raise
+
+    def sees(self, selector: str, pattern: str) -> None:
+        self.wait(lambda: any(re.search(pattern, text) for text in self.texts(selector)), f"no {selector}: {pattern}")
+
+    def sees_row(self, table: str, pattern: str) -> None:
+        self.sees(f"table[aria-label='{table}'] tbody tr", pattern)
+
+    def sees_only(self, table: str, pattern: str) -> None:
+        def holds() -> bool:
+            rows = self.rows(table)
+            return bool(rows) and all(re.search(pattern, row) for row in rows)
+
+        self.wait(holds, f"{table} does not have only rows with {pattern}")
+
+    def press(self, label: str) -> None:
+        """Presses the button whose name starts with `label`, even if its row is moving."""
+        self.wait(lambda: self.browser.run(BUTTON, label), f"there is no button {label}")
+
+    def change(self, act: Callable[[], None]) -> None:
+        """Repeats `act` until the dashboard reports success, because the leader can change on a slow machine."""
+
+        def succeeds() -> bool:
+            self.browser.run(BUTTON, "Dismiss")
+            self.wait(lambda: not self.texts(".message p"), "the message stays")
+            # A success is shown only for a few seconds.
+            self.browser.run(
+                "window.outcome = null; const box = document.querySelector('.message');"
+                "new MutationObserver(() => outcome ??= box.firstChild?.className).observe(box, {childList: true})"
+            )
+            act()
+            self.wait(lambda: self.browser.run("return outcome"), "the change has no result")
+            return bool(self.browser.run("return outcome") == "good")
+
+        self.wait(succeeds, "the change fails")
+
+    def submit(self, name: str, text: str) -> None:
+        """Replaces the text of a field, and presses Enter."""
+        field = "const field = document.querySelector(`input[name=${arguments[0]}]`); field.focus(); field.select()"
+        self.wait(lambda: self.browser.run(field + "; return true", name), f"there is no field {name}")
+        self.browser.type(text + ENTER)
+
+    def search(self, text: str) -> None:
+        self.browser.run("document.activeElement.blur()")
+        self.browser.type("/" + text)

@@ -1,0 +1,32 @@
+"""Takes the README's picture from the demo: PYTHONPATH=Tests/Shared python3 Tests/Browser/picture.py BINARY FILE."""
+
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from browser import Browser
+from dashboard import Dashboard
+from harness import ending_descendants
+from process import serving
+
+ADMIN_PORT = 8091
+TRAFFIC_SECONDS = 75
+WIDTH = 1360
+
+with tempfile.TemporaryDirectory() as name, ending_descendants():
+    folder = Path(name)
+    with serving([str(Path(sys.argv[1]).resolve()), "demo"], ADMIN_PORT, folder / "demo"):
+        time.sleep(TRAFFIC_SECONDS)
+        with Browser(folder / "browser") as browser:
+            browser.open(f"http://127.0.0.1:{ADMIN_PORT}/")
+            browser.size(WIDTH, 1000)
+            page = Dashboard(browser, "")
+            page.sees_row("Recent failed requests", "GET")
+            # The tables show the mean of ten seconds.
+            time.sleep(10)
+            height = browser.run(
+                "return Math.ceil(document.querySelector('[aria-label=\"Recent events\"]').offsetTop) - 1"
+            )
+            browser.size(WIDTH, height)
+            browser.screenshot(sys.argv[2])

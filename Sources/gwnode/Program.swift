@@ -102,6 +102,8 @@ package enum Program {
                 return try RateLimitsCommand.run(client(access), format)
             case .events(let access, let format, let consistency, let follow):
                 return try EventsCommand.run(client(access), format, consistency, follow: follow)
+            case .requests(let access, let format, let query):
+                return try RequestsCommand.run(client(access), format, query)
             case .listBackends(let access, let format):
                 return try BackendCommands.list(client(access), format)
             case .selectBackend(let access, let backend): return try BackendCommands.select(client(access), backend)

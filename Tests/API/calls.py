@@ -104,6 +104,8 @@ CALLS = [
     ("listParts", "/v1/config/parts", None, {}, 200),
     ("listListeners", "/v1/listeners", None, {}, 200),
     ("listRateLimits", "/v1/rate-limits", None, {}, 200),
+    ("listRequests", "/v1/requests?status=4xx,502&follow=true", None, {}, 200),
+    ("listRequests", "/v1/requests?client=nobody", None, {}, 400),
     ("listRoutes", "/v1/routes", None, {}, 200),
     ("listRoutes", "/v1/routes?part=blog", None, {}, 404),
     ("getHistory", "/v1/config/history", None, {}, 200),

@@ -38,9 +38,11 @@ extension Schema where Value == AccessLogOptions? {
     private var requiringJSONForFields: Schema {
         rule(
             at: "fields",
-            { $0?.content.format == .json || $0?.content.fields == AccessLogField.allCases },
+            { $0?.content.format == .json || $0?.content.fields.filter(\.isOriginal) == Self.originalFields },
             message: "works only with the format \"json\"", hint: "use format: \"json\", or remove it")
     }
+
+    private static var originalFields: [AccessLogField] { AccessLogField.allCases.filter(\.isOriginal) }
 
     private static var to: SchemaField<AccessLogDestinationKind> {
         .required(
@@ -52,7 +54,8 @@ extension Schema where Value == AccessLogOptions? {
     private static var format: SchemaField<AccessLogFormat> {
         .optional(
             "format", .choice, default: .combined,
-            "Log format: \"common\" and \"combined\" as in Apache and nginx, or \"json\".")
+            "Log format: \"common\" and \"combined\" as in Apache and nginx, \"extended\", which adds the request "
+                + "ID, route, attempts and reason, or \"json\".")
     }
 
     private static var fields: SchemaField<[AccessLogField]> {

@@ -40,8 +40,8 @@ extension GatewayConfiguration {
         .optional(
             "clients", .clientPolicy, default: .standard, "Limits and timeouts for clients, and trusted proxies."),
         .optional(
-            "tracing", .tracing, default: .standard,
-            "Request IDs and W3C Trace Context."),
+            "tracing", .tracing, default: TracingSection(),
+            "Request IDs, W3C Trace Context and the export of spans."),
         .parts,
         make: {
             addresses, spreads, withoutQuorum, listeners, _, limits, providers, _, defaults, routes, upstreams, clients,
@@ -50,9 +50,10 @@ extension GatewayConfiguration {
                 virtualAddresses: addresses, spreadsAddresses: spreads, listeners: listeners, routes: routes,
                 upstreams: upstreams.withDistinctStickyCookies
                     + GatewayConfiguration.upstreams(namedByAddressIn: routes, listeners), clients: clients,
-                tracing: tracing, rateLimits: limits, authProviders: providers)
+                tracing: tracing.policy, rateLimits: limits, authProviders: providers)
             gateway.withoutQuorum = withoutQuorum
             gateway.partGrants = grants
+            gateway.traceExport = tracing.export
             gateway.unmatchedBehavior = defaults.behavior.forUnmatchedRequests
             return gateway
         }

@@ -1,8 +1,23 @@
 import HTTP
+import Model
 import Posix
 
-extension Schema where Value == TracingPolicy {
-    static let tracing = object(
+/// The keys of `tracing`.
+struct TracingSection: Sendable {
+    var policy = TracingPolicy.standard
+    var export: TraceExportSettings?
+    /// Whether a key that concerns the export is set although there is no collector.
+    fileprivate var lacksCollector = false
+}
+
+extension Schema where Value == TracingSection {
+    static let tracing = object(of: policy, export) { policy, section in
+        TracingSection(policy: policy, export: section.export, lacksCollector: section.lacksCollector)
+    }.rule(
+        { !$0.lacksCollector }, message: "otlpHeaders and serviceName have no effect without otlp",
+        hint: "add otlp with the collector's URL, or remove them")
+
+    private static let policy: SchemaFieldGroup<TracingPolicy> = SchemaFieldGroup(
         .optional(
             "requestId", .choice, default: TracingPolicy.RequestIDMode.create,
             "Request ID handling. \"create\": generate an ID unless a trusted proxy sent one. "
@@ -16,16 +31,72 @@ extension Schema where Value == TracingPolicy {
                 + "\"restart\": start a new trace unless the request comes from a trusted proxy."),
         .optional(
             "sampledPercent", .integer(0...100), default: TracingPolicy.standard.sampledPercent,
-            "Percentage of new traces marked as sampled."),
+            "Percentage of new traces marked as sampled. With otlp, the percentage of requests that get spans."),
         .optional(
             "via", .boolean, default: false,
             "Add a Via header to requests. Many servers do not compress responses to requests "
                 + "with a Via header."
         ).since(.second),
-        make: TracingPolicy.init)
+        requestIDInResponses, make: TracingPolicy.init)
+
+    private static var requestIDInResponses: SchemaField<Bool> {
+        .optional(
+            "requestIdInResponses", .boolean, default: true,
+            "Add the request ID to every response. If false, only the gateway's own errors carry it."
+        ).since(.third)
+    }
+
+    private static let export: SchemaFieldGroup<TracingSection> = SchemaFieldGroup(otlp, headers, serviceName) {
+        url, headers, name in
+        TracingSection(
+            export: url.map { TraceExportSettings(url: $0, headers: headers, serviceName: name) },
+            lacksCollector: url == nil && (!headers.isEmpty || name != TraceExportSettings.defaultServiceName))
+    }
+
+    private static var otlp: SchemaField<String?> {
+        .optional(
+            "otlp", Schema<String>.collectorURL,
+            "Collector that gets spans by OTLP over HTTP. The default path is /v1/traces. Requests without a trace "
+                + "then start one."
+        ).since(.third).example("\"http://10.0.0.50:4318\"")
+    }
+
+    private static var headers: SchemaField<[TraceExportSettings.Header]> {
+        let generated = ["host", "connection", "content-length", "content-type", "transfer-encoding", "user-agent"]
+        let value = Schema<SecretText>.secretText("a header value", bytes: 1...4096).rule(
+            { $0.value?.utf8.allSatisfy { 0x20...0x7e ~= $0 } ?? true }, message: "not a header value",
+            hint: "use printable ASCII characters")
+        let entries = Schema<[SchemaDictionaryEntry<SecretText>]>.entries(of: value, maximumCount: 16) {
+            name throws(SchemaValueError) in try checkHeaderName(name) { !generated.contains($0.lowercased()) }
+        }
+        let headers = entries.map(write: { _ in "{}" }) {
+            $0.map { TraceExportSettings.Header(name: $0.key, value: $0.value) }
+        }
+        return .optional("otlpHeaders", headers, default: [], "Headers for the collector. Values can use secrets.")
+            .since(.third).example("{ \"X-Scope-OrgID\": \"shop\" }")
+    }
+
+    private static var serviceName: SchemaField<String> {
+        .optional(
+            "serviceName", .name, default: TraceExportSettings.defaultServiceName,
+            "The service.name of the gateway's spans."
+        ).since(.third)
+    }
 }
 
 extension Schema where Value == String {
+    fileprivate static var collectorURL: Schema {
+        let expected = "a URL such as \"http://10.0.0.50:4318\""
+        return text(expected) { text throws(SchemaValueError) in
+            guard text.utf8.count <= 2048, let url = HTTPURL(text) else {
+                throw SchemaValueError(message: "not an http or https URL without a password", hint: "use \(expected)")
+            }
+            return url.target == "/" ? "\(url)v1/traces" : "\(url)"
+        }.warning(
+            unless: { HTTPURL($0)?.hostPort.port != 4317 }, message: "port 4317 is usually OTLP over gRPC",
+            hint: "use the collector's port for OTLP over HTTP, usually 4318")
+    }
+
     fileprivate static var requestIDField: Schema {
         let expected = "a header name of 1 to 64 letters, digits and hyphens, such as \"X-Request-Id\""
         return text(expected) { text throws(SchemaValueError) in

@@ -11,6 +11,7 @@ struct WorkerLauncher: Sendable {
     let table: RoutingTable
     let admission: ClientConnectionLimiter
     let accessLog: AccessLogQueue?
+    let records: WorkerRecorder.Outputs
     let passwords: PasswordChecker
     let tokenKeys: JWKSFetcher
     let signIn: SignInService
@@ -26,7 +27,8 @@ struct WorkerLauncher: Sendable {
             let seed = UInt64.random(in: 0 ... .max)
             var worker = try Worker<E>(
                 handle: handle, allWorkers: allWorkers, options: options, table: table, admission: admission,
-                accessLog: accessLog, passwords: passwords, tokenKeys: tokenKeys, signIn: signIn, seed: seed)
+                accessLog: accessLog, records: records, passwords: passwords, tokenKeys: tokenKeys, signIn: signIn,
+                seed: seed)
             result.complete(nil)
             worker.run()
             handle.hasExited.store(true, ordering: .releasing)

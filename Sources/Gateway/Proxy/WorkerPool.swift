@@ -30,6 +30,8 @@ package final class WorkerPool: Sendable {
     package let engine: IOEngineKind
     private let backlog: Int32
     private let accessLog: AccessLogWriter?
+    package let recentRequests: RecentRequests
+    package let spans: SpanExporter
     package let moves = ConnectionMigrationStats()
     package let rebuilds = ConnectionRebuildStats()
     package let limiter: RateLimiter
@@ -61,6 +63,8 @@ package final class WorkerPool: Sendable {
         bufferStorage = options.bufferStorage
         files = options.files
         disk = options.disk
+        recentRequests = RecentRequests(workers: options.workers)
+        spans = try SpanExporter(workers: options.workers)
         if let log = options.accessLog {
             accessLog = try AccessLogWriter(log, workers: options.workers)
         } else {
@@ -85,7 +89,9 @@ package final class WorkerPool: Sendable {
                 options: servesPeers ? options.forPeerCacheWorker : options.forClientWorker, table: table,
                 admission: servesPeers
                     ? ClientConnectionLimiter(limit: ConnectionLimits.peerCacheWorker.clients, seed: 0) : admission,
-                accessLog: servesPeers ? nil : accessLog?.queues[index], passwords: passwords, tokenKeys: tokenKeys,
+                accessLog: servesPeers ? nil : accessLog?.queues[index],
+                records: WorkerRecorder.Outputs(recent: recentRequests, spans: spans), passwords: passwords,
+                tokenKeys: tokenKeys,
                 signIn: signIn)
             let startupResult = try WorkerStartupResult()
             let engine = servesPeers ? .epoll : engine
@@ -252,6 +258,7 @@ package final class WorkerPool: Sendable {
         passwords.stop()
         tokenKeys.stop()
         accessLog?.stop()
+        if !threads.isEmpty { spans.stop() }
     }
 
     /// Reopens the access log file, for log rotation.
@@ -261,6 +268,7 @@ package final class WorkerPool: Sendable {
         var total = ProxyStatistics()
         for worker in workers { worker.counters.pointee.add(to: &total) }
         total.accessLogDropped = accessLog?.droppedLines ?? 0
+        (total.spansExported, total.spansDropped) = (spans.exportedSpans, spans.droppedSpans)
         moves.add(to: &total.moved)
         total.rebuilt = rebuiltConnectionCounts
         total.cachedResponses = cache.responseCount

@@ -43,6 +43,7 @@ package enum CLIInvocation: Equatable, Sendable {
     case top(AdminClientOptions, OutputFormat, once: Bool)
     case limits(AdminClientOptions, OutputFormat)
     case events(AdminClientOptions, OutputFormat, AdminServices.Consistency, follow: Bool)
+    case requests(AdminClientOptions, OutputFormat, RequestQuery)
     case listBackends(AdminClientOptions, OutputFormat)
     case selectBackend(AdminClientOptions, BackendKey)
     case setMode(AdminClientOptions, BackendAdminMode, upstream: String?, BackendAddress, isConfirmed: Bool)
@@ -145,6 +146,7 @@ package enum CLIInvocation: Equatable, Sendable {
         case .limits: .limits(try access(parsed), try format(parsed))
         case .events:
             .events(try access(parsed), try format(parsed), consistency(parsed), follow: parsed.has("--follow"))
+        case .requests: try requests(parsed)
         case .membersList: .listMembers(try access(parsed), try format(parsed))
         case .membersAdd: try memberAddition(parsed)
         case .membersPromote: .promoteMember(try access(parsed), parsed.operands[0])

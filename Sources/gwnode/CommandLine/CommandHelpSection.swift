@@ -27,7 +27,7 @@ extension CommandName {
         case .validate, .configShow, .configApply, .configHistory, .configDiff, .configRollback, .routeWeight,
             .cachePurge:
             .configure
-        case .routes, .routeList: .observe
+        case .routes, .routeList, .requests: .observe
         case .configParts, .configRemove: .configure
         case .backendList, .backendEnable, .backendDrain, .backendUndrain, .backendDisable, .backendAdd, .backendWeight,
             .backendRegister, .backendDeregister, .backendRemove, .backendSelect:

@@ -16,6 +16,7 @@ package enum CommandName: String, CaseIterable, Sendable {
     case configParts = "config parts"
     case configRemove = "config remove"
     case events
+    case requests
     case top
     case limits
     case membersList = "members list"

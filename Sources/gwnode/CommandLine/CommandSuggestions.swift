@@ -17,7 +17,7 @@ enum CommandSuggestions {
         case "get", "put", "set", "list", "ls", "delete": "use `gwnode keys` for the key-value store; see `gwnode help`"
         case "leave": "use `gwnode members remove NODE`"
         case "health", "ping", "nodes", "cluster", "info": "use `gwnode status`"
-        case "logs", "log": "use `gwnode events`, or read the node's log on standard error"
+        case "logs", "log": "use `gwnode events` or `gwnode requests`, or read the node's log on standard error"
         case "backup": "use `gwnode snapshot save FILE`"
         case "restore": "use `gwnode snapshot restore FILE`"
         case _: nil

@@ -56,6 +56,7 @@ extension CommandName {
         case .routes: Self.routesSyntax
         case .routeList: Self.routeListSyntax
         case .events: Self.eventsSyntax
+        case .requests: Self.requestsSyntax
         case .top: Self.topSyntax
         case .limits: Self.limitsSyntax
         case .membersList: Self.membersListSyntax

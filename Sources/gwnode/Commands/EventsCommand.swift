@@ -38,11 +38,11 @@ enum EventsCommand {
         return max(sequence, document.last)
     }
 
-    /// Encodes an event as a single line of JSON, so that the output can be parsed as a stream.
-    private static func jsonLine(_ event: EventsDocument.Event) -> String {
+    /// Encodes a document as a single line of JSON, so that the output can be parsed as a stream.
+    static func jsonLine(_ document: some Encodable) -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        guard let data = try? encoder.encode(event) else {
+        guard let data = try? encoder.encode(document) else {
             preconditionFailure("documents contain only values that JSON can encode")
         }
         return String(decoding: data, as: UTF8.self)

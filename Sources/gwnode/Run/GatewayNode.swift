@@ -25,6 +25,7 @@ final class GatewayNode: Sendable {
     let mover: VirtualIPMover
     let migration: ConnectionMigration?
     let limits: RateLimitController
+    private let requests: RequestQueryController
     let admin: AdminListeners
     let notices: ReleaseNoticeListener?
     private let loopbackLink: LoopbackPeerLink?
@@ -115,7 +116,14 @@ final class GatewayNode: Sendable {
             }
         }
 
+        let requests = try StartupError.wrap { () throws(SystemError) in
+            try RequestQueryController(configuration, view: view, recent: workers.recentRequests) {
+                raft.send(peerMessage: $0, to: $1)
+            }
+        }
+
         self.configuration = configuration
+        self.requests = requests
         self.view = view
         self.dataPlane = dataPlane
         self.workers = workers
@@ -134,7 +142,7 @@ final class GatewayNode: Sendable {
             configuration, view: view, dataPlane: dataPlane, liveStats: LiveTrafficStatsStore(),
             traffic: TrafficMonitor(workers, dataPlane), raft: raft,
             control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
-            upgrades: upgrades, limiter: limits.limiter)
+            upgrades: upgrades, limiter: limits.limiter, requests: requests)
         let encryptionKeys = EncryptionKeyInbox()
         let admin = try AdminListeners(configuration, adminCredentials, inheriting: inherited, services.adminServices)
         self.admin = admin
@@ -162,7 +170,7 @@ final class GatewayNode: Sendable {
                         on: $0, virtualIP: virtualIP, loneHolder: loneHolder, noticeKey: noticeKey, view: view,
                         reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: encryptionKeys, tokenKeys: workers.tokenKeys,
-                        joins: JoinServer(services),
+                        joins: JoinServer(services), requests: requests,
                         timing: RaftTiming(configuration.timing))
                 },
                 onExit: { [weak self] reason in self?.failure.withLock { $0 = reason } })
@@ -236,6 +244,7 @@ final class GatewayNode: Sendable {
         prober.stop()
         names.stop()
         notices?.stop()
+        requests.stop()
         admin.stop()
     }
 

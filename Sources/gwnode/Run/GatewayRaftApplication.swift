@@ -59,6 +59,7 @@ final class GatewayRaftApplication: RaftApplication {
     private let encryptionKeys: EncryptionKeyInbox
     private let tokenKeys: JWKSFetcher
     private let joins: JoinServer
+    private let requests: RequestQueryController
 
     init(
         on node: RaftNode<GatewayRaftApplication>, virtualIP: any VirtualIPController,
@@ -66,7 +67,8 @@ final class GatewayRaftApplication: RaftApplication {
         view: SharedClusterStateView,
         reportExtension: LocalNodeReportExtension, mover: VirtualIPMover, migration: ConnectionMigration?,
         limits: RateLimitController,
-        encryptionKeys: EncryptionKeyInbox, tokenKeys: JWKSFetcher, joins: JoinServer, timing: RaftTiming
+        encryptionKeys: EncryptionKeyInbox, tokenKeys: JWKSFetcher, joins: JoinServer, requests: RequestQueryController,
+        timing: RaftTiming
     ) {
         staleness = ApplyLagDetector(timing)
         self.node = node
@@ -76,6 +78,7 @@ final class GatewayRaftApplication: RaftApplication {
         self.encryptionKeys = encryptionKeys
         self.tokenKeys = tokenKeys
         self.joins = joins
+        self.requests = requests
         self.virtualIP = virtualIP
         self.loneHolder = loneHolder
         self.noticeKey = noticeKey
@@ -318,6 +321,7 @@ final class GatewayRaftApplication: RaftApplication {
             case .rateLimits: limits.enqueue(peerMessage, from: node)
             case .issuerKeys: tokenKeys.handle(peerMessage, from: node)
             case .encryptionKey: encryptionKeys.enqueue(peerMessage, from: node)
+            case .requestQuery: requests.enqueue(peerMessage, from: node)
             case .reportExtension:
                 let reportExtension = try NodeReportExtension(decoding: peerMessage)
                 reportExtensions[node] = reportExtension

@@ -82,6 +82,10 @@ struct RequestGenerator {
         case .getConfiguration: return [path + "?revision=<number:1>"]
         case .putConfiguration: return [path + "?message=<text:why>&name=<text:file> " + gatewayFile]
         case .listParts, .listRoutes, .removePart: return [path + "?part=<text:shop>"]
+        case .listRequests:
+            return [
+                path + "?status=<text:5xx>&route=<text:/>&client=<text:127.0.0.1>&limit=<number:5>&after=<text:1.1>"
+            ]
         case .putFiles: return [path + #" {"files": [{"part": "<text:shop>", "text": "{ routes: [<text:>] }"}]}"#]
         case .explainFiles: return [path + #"?url=http://host/ {"files": [{"part": "<text:shop>", "text": "{}"}]}"#]
         case .getDifference: return [path + "?from=<number:1>&to=<number:1>"]

@@ -19,6 +19,7 @@ final class FakeNode: Sendable {
         var modes: [BackendKey: BackendAdminMode] = [:]
         var lastUpload: ConfigurationUpload?
         var memberRequests: [MemberChangeCommand.Request] = []
+        var requestQueries: [RequestQuery] = []
         var transferTargets: [NodeID?] = []
         var keys = KeyValueStore()
 
@@ -168,6 +169,10 @@ final class FakeNode: Sendable {
                             of: state, through: LogIndex(17), term: Term(3), cluster: "demo", by: NodeID(1),
                             at: WallTime(millisecondsSince1970: 0))))
             }, secrets: secrets,
+            requests: { query, completion in
+                self.storage.withLock { $0.requestQueries.append(query) }
+                completion(.success(RequestGathering(query).document))
+            },
             flush: {})
     }
 

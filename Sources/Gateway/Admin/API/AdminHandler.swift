@@ -139,6 +139,7 @@ package struct AdminHandler: Sendable {
                     done()
                 }
             }
+        case .requests(let parameters): listRequests(parameters, for: principal, respond)
         case .consumers(let consistency): listConsumers(consistency, respond)
         case .changeConsumer(let name, let change): self.change(name, change, author: author, respond)
         case .signOut(let subject): signOut(subject, author: author, respond)

@@ -44,6 +44,8 @@ package struct AdminServices: Sendable {
     package var signOut: @Sendable (SignOutChange, @escaping Completion<Void>) -> Void
     package var importConsumers: @Sendable (APIConsumerImport, @escaping Completion<Void>) -> Void
     package var purgeCache: @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void
+    /// Asks all nodes for the requests that they have recorded.
+    package var requests: @Sendable (RequestQuery, @escaping Completion<RequestsDocument>) -> Void
     /// Takes a backup of the complete replicated state.
     package var snapshot: @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void
     /// Submits the key-value changes that were queued for batching. Called once all admin requests that had arrived
@@ -121,6 +123,7 @@ package struct AdminServices: Sendable {
         purgeCache: @escaping @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void,
         snapshot: @escaping @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void,
         secrets: SecretServices,
+        requests: @escaping @Sendable (RequestQuery, @escaping Completion<RequestsDocument>) -> Void,
         flush: @escaping @Sendable () -> Void
     ) {
         self.status = status
@@ -143,6 +146,7 @@ package struct AdminServices: Sendable {
         self.orderAddresses = orderAddresses
         self.keys = keys
         self.secrets = secrets
+        self.requests = requests
         self.registrations = registrations
         self.changeConsumer = changeConsumer
         self.signOut = signOut

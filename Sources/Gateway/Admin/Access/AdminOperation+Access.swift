@@ -9,6 +9,7 @@ extension AdminOperation {
         case .getMetrics, .getNode, .getStatus, .getHealth, .getLive, .watch, .listEvents: .role(.read)
         case .listUpstreams, .getUpstream, .listBackends, .listMembers, .getLeader: .role(.read)
         case .getHistory, .listParts, .listRoutes: .roleOrPart(.read)
+        case .listRequests: .roleOrPart(.read)
         case .listRegistrations: .roleOrUpstream(.read)
         case .putRegistration, .deleteRegistration: .roleOrUpstream(.register)
         case .setBackendMode, .selectBackend, .putRouteWeight, .purgeCache: .role(.operate)

@@ -169,6 +169,10 @@ extension NodeMetrics {
             "gwnode_access_log_dropped_total",
             "Access log lines dropped because they could not be written fast enough.",
             proxy.accessLogDropped)
+        page.counter("gwnode_trace_spans_exported_total", "Spans that the collector has accepted.", proxy.spansExported)
+        page.counter(
+            "gwnode_trace_spans_dropped_total", "Spans that the collector refused or did not take in time.",
+            proxy.spansDropped)
         page.gauge("gwnode_requests_active", "Requests in flight, including tunnels.", proxy.activeRequests)
         page.gauge("gwnode_client_connections", "Open client connections.", proxy.clientConnections)
         page.gauge("gwnode_upstream_connections", "Open connections to backends.", proxy.backendConnections)

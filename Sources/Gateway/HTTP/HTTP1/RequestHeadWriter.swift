@@ -90,7 +90,7 @@ public enum RequestHeadWriter {
             return false
         case .unknown: if trace.replaces(field, of: source) { return false }
         case .date: break
-        case .traceparent, .tracestate: if !trace.propagatesContext { return false }
+        case .traceparent, .tracestate: if !trace.forwards(field.known) { return false }
         case .maxForwards: if head.maxForwards != nil { return false }
         case .proxyAsserted:
             let isTrusted = context.trustedField == .xForwardedFor || trace.preserves(field)

@@ -5,13 +5,25 @@ public struct CompiledTracingPolicy {
     let traceparent: TracingPolicy.TraceparentMode
     let sampledPercent: UInt32
     let addsVia: Bool
+    public private(set) var returnsRequestID: Bool
+    public private(set) var recordsSpans: Bool
 
-    public init(_ policy: TracingPolicy) {
+    /// - Parameter recordsSpans: Whether the gateway exports spans, for which it must start traces too.
+    public init(_ policy: TracingPolicy, recordsSpans: Bool = false) {
+        self.recordsSpans = recordsSpans
+        returnsRequestID = policy.returnsRequestID
         requestID = policy.requestID
         field = RequestIDField(policy.requestIDField)
-        traceparent = policy.traceparent
+        traceparent = recordsSpans && policy.traceparent == .pass ? .create : policy.traceparent
         sampledPercent = UInt32(policy.sampledPercent)
         addsVia = policy.addsVia
+    }
+
+    /// The policy for other nodes' cache fetches. The node that the client is connected to describes the request.
+    public var forPeers: CompiledTracingPolicy {
+        var policy = self
+        (policy.returnsRequestID, policy.recordsSpans) = (false, false)
+        return policy
     }
 
     public func deallocate() { field.deallocate() }

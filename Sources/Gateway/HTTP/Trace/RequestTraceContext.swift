@@ -19,6 +19,8 @@ public struct RequestTraceContext {
         case propagated(HeadByteRange)
         /// The gateway starts a new trace, whose first span is the request to the backend.
         case generated(trace: TraceID, span: UInt64, isSampled: Bool)
+        /// The gateway adds a span of its own to the client's trace. Only `tracestate` is forwarded unchanged.
+        case continued(trace: TraceID, span: UInt64)
     }
 
     public var requestID: RequestIDSource
@@ -88,9 +90,15 @@ public struct RequestTraceContext {
     }
 
     @inline(__always)
-    var propagatesContext: Bool {
+    public var hasContext: Bool {
+        if case .none = context { false } else { true }
+    }
+
+    @inline(__always)
+    func forwards(_ field: KnownField) -> Bool {
         switch context {
         case .propagated: true
+        case .continued: field == .tracestate
         case .none, .generated: false
         }
     }
@@ -114,13 +122,21 @@ public struct RequestTraceContext {
             output.write(id)
             output.write("\r\n")
         }
-        if case .generated(let trace, let span, let isSampled) = context {
-            output.write("traceparent: 00-")
-            output.write(trace)
-            output.write(UInt8(ascii: "-"))
-            output.write(hexadecimal: span)
-            output.write(isSampled ? "-01\r\n" : "-00\r\n")
+        switch context {
+        case .none, .propagated: break
+        case .generated(let trace, let span, let isSampled): Self.writeTraceparent(trace, span, isSampled, to: &output)
+        case .continued(let trace, let span): Self.writeTraceparent(trace, span, true, to: &output)
         }
+    }
+
+    private static func writeTraceparent(
+        _ trace: TraceID, _ span: UInt64, _ isSampled: Bool, to output: inout HeadWriter
+    ) {
+        output.write("traceparent: 00-")
+        output.write(trace)
+        output.write(UInt8(ascii: "-"))
+        output.write(hexadecimal: span)
+        output.write(isSampled ? "-01\r\n" : "-00\r\n")
     }
 }
 

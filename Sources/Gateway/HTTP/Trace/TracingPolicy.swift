@@ -29,17 +29,20 @@ public struct TracingPolicy: Equatable, Sendable {
     /// True if requests to backends get a Via field (RFC 9110 section 7.6.3). Many servers disable compression when
     /// they see that field.
     public var addsVia: Bool
+    /// True if every response carries the request ID. Otherwise only the gateway's own error responses do.
+    public var returnsRequestID: Bool
 
     public init(
         requestID: RequestIDMode = .create, requestIDField: String = "X-Request-Id",
         traceparent: TraceparentMode = .pass,
-        sampledPercent: Int = 100, addsVia: Bool = false
+        sampledPercent: Int = 100, addsVia: Bool = false, returnsRequestID: Bool = true
     ) {
         self.requestID = requestID
         self.requestIDField = requestIDField
         self.traceparent = traceparent
         self.sampledPercent = sampledPercent
         self.addsVia = addsVia
+        self.returnsRequestID = returnsRequestID
     }
 
     public static let standard = TracingPolicy()

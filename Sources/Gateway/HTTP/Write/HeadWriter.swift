@@ -102,10 +102,16 @@ public struct HeadWriter {
         end &+= digits
     }
 
+    /// Writes an ID as 32 lowercase hexadecimal digits. It converts all of them at once, because every request needs it.
     @inline(__always)
     public mutating func write(_ number: TraceID) {
-        write(hexadecimal: number.high)
-        write(hexadecimal: number.low)
+        let bytes = unsafeBitCast(SIMD2(number.high.bigEndian, number.low.bigEndian), to: SIMD16<UInt8>.self)
+        let wide = SIMD16<UInt16>(truncatingIfNeeded: bytes)
+        let nibbles: SIMD16<UInt16> = (wide &>> 4 | wide &<< 8) & 0x0f0f
+        let letters: SIMD16<UInt16> = ((nibbles &+ 0x0606) &>> 4) & 0x0101
+        var digits: SIMD16<UInt16> = nibbles &+ 0x3030
+        digits &+= letters &* 0x27
+        withUnsafeBytes(of: &digits) { write($0) }
     }
 
     /// Writes `value` as 16 lowercase hexadecimal digits.

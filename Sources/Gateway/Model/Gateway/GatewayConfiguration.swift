@@ -27,6 +27,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package var clients: ClientPolicy
     /// The request ID and trace context settings. They apply to all requests, even those that match no route.
     package var tracing: TracingPolicy
+    package var traceExport: TraceExportSettings?
     /// The rate limits that routes can refer to. Their names are unique.
     package var rateLimits: [RateLimit]
     /// The auth providers that routes can refer to. Their names are unique.

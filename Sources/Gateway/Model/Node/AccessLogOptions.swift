@@ -1,5 +1,5 @@
 package struct AccessLogOptions: Equatable, Sendable {
-    package static let maxLineBytes = 4096
+    package static let maxLineBytes = 12 << 10
 
     package enum Destination: Equatable, Sendable {
         /// The access log is appended to a file, which can be reopened on request for log rotation.
@@ -14,7 +14,7 @@ package struct AccessLogOptions: Equatable, Sendable {
     package var queueBytes: Int
 
     package init(destination: Destination, content: AccessLogContentSettings, queueBytes: Int = 1 << 20) {
-        precondition(queueBytes >= AccessLogOptions.maxLineBytes && queueBytes & (queueBytes - 1) == 0)
+        precondition(queueBytes > 0 && queueBytes & (queueBytes - 1) == 0)
         self.destination = destination
         self.content = content
         self.queueBytes = queueBytes
@@ -44,7 +44,12 @@ package struct AccessLogContentSettings: Equatable, Sendable {
 /// A field of a JSON access log line. The raw value is its name in the line and in the node configuration file.
 package enum AccessLogField: String, Hashable, Sendable, CaseIterable {
     case time, client, request, host, status, bytes, complete, seconds, backend, hedged, referer, userAgent, requestId,
-        traceId, grpcStatus, consumer, reason
+        traceId
+    case route, upstream, cache, attempts, timing
+    case grpcStatus, consumer, reason
+
+    /// Whether the first releases had this field, so that their files may list it as part of the default.
+    package var isOriginal: Bool { ![.route, .upstream, .cache, .attempts, .timing, .grpcStatus].contains(self) }
 }
 
 /// The optional parts of a request that an access log entry must capture for the configured format.
@@ -61,6 +66,7 @@ package struct AccessLogCaptureSet: OptionSet {
         switch content.format {
         case .common: self = .consumer
         case .combined: self = [.refererAndUserAgent, .consumer]
+        case .extended: self = [.refererAndUserAgent, .consumer, .requestAndTraceID]
         case .json:
             self = []
             if content.fields.contains(.host) { insert(.host) }
@@ -78,6 +84,8 @@ package enum AccessLogFormat: String, Hashable, Sendable, CaseIterable {
     /// The Combined Log Format (with Referer and User-Agent), followed by the backend address and the request duration
     /// in seconds.
     case combined
+    /// The format `combined`, followed by named values that explain the request.
+    case extended
     /// One JSON object per line.
     case json
 }

@@ -4,6 +4,7 @@ extension GatewayConfiguration {
         for index in routes.indices where routes[index].behavior.requestHeaders.refersToSecrets {
             routes[index].resolveSecrets(with: &resolver)
         }
+        traceExport?.resolveSecrets(with: &resolver)
         for index in authProviders.indices where authProviders[index].oidc != nil {
             authProviders[index].resolveSecrets(with: &resolver)
         }

@@ -68,6 +68,8 @@ package struct ProxyStatistics: Sendable {
 
     /// The number of access log lines that were dropped, across all workers, because the log could not keep up.
     package var accessLogDropped: UInt64 = 0
+    package var spansExported: UInt64 = 0
+    package var spansDropped: UInt64 = 0
 
     @inline(__always)
     package static var invalidStatus: UInt16 { 600 }

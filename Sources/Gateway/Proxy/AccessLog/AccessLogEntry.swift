@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// The data about one request that is kept until its access log line is written. The entry is followed in memory by a
+/// What the access log needs of a request besides its `RequestRecord`. The entry is followed in memory by a
 /// buffer of `textCapacity` bytes, which holds its strings in escaped form.
 struct AccessLogEntry {
     static let textCapacity = 2432
@@ -13,21 +13,11 @@ struct AccessLogEntry {
     private static let consumerLimit = 128
 
     private let base: UnsafeMutableRawPointer
-    let startedAt: Instant
-    /// The response status to log. It stays 499, as in nginx, if the client disconnects before there is a response.
-    var status: UInt16 = 499
     /// True if the response is complete and all of it has been handed to the kernel or is queued for sending.
     var isComplete = false
     /// The size of the response body without its framing, for both proxied and local responses. For a tunnel, it counts
     /// all bytes sent to the client.
     var bodyBytes: UInt64 = 0
-    /// The reason why the client did not get a complete response from a backend.
-    var failure: LocalResponse?
-    var isHedged = false
-    /// The result of a gRPC call, or nil for any other request.
-    var grpcStatus: GRPCStatus?
-    /// The backend that responded, or else the backend of the last attempt. Nil if no backend was tried.
-    var backend: CompiledBackendAddress?
     private(set) var requestLine = 0..<0
     private(set) var host = 0..<0
     private(set) var referer = 0..<0
@@ -37,10 +27,7 @@ struct AccessLogEntry {
     private(set) var consumer = 0..<0
     private var end = 0
 
-    private init(base: UnsafeMutableRawPointer, startedAt: Instant) {
-        self.base = base
-        self.startedAt = startedAt
-    }
+    private init(base: UnsafeMutableRawPointer) { self.base = base }
 
     static func allocate() -> UnsafeMutablePointer<AccessLogEntry> {
         let stride = MemoryLayout<AccessLogEntry>.stride
@@ -49,9 +36,9 @@ struct AccessLogEntry {
     }
 
     /// Initializes a fresh entry in memory that came from `allocate`.
-    static func reset(_ entry: UnsafeMutablePointer<AccessLogEntry>, startedAt: Instant) {
+    static func reset(_ entry: UnsafeMutablePointer<AccessLogEntry>) {
         let texts = UnsafeMutableRawPointer(entry) + MemoryLayout<AccessLogEntry>.stride
-        entry.initialize(to: AccessLogEntry(base: texts, startedAt: startedAt))
+        entry.initialize(to: AccessLogEntry(base: texts))
     }
 
     func text(_ range: Range<Int>) -> UnsafeRawBufferPointer {
@@ -107,7 +94,7 @@ struct AccessLogEntry {
         switch trace.context {
         case .none: break
         case .propagated(let id): traceID = appendText(id.range, of: source, format, AccessLogEntry.idLimit)
-        case .generated(let number, _, _): traceID = appendText(number)
+        case .generated(let number, _, _), .continued(let number, _): traceID = appendText(number)
         }
     }
 

@@ -42,7 +42,7 @@ enum AccessLogEscaper {
     ) -> Int {
         let prefix: StaticString
         switch format {
-        case .common, .combined: prefix = "\\x"
+        case .common, .combined, .extended: prefix = "\\x"
         case .json: prefix = "\\u00"
         }
         let count = prefix.utf8CodeUnitCount + 2

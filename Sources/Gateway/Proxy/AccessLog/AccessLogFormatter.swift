@@ -7,27 +7,32 @@ enum AccessLogFormatter {
 
     /// Formats one log line into `buffer`, which must hold `maxLineBytes`, and returns the bytes of the line.
     static func write(
-        _ entry: AccessLogEntry, client: IPAddress, duration: Nanoseconds, _ timestamp: AccessLogTimestamp,
+        _ entry: AccessLogEntry, _ record: RequestRecord, _ timestamp: AccessLogTimestamp,
         _ content: AccessLogContentSettings, into buffer: UnsafeMutableRawBufferPointer
     ) -> UnsafeRawBufferPointer {
         var output = HeadWriter(buffer)
         switch content.format {
-        case .common: writeCommon(entry, client, timestamp, &output)
-        case .combined:
-            writeCommon(entry, client, timestamp, &output)
+        case .common: writeCommon(entry, record, timestamp, &output)
+        case .combined, .extended:
+            writeCommon(entry, record, timestamp, &output)
             output.write(" \"")
             writeText(entry, entry.referer, &output)
             output.write("\" \"")
             writeText(entry, entry.userAgent, &output)
             output.write("\"")
-        case .json: writeJSON(entry, client, duration, timestamp, content.fields, &output)
+        case .json: writeJSON(entry, record, timestamp, content.fields, &output)
         }
         switch content.format {
-        case .common, .combined:
+        case .common, .combined, .extended:
             output.write(.space)
-            if let backend = entry.backend { output.write(backend: backend) } else { output.write("-") }
+            if let backend = record.facts.finalAttempt?.backend {
+                output.write(backend: backend)
+            } else {
+                output.write("-")
+            }
             output.write(.space)
-            writeSeconds(duration, &output)
+            writeSeconds(record.duration, &output)
+            if content.format == .extended { writeNamedValues(entry, record, &output) }
         case .json: break
         }
         output.write(.lineFeed)
@@ -36,9 +41,9 @@ enum AccessLogFormatter {
     }
 
     private static func writeCommon(
-        _ entry: AccessLogEntry, _ client: IPAddress, _ timestamp: AccessLogTimestamp, _ output: inout HeadWriter
+        _ entry: AccessLogEntry, _ record: RequestRecord, _ timestamp: AccessLogTimestamp, _ output: inout HeadWriter
     ) {
-        output.write(client)
+        output.write(record.facts.client)
         output.write(" - ")
         writeText(entry, entry.consumer, &output)
         output.write(" [")
@@ -46,19 +51,19 @@ enum AccessLogFormatter {
         output.write("] \"")
         writeText(entry, entry.requestLine, &output)
         output.write("\" ")
-        output.write(decimal: UInt64(entry.status))
+        output.write(decimal: UInt64(record.facts.status))
         output.write(.space)
         if entry.bodyBytes > 0 { output.write(decimal: entry.bodyBytes) } else { output.write("-") }
     }
 
     /// Writes the string at `range` of an access log entry, or a hyphen if the string is empty, as web servers do in
     /// their logs.
-    private static func writeText(_ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter) {
+    static func writeText(_ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter) {
         if range.isEmpty { output.write("-") } else { output.write(entry.text(range)) }
     }
 
     private static func writeJSON(
-        _ entry: AccessLogEntry, _ client: IPAddress, _ duration: Nanoseconds, _ timestamp: AccessLogTimestamp,
+        _ entry: AccessLogEntry, _ record: RequestRecord, _ timestamp: AccessLogTimestamp,
         _ fields: [AccessLogField], _ output: inout HeadWriter
     ) {
         var separator: StaticString = "{"
@@ -72,29 +77,34 @@ enum AccessLogFormatter {
                 output.write("\"")
             case .client:
                 output.write("\"client\":\"")
-                output.write(client)
+                output.write(record.facts.client)
                 output.write("\"")
             case .request: writeJSON("\"request\":\"", entry, entry.requestLine, &output)
             case .host: writeJSON("\"host\":\"", entry, entry.host, &output)
             case .status:
                 output.write("\"status\":")
-                output.write(decimal: UInt64(entry.status))
+                output.write(decimal: UInt64(record.facts.status))
             case .bytes:
                 output.write("\"bytes\":")
                 output.write(decimal: entry.bodyBytes)
             case .complete: output.write(entry.isComplete ? "\"complete\":true" : "\"complete\":false")
             case .seconds:
                 output.write("\"seconds\":")
-                writeSeconds(duration, &output)
-            case .backend: writeBackend(entry.backend, &output)
-            case .hedged: output.write(entry.isHedged ? "\"hedged\":true" : "\"hedged\":false")
+                writeSeconds(record.duration, &output)
+            case .backend: writeBackend(record.facts.finalAttempt?.backend, &output)
+            case .hedged: output.write(record.isHedged ? "\"hedged\":true" : "\"hedged\":false")
             case .referer: writeJSON("\"referer\":\"", entry, entry.referer, &output)
             case .userAgent: writeJSON("\"userAgent\":\"", entry, entry.userAgent, &output)
             case .requestId: writeJSON("\"requestId\":\"", entry, entry.requestID, &output)
             case .traceId: writeJSON("\"traceId\":\"", entry, entry.traceID, &output)
             case .consumer: writeJSON("\"consumer\":\"", entry, entry.consumer, &output)
-            case .reason: writeReason(entry.failure, &output)
-            case .grpcStatus: writeGRPCStatus(entry.grpcStatus, &output)
+            case .reason: writeReason(record.facts.failure, &output)
+            case .grpcStatus: writeGRPCStatus(record.facts.grpcStatus, &output)
+            case .route: writeName("\"route\":", record.route, &output)
+            case .upstream: writeName("\"upstream\":", record.upstream, &output)
+            case .cache: writeName("\"cache\":", record.facts.cache?.name.buffer ?? .empty, &output)
+            case .attempts: writeAttempts(record, &output)
+            case .timing: writeTiming(record.timing, &output)
             }
         }
         output.write("}")

@@ -15,7 +15,6 @@ struct WorkerAccessLogger: ~Copyable {
     private let buffer = UnsafeMutableRawBufferPointer.allocate(
         byteCount: AccessLogOptions.maxLineBytes, alignment: 64)
     private var timestamp: AccessLogTimestamp
-    private var timestampExpiry = Instant.zero
 
     private static let maxFreeEntries = 1024
 
@@ -24,7 +23,7 @@ struct WorkerAccessLogger: ~Copyable {
         self.content = content
         captures = AccessLogCaptureSet(content)
         random = RandomSource(seed: seed)
-        timestamp = AccessLogTimestamp(.now(), content.format)
+        timestamp = AccessLogTimestamp(at: .zero, content.format)
         if queue != nil { freeEntries.reserveCapacity(WorkerAccessLogger.maxFreeEntries) }
     }
 
@@ -38,10 +37,9 @@ struct WorkerAccessLogger: ~Copyable {
 
     mutating func startEntry(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        _ trace: RequestTraceContext,
-        now: Instant
+        _ trace: RequestTraceContext
     ) -> UnsafeMutablePointer<AccessLogEntry> {
-        let entry = acquireEntry(now)
+        let entry = acquireEntry()
         entry.pointee.capture(head, of: source, fields, trace, content.format, captures)
         return entry
     }
@@ -51,17 +49,15 @@ struct WorkerAccessLogger: ~Copyable {
     }
 
     /// Starts the log entry for a request whose head could not be parsed. `source` may be empty.
-    mutating func startMalformedEntry(
-        _ source: UnsafeRawBufferPointer, now: Instant
-    ) -> UnsafeMutablePointer<AccessLogEntry> {
-        let entry = acquireEntry(now)
+    mutating func startMalformedEntry(_ source: UnsafeRawBufferPointer) -> UnsafeMutablePointer<AccessLogEntry> {
+        let entry = acquireEntry()
         entry.pointee.captureMalformed(source, content.format)
         return entry
     }
 
     /// Writes the entry's log line unless sampling skips it, and releases the entry.
-    mutating func finishEntry(_ entry: UnsafeMutablePointer<AccessLogEntry>, client: IPAddress, now: Instant) {
-        if shouldLog(entry) { write(entry, client: client, now: now) }
+    mutating func finishEntry(_ entry: UnsafeMutablePointer<AccessLogEntry>, _ record: RequestRecord) {
+        if shouldLog(entry, record) { write(entry, record) }
         if freeEntries.count < WorkerAccessLogger.maxFreeEntries {
             freeEntries.append(entry)
         } else {
@@ -70,39 +66,29 @@ struct WorkerAccessLogger: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func shouldLog(_ entry: UnsafeMutablePointer<AccessLogEntry>) -> Bool {
-        content.successPercent >= 100 || entry.pointee.status >= 400 || !entry.pointee.isComplete
-            || entry.pointee.grpcStatus ?? .ok != .ok || random.below(100) < UInt32(content.successPercent)
+    private mutating func shouldLog(_ entry: UnsafeMutablePointer<AccessLogEntry>, _ record: RequestRecord) -> Bool {
+        content.successPercent >= 100 || record.hasFailed || !entry.pointee.isComplete
+            || random.below(100) < UInt32(content.successPercent)
     }
 
-    private mutating func write(
-        _ entry: UnsafeMutablePointer<AccessLogEntry>, client: IPAddress, now: Instant
-    ) {
-        refreshTimestamp(at: now)
-        let line = AccessLogFormatter.write(
-            entry.pointee, client: client, duration: now - entry.pointee.startedAt, timestamp, content, into: buffer)
-        queue?.enqueue(line)
+    private mutating func write(_ entry: UnsafeMutablePointer<AccessLogEntry>, _ record: RequestRecord) {
+        timestamp.advance(to: record.facts.endedAt, content.format)
+        queue?.enqueue(AccessLogFormatter.write(entry.pointee, record, timestamp, content, into: buffer))
     }
 
     /// Writes the line of a TCP connection unless sampling skips it.
     mutating func write(_ entry: TCPLogEntry, now: Instant) {
         guard entry.reason != .closed || random.below(100) < UInt32(content.successPercent) else { return }
-        refreshTimestamp(at: now)
+        timestamp.advance(to: now, content.format)
         var output = HeadWriter(buffer)
         entry.write(timestamp, content, to: &output)
         guard let count = output.count else { preconditionFailure("an entry's strings must fit in a log line") }
         queue?.enqueue(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
     }
 
-    private mutating func refreshTimestamp(at now: Instant) {
-        if now < timestampExpiry { return }
-        timestamp = AccessLogTimestamp(.now(), content.format)
-        timestampExpiry = now + .seconds(1)
-    }
-
-    private mutating func acquireEntry(_ now: Instant) -> UnsafeMutablePointer<AccessLogEntry> {
+    private mutating func acquireEntry() -> UnsafeMutablePointer<AccessLogEntry> {
         let entry = freeEntries.popLast() ?? AccessLogEntry.allocate()
-        AccessLogEntry.reset(entry, startedAt: now)
+        AccessLogEntry.reset(entry)
         return entry
     }
 }

@@ -100,6 +100,7 @@ struct Request {
     var body = Body()
     var attempts = Attempts()
     var response = Response()
+    var history = RequestHistory()
 
     init(_ exchange: Exchange, of clientAddress: IPAddress, on client: ConnectionSlot) {
         self.exchange = exchange

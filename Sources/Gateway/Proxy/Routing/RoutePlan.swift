@@ -77,6 +77,8 @@ struct RoutePlan {
     let compression: UnsafePointer<CompiledCompressionPolicy>?
     let cache: UnsafePointer<CompiledCachePolicy>?
     let maxBufferedBodyBytes: UInt64
+    /// The bytes of `Route.label`.
+    let label: UnsafeRawBufferPointer
 
     /// Compiles the policies of one path of a route.
     ///
@@ -199,6 +201,7 @@ struct RoutePlan {
         target = targets.upstreams.first ?? -1
         maxBodyBytes = behavior.bodyBytes ?? clients.maxBodyBytes
         counters = runtime.counters
+        label = arena.copy(route.label)
         segmentCount = pattern.prefixSegments.count
     }
 

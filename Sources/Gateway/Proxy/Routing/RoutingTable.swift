@@ -19,6 +19,8 @@ package final class RoutingTable: @unchecked Sendable {
     /// The policies for the 404 of a request without a route, or nil if there are none.
     let unmatchedPlan: UnsafePointer<RoutePlan>?
     package let upstreamNames: [String]
+    /// The bytes of `upstreamNames`, which workers can read without reference counting.
+    let upstreamLabels: UnsafeBufferPointer<UnsafeRawBufferPointer>
     let clients: CompiledClientPolicy
     let tracing: CompiledTracingPolicy
     let consumers: APIConsumerDirectory
@@ -123,6 +125,7 @@ package final class RoutingTable: @unchecked Sendable {
         workers = registry.workers
         runtimeIDBound = bound
         upstreamNames = configuration.upstreams.map(\.name)
+        upstreamLabels = arena.copy(upstreamNames.map { [arena] in arena.copy($0) })
         upstreams = allocateCopy(tables)
         let tablesByName = Dictionary(uniqueKeysWithValues: zip(upstreamNames, tables))
         targets = allocateCopy(
@@ -134,7 +137,7 @@ package final class RoutingTable: @unchecked Sendable {
                 }
                 return target.policy == .none ? table : table.overridden(by: target.policy)
             })
-        tracing = CompiledTracingPolicy(configuration.tracing)
+        tracing = CompiledTracingPolicy(configuration.tracing, recordsSpans: configuration.traceExport != nil)
         unmatchedPlan = RoutePlan.unmatched(
             configuration.unmatchedBehavior, clients: clients, counters: unmatchedCounters, in: arena)
         router = routes.router

@@ -14,6 +14,7 @@ struct WorkerRoutingTable {
     let owners: CacheOwnerMap
     /// Whether any route has a cache.
     let usesCache: Bool
+    let upstreamLabels: UnsafeBufferPointer<UnsafeRawBufferPointer>
     let generation: UInt64
     var activeRequests = 0
 
@@ -25,7 +26,8 @@ struct WorkerRoutingTable {
         unmatchedPlan = servesPeers ? nil : table.unmatchedPlan
         clients = servesPeers ? table.clients.forPeers : table.clients
         consumers = table.consumers.index
-        tracing = table.tracing
+        tracing = servesPeers ? table.tracing.forPeers : table.tracing
+        upstreamLabels = table.upstreamLabels
         owners = servesPeers ? .none : table.cacheOwners
         usesCache = table.routes.usesCache
         generation = table.generation

@@ -16,7 +16,7 @@ struct TCPLogEntry {
 
     func write(_ timestamp: AccessLogTimestamp, _ content: AccessLogContentSettings, to output: inout HeadWriter) {
         switch content.format {
-        case .common, .combined: writeText(timestamp, isCombined: content.format == .combined, &output)
+        case .common, .combined, .extended: writeText(timestamp, isCombined: content.format != .common, &output)
         case .json: writeJSON(timestamp, content.fields, &output)
         }
         output.write(.lineFeed)

@@ -82,12 +82,7 @@ extension Worker where E: ~Copyable {
             request.pointee.response.filter = nil
             bodyFilters.release(filter)
         }
-        if let entry = request.pointee.logEntry {
-            request.pointee.logEntry = nil
-            entry.pointee.failure = request.pointee.exchange.failure
-            entry.pointee.grpcStatus = request.pointee.grpcStatus
-            accessLog.finishEntry(entry, client: request.pointee.clientAddress, now: now)
-        }
+        finishHistory(request)
         if request.pointee.isAddressCounted { admission.release(from: request.pointee.clientAddress) }
         if let table = request.pointee.table {
             recordRequestStats(request)

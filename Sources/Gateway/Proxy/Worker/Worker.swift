@@ -74,6 +74,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var files: WorkerFiles
     var bodyFilters: BodyFilterPool
     var accessLog: WorkerAccessLogger
+    let recorder: WorkerRecorder
     var random: RandomSource
     var traceRandom: TraceIDGenerator
 
@@ -98,7 +99,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
 
     init(
         handle: WorkerHandle, allWorkers: [WorkerHandle], options: DataPlaneOptions, table: RoutingTable,
-        admission: ClientConnectionLimiter, accessLog: AccessLogQueue?, passwords: PasswordChecker,
+        admission: ClientConnectionLimiter, accessLog: AccessLogQueue?, records: WorkerRecorder.Outputs,
+        passwords: PasswordChecker,
         tokenKeys: JWKSFetcher, signIn: SignInService, seed: UInt64
     ) throws(SystemError) {
         let limits = options.limits
@@ -141,6 +143,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         files = WorkerFiles(options, capacity: requestSlots)
         bodyFilters = BodyFilterPool(limit: options.memory.maxCompressors)
         self.accessLog = WorkerAccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
+        recorder = WorkerRecorder(records, worker: handle.index, capacity: requestSlots)
         random = RandomSource(seed: ~seed)
         traceRandom = TraceIDGenerator(highSeed: .random(in: 0 ... .max), lowSeed: .random(in: 0 ... .max))
 
@@ -174,6 +177,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             request.pointee.steps.authentication.responseLines.base?.deallocate()
             request.pointee.steps.authentication.token?.release()
             request.pointee.logEntry?.deallocate()
+            request.pointee.history.deallocate()
             if request.pointee.steps.hasFileContext { files.releaseContext(of: request) }
             if let filter = request.pointee.response.filter { BodyFilterPool.free(filter) }
             if request.pointee.cacheStatus.hasContext { cacheContexts[request].pointee.release() }

@@ -44,6 +44,7 @@ final class DataPlaneController {
     private let upstreamTLS = UpstreamTLSController()
     private var certificates: CertificateMonitor
     private var buffering: BufferingMonitor
+    private var traceExport: TraceExportMonitor
     private let fileRoots: FileRootMonitor
     private var authProviders: AuthProviderMonitor
     private let encryption: EncryptionKeyController
@@ -78,6 +79,7 @@ final class DataPlaneController {
         managed = ACMECertificateStore(dataDirectory: node.dataDirectory, listenerTLS.acmeTable)
         certificates = CertificateMonitor(node, dataPlane)
         buffering = BufferingMonitor(workers.bufferStorage, dataPlane.reportExtension)
+        traceExport = TraceExportMonitor(node, workers.spans, dataPlane.reportExtension)
         fileRoots = FileRootMonitor(workers, dataPlane.reportExtension)
         authProviders = AuthProviderMonitor(workers, dataPlane.reportExtension)
         loader = ServedConfigurationLoader(node, dataPlane)
@@ -145,6 +147,7 @@ final class DataPlaneController {
         listeners.retryListeners()
         buffering.update()
         if dataPlane.selectBackends(view) { tableInputs = nil }
+        traceExport.update()
         let needsTable = adopt(cachePeers.nodes(in: view)) || consumersChanged
         if needsTable
             || tableInputs.map({ $0 != (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum) }) ?? true
@@ -253,6 +256,7 @@ final class DataPlaneController {
         let configuration = secrets.resolved(base).merged(with: servedSources).applying(stickySecret: servedSecret)
             .withSignInRoutes
         withoutChallenges = configuration
+        traceExport.adopt(configuration.traceExport)
         let tlsContexts = upstreamTLS.tlsContexts
         let targets = node.isWitness ? [] : configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
         let checked = Set(targets.map(\.backend))

@@ -24,6 +24,7 @@ struct NodeAdminServices: Sendable {
     let renewals: SharedRegistrationRenewals
     let upgrades: UpgradeTrigger
     let limiter: RateLimiter
+    let requests: RequestQueryController
     let startedAt = WallTime.now()
     let pendingTokenChanges = PendingTokenChanges()
     /// The time at which this node first saw each of the current problems.
@@ -37,7 +38,7 @@ struct NodeAdminServices: Sendable {
         control: @escaping @Sendable (@escaping @Sendable () -> Void) -> Bool,
         statistics: @escaping @Sendable () -> ProxyStatistics, renewals: SharedRegistrationRenewals,
         upgrades: UpgradeTrigger,
-        limiter: RateLimiter
+        limiter: RateLimiter, requests: RequestQueryController
     ) {
         self.node = node
         self.view = view
@@ -50,6 +51,7 @@ struct NodeAdminServices: Sendable {
         self.renewals = renewals
         self.upgrades = upgrades
         self.limiter = limiter
+        self.requests = requests
         gatewayFile = UnappliedConfigEditDetector(path: node.gatewayFile)
     }
 
@@ -77,7 +79,7 @@ struct NodeAdminServices: Sendable {
             registrations: registrationServices, changeConsumer: changeConsumer, signOut: signOut,
             importConsumers: importConsumers,
             purgeCache: purgeCache,
-            snapshot: snapshot, secrets: secretServices, flush: raft.flushProposals)
+            snapshot: snapshot, secrets: secretServices, requests: requests.ask, flush: raft.flushProposals)
     }
 
     func describe() -> NodeDocument {

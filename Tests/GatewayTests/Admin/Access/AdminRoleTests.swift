@@ -38,7 +38,7 @@ import Testing
         (Set(Client.allCases), "getDashboard getLiveness getReadiness"),
         (Set(Client.allCases).subtracting([.anonymous]), "getDocument getVersion getAccess"),
         (reading, "getMetrics getNode getStatus getHealth getLive watch listEvents"),
-        (reading.union([.ownPart]), "getHistory listParts listRoutes"),
+        (reading.union([.ownPart]), "getHistory listParts listRoutes listRequests"),
         (reading, "listUpstreams getUpstream listBackends listMembers getLeader"),
         (reading, "getAuthority listListeners listRateLimits"),
         ([.admin], "listJoinTokens createJoinToken revokeJoinToken rotateAuthority"),

@@ -66,7 +66,7 @@ import Testing
 
     /// Bytes from a client must not be able to end a line or a quoted string, or to send control sequences to a
     /// terminal.
-    @Test(arguments: [AccessLogFormat.common, .combined, .json])
+    @Test(arguments: AccessLogFormat.allCases)
     func hostileBytesAreEscaped(format: AccessLogFormat) throws {
         let log = try TestLog(format)
         let backend = try TestBackend(named: "one")
@@ -91,6 +91,7 @@ import Testing
         switch format {
         case .common: #expect(quotes == 4)
         case .combined: #expect(quotes == 12)
+        case .extended: #expect(quotes == 24)
         case .json: for line in try log.lines(2, gateway) { _ = try JSON5Parser.parse(Array(line.utf8)) }
         }
     }

@@ -153,6 +153,7 @@ extension AdminOperation {
             .readOperation(.configuration, "The listeners in force.", ListenersDocument.self, errorStatuses: [409])
         case .listRateLimits:
             .readOperation(.configuration, "The rate limits in force.", RateLimitsDocument.self, errorStatuses: [409])
+        case .listRequests: .requests
         case .explainFiles:
             .init(
                 tag: .routes, summary: "Explains how a request would be handled if the given files were applied.",

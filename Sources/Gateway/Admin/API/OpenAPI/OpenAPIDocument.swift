@@ -126,6 +126,7 @@ extension JSONSchemaDeriver {
         .init("NewJoinToken", NewJoinTokenDocument.self),
         .init("Parts", PartsDocument.self),
         .init("Routes", RoutesDocument.self),
+        .init("Requests", RequestsDocument.self),
         .init("Listeners", ListenersDocument.self), .init("RateLimits", RateLimitsDocument.self),
         .init("Secret", SecretDocument.self), .init("Secrets", SecretsDocument.self),
         .init("CertificateBundle", CertificateBundleDocument.self),

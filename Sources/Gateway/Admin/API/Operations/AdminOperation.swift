@@ -21,6 +21,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         removeConsumerPassword
     case importConsumers, signOut
     case purgeCache
+    case listRequests
     case listListeners, listRateLimits
     case holdAddresses, releaseAddresses
 
@@ -90,6 +91,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .removeCertificate: .init(.delete, "/v1/certificates/{certificate}")
         case .getEncryptionKey: .init(.get, "/v1/encryption-key")
         case .rotateEncryptionKey: .init(.post, "/v1/encryption-key/rotate")
+        case .listRequests: .init(.get, "/v1/requests")
         case .getLive: .init(.get, "/v1/live")
         case .watch: .init(.get, "/v1/stream")
         case .listConsumers: .init(.get, "/v1/consumers")

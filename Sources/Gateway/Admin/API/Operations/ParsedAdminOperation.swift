@@ -55,6 +55,7 @@ package enum ParsedAdminOperation: Sendable {
     case importConsumers([APIConsumerImport.Entry])
     case setConsumerPassword(of: String, to: String)
     case purgeCache(CachePurgeSelector)
+    case requests(parameters: [String: String])
 
     /// Parses the arguments of an admitted request, or throws the error response for it.
     static func parseArguments(
@@ -134,6 +135,7 @@ package enum ParsedAdminOperation: Sendable {
         case .watch: .stream(try subscription(request))
         case .listConsumers: .consumers(try consistency(request))
         case .purgeCache: .purgeCache(try purge(request))
+        case .listRequests: .requests(parameters: request.query)
         case .putConsumer: try consumer(request, path)
         case .removeConsumer: .changeConsumer(try path.consumer(), .remove)
         case .makeConsumerKey: .createConsumerKey(of: try path.consumer())

@@ -110,7 +110,10 @@ struct EmbeddedCredentials {
     /// Overwrites the credentials in the request line of an access log entry.
     func redact(requestLine: UnsafeRawBufferPointer) {
         guard let mark = requestLine.firstIndex(of: .questionMark) else { return }
-        let query = UnsafeRawBufferPointer(rebasing: requestLine[(mark + 1)...].prefix { $0 != .space })
+        redact(query: UnsafeRawBufferPointer(rebasing: requestLine[(mark + 1)...].prefix { $0 != .space }))
+    }
+
+    func redact(query: UnsafeRawBufferPointer) {
         for pair in PairList(query: query) {
             for prefix in parameters {
                 guard let value = pair.removing(prefix: prefix) else { continue }

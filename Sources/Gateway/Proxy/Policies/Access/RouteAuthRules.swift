@@ -149,6 +149,12 @@ struct RouteAuthRules {
         return nil
     }
 
+    /// Returns whether the request has an API key, be it valid or not.
+    func hasAPIKey(_ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable) -> Bool
+    {
+        (0..<head.fieldCount).contains { key(in: fields[$0], source) != nil }
+    }
+
     private func key(in field: HeaderField, _ source: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
         for name in customKeyFields
         where name.count == Int(field.name.count) && source.equalsIgnoringCase(field.name, name) {

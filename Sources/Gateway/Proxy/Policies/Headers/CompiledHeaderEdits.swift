@@ -52,6 +52,12 @@ struct CompiledHeaderEdits {
         constantLines = needsVariables ? .empty : arena.copy(texts.joined())
     }
 
+    /// Returns whether a field with this name is removed, set or added.
+    func affects(_ name: UnsafeRawBufferPointer) -> Bool {
+        let range = HeadByteRange(offset: 0, count: name.count)
+        return droppedNames.contains(range, of: name) || addedNames.contains(range, of: name)
+    }
+
     /// Drops the fields that are removed or replaced, and writes the new field lines.
     func apply(
         to fields: borrowing HeaderFieldTable, count: Int, of source: UnsafeRawBufferPointer,

@@ -40,7 +40,7 @@ struct CompiledRateLimit {
     let isDryRun: Bool
     let isAdvertised: Bool
     let refused: UnsafeMutablePointer<Atomic<UInt64>>
-    private let name: UnsafeRawBufferPointer
+    let name: UnsafeRawBufferPointer
     /// The serialized `RateLimit-Policy` line and the start of the `RateLimit` line, up to the remaining requests.
     private let policyFields: UnsafeRawBufferPointer
 

@@ -59,6 +59,7 @@ extension Worker where E: ~Copyable {
     ) -> StepResult {
         switch failure {
         case .noCredentials, .invalidToken:
+            request.pointee.history.note = explanation(of: failure, context).buffer
             if let signIn = context.access.pointee.signIn,
                 CompiledSignIn.isNavigation(context.parsed.head, context.parsed.bytes, fields)
             {
@@ -75,6 +76,18 @@ extension Worker where E: ~Copyable {
         case .decided(let response): return .respond(with: response)
         case .unverifiable: return .respond(with: .authUnavailable)
         }
+    }
+
+    /// Says what was wrong with the credentials. Only operators are told, because it would help a client to guess.
+    private func explanation(of failure: AuthenticationResult.Failure, _ context: AuthenticationContext) -> StaticString
+    {
+        let (head, bytes) = (context.parsed.head, context.parsed.bytes)
+        if case .invalidToken = failure { return "the token is invalid or has expired" }
+        if context.access.pointee.hasAPIKey(head, bytes, fields) { return "the API key belongs to no consumer" }
+        let name: StaticString = "authorization"
+        return head.value(of: name.buffer, in: bytes, fields) == nil
+            ? "the request has no credentials that the route accepts"
+            : "the credentials in Authorization are wrong, or the route does not accept their kind"
     }
 
     /// Returns the route's sign-in page if the client is a browser. Other clients are not redirected, because they

@@ -72,7 +72,8 @@ extension Worker where E: ~Copyable {
     }
 
     /// Records a failure of the backend of the request's current attempt for passive health checking.
-    func recordFailure(_ failure: PassiveHealthFailure, of request: UnsafeMutablePointer<Request>) {
+    mutating func recordFailure(_ failure: PassiveHealthFailure, of request: UnsafeMutablePointer<Request>) {
+        request.pointee.history.noteFailure(failure, &buffers)
         scheduler.recordFailure(failure, of: request.pointee.attempts.current, in: request.pointee.attempts, at: now)
     }
 }

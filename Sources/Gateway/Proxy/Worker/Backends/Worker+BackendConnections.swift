@@ -105,6 +105,9 @@ extension Worker where E: ~Copyable {
     mutating func discardBackendConnection(of request: UnsafeMutablePointer<Request>) {
         let slot = request.pointee.backendConnection
         scheduler.endAttempt(&request.pointee.attempts)
+        let exchange = request.pointee.exchange
+        let interruption = exchange.phase == .connecting ? exchange.localResponse : exchange.failure
+        request.pointee.history.endAttempt(because: interruption?.failureReason, at: now)
         guard slot != .none else { return }
         if backendConnections[slot].pointee.isStream { return closeBackendConnection(slot) }
         let unspliced = engine.unsplicedBytes(slot)

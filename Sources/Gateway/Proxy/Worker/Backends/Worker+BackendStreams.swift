@@ -55,7 +55,8 @@ extension Worker where E: ~Copyable {
         request.pointee.backend?.pointee.version == .auto && !request.pointee.isGRPC
     }
 
-    func logFailure(_ failure: PassiveHealthFailure, of request: UnsafeMutablePointer<Request>) {
+    mutating func logFailure(_ failure: PassiveHealthFailure, of request: UnsafeMutablePointer<Request>) {
+        request.pointee.history.noteFailure(failure, &buffers)
         scheduler.logFailure(failure, of: request.pointee.attempts.current, in: request.pointee.attempts, at: now)
     }
 }

@@ -17,7 +17,7 @@ extension Worker where E: ~Copyable {
     mutating func startAttempt(
         at backend: CompiledBackend, _ timeouts: UpstreamTimeouts, _ request: UnsafeMutablePointer<Request>
     ) {
-        request.pointee.logEntry?.pointee.backend = backend.address
+        request.pointee.history.startAttempt(at: backend.address, now, &buffers)
         if !request.pointee.attempts.needsFreshConnection, let pooled = takePooledConnection(backend, for: request) {
             attachConnection(pooled, request, isReused: true)
             return handleEvent(.connected, request)
@@ -81,6 +81,7 @@ extension Worker where E: ~Copyable {
         connection.pointee.startExchange(.serving)
         connection.pointee.request = request.pointee.slot
         connection.pointee.isReused = isReused
+        request.pointee.history.noteConnection(isReused: isReused, at: now)
         connection.pointee.wireBytesBefore = engine.wireBytes(slot, of: connection.pointee.sentBytes)
         request.pointee.attempts.current.connection = slot
     }

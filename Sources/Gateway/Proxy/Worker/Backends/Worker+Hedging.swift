@@ -58,7 +58,7 @@ extension Worker where E: ~Copyable {
         let backend = upstream.pointee.backends[Int(backendIndex)]
         backend.counters.pointee.requests.add(1, ordering: .relaxed)
         UpstreamCounters(upstream.pointee.counters, worker: index).countHedge()
-        request.pointee.logEntry?.pointee.isHedged = true
+        request.pointee.history.startHedge()
         request.pointee.attempts.hedged.backendIndex = backendIndex
         request.pointee.attempts.hedged.startedAt = now
         if let pooled = takePooledConnection(backend, for: request) {
@@ -96,6 +96,9 @@ extension Worker where E: ~Copyable {
         connection.pointee.wireBytesBefore = engine.wireBytes(slot, of: connection.pointee.sentBytes)
         engine.receive(slot, limit: ReceiveBufferLayout.unreadCapacity)
         connection.pointee.sentBytes += UInt64(request.pointee.replayBuffer.count)
+        if request.pointee.history.span.isRecorded {
+            setTraceParent(toAttempt: request.pointee.history.hedgeNumber, request)
+        }
         switch engine.send(slot, request.pointee.replayBuffer.bytes) {
         case .done, .pending: break
         // A failed send of the hedged request needs no handling here, because the pending receive will report the
@@ -120,6 +123,7 @@ extension Worker where E: ~Copyable {
         let hedgeAttempt = request.pointee.attempts.hedged
         scheduler.recordFailure(failure, of: hedgeAttempt, in: request.pointee.attempts, at: now)
         request.pointee.attempts.tried.insert(hedgeAttempt.backendIndex)
+        request.pointee.history.noteHedgeFailure(failure, &buffers)
     }
 
     /// Handles the first response bytes of the hedged attempt. Returns true if it has won, in which case the caller
@@ -178,6 +182,7 @@ extension Worker where E: ~Copyable {
 
     private mutating func cancelHedge(_ request: UnsafeMutablePointer<Request>) {
         let hedgeAttempt = request.pointee.attempts.hedged
+        noteEnd(of: hedgeAttempt, hasWon: false, request)
         request.pointee.attempts.hedged.connection = .none
         request.pointee.attempts.hedged.backendIndex = -1
         scheduler.releaseHedgeCapacity(&request.pointee.attempts, backend: hedgeAttempt.backendIndex)
@@ -194,7 +199,12 @@ extension Worker where E: ~Copyable {
         request.pointee.attempts.hedged = BackendAttempt()
         discardBackendConnection(of: request)
         request.pointee.attempts.current = hedgeAttempt
-        request.pointee.logEntry?.pointee.backend = upstream.pointee.backends[Int(hedgeAttempt.backendIndex)].address
+        noteEnd(of: hedgeAttempt, hasWon: true, request)
         backendConnections[hedgeAttempt.connection].pointee.state = .serving
+    }
+
+    private mutating func noteEnd(of hedge: BackendAttempt, hasWon: Bool, _ request: UnsafeMutablePointer<Request>) {
+        guard let backend = request.pointee.upstream?.pointee.backends[Int(hedge.backendIndex)] else { return }
+        request.pointee.history.endHedge(at: backend.address, startedAt: hedge.startedAt, hasWon: hasWon, now, &buffers)
     }
 }

@@ -9,6 +9,9 @@ extension Worker where E: ~Copyable {
         // Limit the first receive from the backend to a response head and a small body, so that the rest of a large
         // body can be spliced.
         engine.receive(request.pointee.backendConnection, limit: ReceiveBufferLayout.unreadCapacity)
+        if request.pointee.history.span.isRecorded, let attempt = request.pointee.history.attempt {
+            setTraceParent(toAttempt: attempt.number, request)
+        }
         send(request.pointee.replayBuffer.bytes, toBackendOf: request)
         if !request.pointee.body.isRead {
             // Flush the request head to the backend first. A large request body cannot be replayed for a retry, so none

@@ -48,6 +48,9 @@ extension Worker where E: ~Copyable {
             case .complete(let head):
                 connection.pointee.parseProgress = HeadParseProgress()
                 connection.pointee.hasResponded = true
+                if !head.traits.isInterim || head.traits.status == 101 {
+                    request.pointee.history.noteResponse(status: head.traits.status, at: now)
+                }
                 if replaceResponse(head, of: source, slot, request) { return }
                 var firstBodyPart: BodyDecodeResult?
                 if !head.traits.isInterim {

@@ -85,6 +85,7 @@ extension Worker where E: ~Copyable {
         case .hit(let response): try startCacheHit(response, parsed, request)
         case .refresh(let fill, let stale) where startBackgroundFill(fill, revalidating: stale, for: request):
             try startCacheHit(stale, parsed, request)
+            request.pointee.history.cache = .stale
         case .refresh(let fill, let stale): startCacheMiss(fill, stale, traits, parsed, request)
         case .fetchFromBackend(let fill, let stale), .fetchFromPeer(let fill, let stale, _):
             startCacheMiss(fill, stale, traits, parsed, request)

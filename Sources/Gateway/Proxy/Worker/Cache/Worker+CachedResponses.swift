@@ -41,7 +41,6 @@ extension Worker where E: ~Copyable {
         let status = head.traits.status
         counters.pointee.countResponse(status: status)
         request.pointee.response.status = status
-        request.pointee.logEntry?.pointee.status = status
         if hasBody { request.pointee.logEntry?.pointee.bodyBytes += UInt64(content.count) }
         let client = clients[request.pointee.client]
         let responseFraming = client.pointee.session.forward(
@@ -125,6 +124,7 @@ extension Worker where E: ~Copyable {
         context.pointee.releaseResponse()
         context.pointee.response = .passRetained(response)
         counters.pointee.cacheRevalidations.increase()
+        request.pointee.history.cache = .revalidated
         sendCachedResponse(request, from: .forwarded(status: 304))
         return true
     }
@@ -139,6 +139,7 @@ extension Worker where E: ~Copyable {
         scheduler.cancelWaiting(&request.pointee.attempts)
         request.pointee.timer = .none
         request.pointee.exchange.serveCachedInstead()
+        request.pointee.history.cache = .stale
         counters.pointee.cacheHits.increase()
         sendCachedResponse(request, from: .forwarded(status: cacheContexts[request].pointee.backendStatus))
         return true

@@ -78,11 +78,14 @@ extension Worker where E: ~Copyable {
         counters.pointee.http2Requests.increase()
         counters.pointee.countResponse(status: failure.status)
         counters.pointee.failureReasons[.faultyRequest].pointee.increase()
+        let record = RequestRecord(
+            .init(
+                transport: .http(.http2), client: client, startedAt: now, endedAt: now, status: failure.status,
+                failure: failure))
+        recorder.submit(record)
         guard accessLog.isEnabled else { return }
         Self.relabelAsHTTP2(in: head)
-        let entry = accessLog.startMalformedEntry(UnsafeRawBufferPointer(head), now: now)
-        (entry.pointee.status, entry.pointee.failure) = (failure.status, failure)
-        accessLog.finishEntry(entry, client: client, now: now)
+        accessLog.finishEntry(accessLog.startMalformedEntry(UnsafeRawBufferPointer(head)), record)
     }
 
     /// Whether a response would open the WebSocket of an HTTP/2 client although the backend has not accepted it. Such a

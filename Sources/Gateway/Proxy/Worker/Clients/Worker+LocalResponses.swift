@@ -11,7 +11,7 @@ extension Worker where E: ~Copyable {
         counters.pointee.countResponse(status: localResponse.status)
         request.pointee.response.status = localResponse.status
         request.pointee.response.isEnded = true
-        logLocalResponse(localResponse.status, request)
+        logLocalResponse(request)
         // If the client has not even read an earlier 1xx response, there is no point in sending it the gateway's own
         // response.
         if engine.unsentBytes(request.pointee.client) > 0 { return }
@@ -131,20 +131,19 @@ extension Worker where E: ~Copyable {
         detail.withUTF8 {
             DefaultErrorBody(
                 status: localResponse.status, reason: localResponse.reason, detail: UnsafeRawBufferPointer($0),
-                requestID: request.pointee.requestID
+                requestID: request.pointee.history.requestID
             ).write(as: format, to: &output)
         }
     }
 
     /// Records a gateway-generated response in the request's access log entry. Creates the entry if the request head
     /// never completed.
-    private mutating func logLocalResponse(_ status: UInt16, _ request: UnsafeMutablePointer<Request>) {
+    private mutating func logLocalResponse(_ request: UnsafeMutablePointer<Request>) {
         guard accessLog.isEnabled, request.pointee.plan?.pointee.features.contains(.skipsAccessLog) != true else {
             return
         }
         let emptyHead = UnsafeRawBufferPointer(start: nil, count: 0)
-        let entry = request.pointee.logEntry ?? accessLog.startMalformedEntry(emptyHead, now: now)
-        entry.pointee.status = status
+        let entry = request.pointee.logEntry ?? accessLog.startMalformedEntry(emptyHead)
         entry.pointee.isComplete = true
         request.pointee.logEntry = entry
     }
@@ -175,18 +174,6 @@ extension Worker where E: ~Copyable {
             .clientTooSlow:
             return ""
         }
-    }
-}
-
-extension Request {
-    /// The request ID that appears in the logs of the gateway and its backends, or an empty buffer if it is no longer
-    /// available.
-    var requestID: UnsafeRawBufferPointer {
-        if let variables { return variables.requestID }
-        guard let field = table?.pointee.tracing.field.linePrefix else { return .empty }
-        let name = UnsafeRawBufferPointer(rebasing: field.dropLast())
-        let id = HeadLineIterator.values(of: name, in: replayBuffer.bytes).first { _ in true }
-        return id.map { UnsafeRawBufferPointer(rebasing: replayBuffer.bytes[$0.range]) } ?? .empty
     }
 }
 

@@ -60,7 +60,8 @@ extension Worker where E: ~Copyable {
     ) {
         counters.pointee.requests.increase()
         let request = allocateRequest(.forUnparsedHead, on: slot, clients[slot])
-        if accessLog.isEnabled { request.pointee.logEntry = accessLog.startMalformedEntry(bytes, now: now) }
+        if accessLog.isEnabled { request.pointee.logEntry = accessLog.startMalformedEntry(bytes) }
+        request.pointee.history.captureMalformed(bytes, in: recorder.textBuffer(of: request.pointee.slot))
         let isGRPC = clients[slot].pointee.isStream && LocalResponseFormat.negotiate(inHead: bytes) == .grpc
         request.pointee.response.errorFormat = isGRPC ? .grpc : .text
         handleEvent(.invalidRequest(error), request)
@@ -84,9 +85,9 @@ extension Worker where E: ~Copyable {
         request.pointee.body.isRead = head.traits.framing.isEmpty
         let trustedField = resolveClientAddress(head, request, bytes)
         var rejection = matchRoute(head, request, bytes)
-        let trace = RequestTraceContext.decide(
-            head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: trustedField != nil, &traceRandom)
+        let trace = decideTrace(head, of: bytes, isTrusted: trustedField != nil, request)
         let parsed = ParsedRequest(head: head, bytes: bytes, trustedField: trustedField, trace: trace)
+        startHistory(parsed, request)
         // `plan` is nil for a plain route that only names an upstream, so that such requests skip all route policies.
         let plan = request.pointee.plan.flatMap { $0.pointee.features.isEmpty ? nil : $0 }
         if let plan, !prepareSteps(parsed, request, plan) { rejection = .invalidRequest(.headTooLarge) }
@@ -96,7 +97,7 @@ extension Worker where E: ~Copyable {
         let rest = UnsafeMutableRawBufferPointer(rebasing: received[head.byteCount...])
         if request.pointee.body.isRead { engine.unread(slot, UnsafeRawBufferPointer(rest)) }
         if accessLog.isEnabled, plan?.pointee.features.contains(.skipsAccessLog) != true {
-            let entry = accessLog.startEntry(head, of: bytes, fields, trace, now: now)
+            let entry = accessLog.startEntry(head, of: bytes, fields, trace)
             request.pointee.logEntry = entry
             if let embedded = plan?.pointee.access?.pointee.embeddedCredentials, embedded.usesQuery {
                 embedded.redact(requestLine: entry.pointee.text(entry.pointee.requestLine))
@@ -130,7 +131,7 @@ extension Worker where E: ~Copyable {
         _ event: ExchangeEvent, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
     ) {
         request.pointee.response.errorFormat = .negotiate(inHead: parsed.bytes)
-        // An error response names the request's ID, which is among the variables.
+        // A route's error pages and header edits may use variables.
         if request.pointee.variables == nil { _ = saveVariables(parsed, request) }
         perform(request.pointee.exchange.handle(event), request)
     }

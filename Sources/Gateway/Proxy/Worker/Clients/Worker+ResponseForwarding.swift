@@ -22,7 +22,6 @@ extension Worker where E: ~Copyable {
         let request = requests[connection.pointee.request]
         counters.pointee.countResponse(status: head.traits.status)
         request.pointee.response.status = head.traits.status
-        request.pointee.logEntry?.pointee.status = head.traits.status
         if request.pointee.isGRPC {
             request.pointee.response.grpcStatus = GRPCStatus(head, of: UnsafeRawBufferPointer(bytes), fields)
         }
@@ -92,6 +91,7 @@ extension Worker where E: ~Copyable {
             headroom += lines.count
         }
         if !replacedFields.contains(.strictTransport) { edits.add(listenerFields(request)) }
+        edits.add(requestIDLine(for: head, source, request))
         let start = UnsafeMutableRawPointer(mutating: source.baseAddress! - headroom)
         let target = UnsafeMutableRawBufferPointer(start: start, count: headroom)
         var settings = ResponseHeadWriteOptions(

@@ -51,7 +51,6 @@ extension Worker where E: ~Copyable {
         if status == 304 { describeNoContent(&head, source, request) }
         counters.pointee.countResponse(status: status)
         request.pointee.response.status = status
-        request.pointee.logEntry?.pointee.status = status
         let responseFraming = clients[request.pointee.client].pointee.session.forward(
             head.traits.framing, to: traits, isRequestRead: request.pointee.exchange.requestEnded)
         request.pointee.response.framing = responseFraming.framing

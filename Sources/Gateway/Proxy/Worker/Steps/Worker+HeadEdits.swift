@@ -84,11 +84,9 @@ extension Worker where E: ~Copyable {
         plan.pointee.securityHeaders?.pointee.drop(from: fields, count: count, of: source)
         for index in 0..<count where !ErrorPages.keeps(fields[index], of: head, source, fields) { fields.drop(index) }
         // The gateway adds the request's ID itself.
-        if let line = request.pointee.table?.pointee.tracing.field.linePrefix, !request.pointee.requestID.isEmpty {
-            let name = UnsafeRawBufferPointer(rebasing: line.prefix { $0 != .colon })
-            for index in 0..<count where fields[index].name.count == name.count {
-                if source.equalsIgnoringCase(fields[index].name, name) { fields.drop(index) }
-            }
+        for index in 0..<count
+        where source.equalsIgnoringCase(fields[index].name, request.pointee.history.requestIDName) {
+            fields.drop(index)
         }
         var output = localResponseFields
         reverseRewrite(head, source, request, plan, into: &output)
@@ -110,10 +108,10 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeRawBufferPointer {
         var output = HeadWriter(scratch.lines)
-        if status >= 400, let field = request.pointee.table?.pointee.tracing.field, !request.pointee.requestID.isEmpty {
-            output.write(field.linePrefix)
-            output.write(request.pointee.requestID)
-            output.write("\r\n")
+        if status >= 400 || request.pointee.history.returnsID,
+            edits?.affects(request.pointee.history.requestIDName) != true
+        {
+            output.write(request.pointee.history.requestIDLine)
         }
         writeRateLimitFields(request, to: &output)
         output.write(request.pointee.steps.authentication.responseLines.bytes)

@@ -54,6 +54,7 @@ extension Worker where E: ~Copyable {
         refundRateLimits(limits, parsed, request)
         request.pointee.steps.rateLimits.remainder = nil
         var output = localResponseFields
+        request.pointee.history.note = longest.rule.name
         longest.rule.writeRefusalFields(retryAfter: longest.wait, to: &output)
         return respond(with: .rateLimited, adding: output, request)
     }

@@ -63,8 +63,9 @@ extension Worker where E: ~Copyable {
         options.cache.peerFetchRequirements(in: scope).write(to: &line)
         var edits = RequestHeadEdits()
         edits.lines.add(UnsafeRawBufferPointer(rebasing: scratch.response[..<(line.count ?? 0)]))
-        let trace = RequestTraceContext.decide(
+        var trace = RequestTraceContext.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: false, &traceRandom)
+        if tables.current.pointee.tracing.recordsSpans { trace.context = parsed.trace.context }
         var sent = backendHeaders(
             ParsedRequest(head: head, bytes: bytes, trustedField: parsed.trustedField, trace: trace), request)
         guard let forwarded = sent.completeHead(fields).map({ Array($0) }),

@@ -51,8 +51,10 @@ extension Worker where E: ~Copyable {
             case .incomplete, .malformed, .notTLS: return refuseTCPConnection(slot, .invalidClientHello)
             case .complete(let count):
                 let name = UnsafeRawBufferPointer(rebasing: scratch.head[..<count])
-                if accessLog.isEnabled { tcpConnections.keepServerName(name, of: slot) }
                 target = names.value(for: name)
+                if accessLog.isEnabled || target == nil || recorder.hasFollowers(at: now) {
+                    tcpConnections.keepServerName(name, of: slot)
+                }
             }
         }
         guard let target else { return refuseTCPConnection(slot, .unknownServerName) }
@@ -85,6 +87,7 @@ extension Worker where E: ~Copyable {
         scheduler.recordProbeResponse(&request.pointee.attempts)
         scheduler.recordSuccess(request.pointee.attempts, at: now)
         countInUpstream(request, status: 101)
+        request.pointee.history.noteResponse(status: 101, at: now)
         startTCPTunnel(request)
     }
 
@@ -135,6 +138,7 @@ extension Worker where E: ~Copyable {
                 bytesSent: request?.pointee.sentBytes ?? 0)
             accessLog.write(entry, now: now)
         }
+        finishHistory(ofTCPConnection: slot, reason, request)
         tcpConnections.remove(slot)
         clients[slot].pointee.isTCP = false
     }

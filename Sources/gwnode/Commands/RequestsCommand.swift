@@ -1,0 +1,72 @@
+import Admin
+import Glibc
+import HTTP
+import Model
+import Posix
+
+enum RequestsCommand {
+    static let defaultLimit = 20
+    private static let pollIntervalMicroseconds: UInt32 = 250_000
+
+    static func run(_ client: ClusterAdminClient, _ format: OutputFormat, _ query: RequestQuery) throws(CommandError)
+        -> ExitCode
+    {
+        var previous = try fetch(client, query.parameters)
+        show(previous, format, after: nil)
+        guard query.follows else {
+            if previous.requests.isEmpty {
+                let which = query.filter == (try? RequestFilter([:])) ? "" : " match"
+                Terminal.writeNotice("no recent failed requests\(which); --follow also shows successful ones")
+            }
+            return .success
+        }
+        Terminal.writeNotice("following requests; ^C ends this")
+        var parameters = query.parameters
+        parameters["limit"] = "\(RequestQuery.limitRange.upperBound)"
+        var isReachable = true
+        while true {
+            usleep(pollIntervalMicroseconds)
+            parameters["after"] = previous.cursor
+            do throws(CommandError) {
+                let document = try fetch(client, parameters)
+                show(document, format, after: previous)
+                (previous, isReachable) = (document, true)
+            } catch {
+                // Operators follow requests through restarts and failovers.
+                guard error.code == .unreachable || error.code == .noQuorum else { throw error }
+                if isReachable { error.lines.forEach(Terminal.writeError) }
+                isReachable = false
+            }
+        }
+    }
+
+    private static func fetch(_ client: ClusterAdminClient, _ parameters: [String: String]) throws(CommandError)
+        -> RequestsDocument
+    {
+        let query = parameters.sorted { $0.key < $1.key }.map { "\($0.key)=\(PercentEncoding.encode($0.value))" }
+        let request = AdminClientRequest.get("/v1/requests", query)
+        do throws(CommandError) {
+            return try client.send(expecting: RequestsDocument.self, request)
+        } catch {
+            guard error.lines.contains(where: { $0.contains("no such path") }) else { throw error }
+        }
+        return try client.excludingOldNodes(for: "record of requests").send(expecting: RequestsDocument.self, request)
+    }
+
+    private static func show(_ document: RequestsDocument, _ format: OutputFormat, after previous: RequestsDocument?) {
+        if document.missed > 0 {
+            Terminal.writeNotice("up to \(document.missed) requests came too fast to be shown; use a narrower filter")
+        }
+        let isColoured = Terminal.isColoured
+        let texts = document.requests.map { request in
+            switch format {
+            case .json: EventsCommand.jsonLine(request) + "\n"
+            case .table: RequestFormatter.text(request, coloured: isColoured)
+            }
+        }
+        Terminal.write(texts.joined())
+        for silent in document.unanswered where previous?.unanswered.contains(silent) != true {
+            Terminal.writeNotice(printable("the requests of \(silent.node) are missing: \(silent.reason)"))
+        }
+    }
+}

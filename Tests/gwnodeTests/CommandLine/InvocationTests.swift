@@ -232,6 +232,7 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ("proxy --listen :8080", "proxy needs --to HOST:PORT, the server to forward to"),
         ("proxy --to web", "--to web is not HOST:PORT, as in 127.0.0.1:3000 or localhost:3000"),
         ("proxy --to 3000 --listen web:80", "--listen web:80 is not [IP]:PORT, as in :8080 or 127.0.0.1:8080"),
+        ("requests --status 6xx", "invalid --status; use codes or classes, such as 502 or 4xx,5xx"),
         ("reference --schema route", "--schema route is unknown; use node or gateway"),
         ("demo --base-port 80", "--base-port 80 is not a number from 1024 to 65502"),
         ("demo --base-port 65503", "--base-port 65503 is not a number from 1024 to 65502"),

@@ -21,7 +21,7 @@ package final class RecentRequests: @unchecked Sendable {
     }
 
     fileprivate final class Ring: Sendable {
-        struct State: ~Copyable {
+        struct State: ~Copyable, Sendable {
             var entries = RecordRing(byteCount: RecentRequests.ringBytes)
             var lastLost: UInt64 = 0
         }

@@ -1,6 +1,6 @@
 /// A ring buffer of encoded records in which a new one overwrites the oldest. Each has a tag whose meaning is up to the
 /// owner.
-package struct RecordRing: ~Copyable {
+package struct RecordRing: ~Copyable, @unchecked Sendable {
     /// An entry is its tag, the length of its bytes, and the bytes padded to whole words.
     private static let headerWords = 2
 

@@ -30,7 +30,7 @@ package final class SpanExporter: Sendable {
 
     /// The records of one worker that have yet to be encoded, each tagged with its number of spans.
     final class Inbox: Sendable {
-        fileprivate struct State: ~Copyable {
+        fileprivate struct State: ~Copyable, Sendable {
             var records = RecordRing(byteCount: SpanExporter.inboxBytes)
             var spanCount = 0
         }

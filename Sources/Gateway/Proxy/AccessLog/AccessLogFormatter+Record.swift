@@ -19,7 +19,7 @@ extension AccessLogFormatter {
         output.write(" cache=")
         output.write(record.facts.cache?.name ?? "-")
         output.write(" reason=")
-        output.write(record.reason?.name ?? "-")
+        output.write(record.reason ?? "-")
     }
 
     /// Writes a JSON member whose value is null if `name` is empty.

@@ -202,7 +202,8 @@ extension TestGateway {
     }
 
     @Test func ringKeepsTheNewestEntriesIntact() {
-        var (ring, random) = (RecordRing(byteCount: 256), RandomSource(seed: 1))
+        var ring = RecordRing(byteCount: 256)
+        var random = RandomSource(seed: 1)
         var snapshot = RecordRing.Snapshot(byteCount: 256)
         var expected: [UInt64: [UInt8]] = [:]
         for tag: UInt64 in 0..<500 {

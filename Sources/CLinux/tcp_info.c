@@ -29,22 +29,35 @@ struct clinux_tcp_idle_info {
     uint8_t options, send_scale, receive_scale;
 };
 
+static const uint8_t established = 1;
+
+static struct clinux_tcp_idle_info summarize(const struct tcp_info *info) {
+    return (struct clinux_tcp_idle_info){
+        .sent = info->tcpi_bytes_acked,
+        .received = info->tcpi_bytes_received,
+        .options = info->tcpi_options,
+        .send_scale = info->tcpi_snd_wscale,
+        .receive_scale = info->tcpi_rcv_wscale,
+    };
+}
+
+bool clinux_tcp_is_established(int socket, struct clinux_tcp_idle_info *summary) {
+    struct tcp_info info = {0};
+    socklen_t length = sizeof info;
+    if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return false;
+    *summary = summarize(&info);
+    return info.tcpi_state == established;
+}
+
 bool clinux_tcp_is_idle(int socket, struct clinux_tcp_idle_info *idle_info) {
     struct tcp_info info = {0};
     socklen_t length = sizeof info;
     int unread = 0;
-    const uint8_t established = 1;
     // TCP_INFO must come before FIONREAD, so that bytes arriving between the two calls count as unread.
     if (getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &length) != 0) return false;
     if (ioctl(socket, FIONREAD, &unread) != 0) return false;
     if (info.tcpi_state != established || unread != 0 || info.tcpi_unacked != 0 || info.tcpi_notsent_bytes != 0)
         return false;
-    *idle_info = (struct clinux_tcp_idle_info){
-        .sent = info.tcpi_bytes_acked,
-        .received = info.tcpi_bytes_received,
-        .options = info.tcpi_options,
-        .send_scale = info.tcpi_snd_wscale,
-        .receive_scale = info.tcpi_rcv_wscale,
-    };
+    *idle_info = summarize(&info);
     return true;
 }

@@ -30,11 +30,30 @@ public enum Socket {
     }
 
     /// Starts a non-blocking connect. Once the socket is writable, `pendingError` returns the result.
-    public static func startConnecting(to address: SocketAddress) throws(SystemError) -> FileDescriptor {
+    public static func startConnecting(to address: SocketAddress, from source: IPAddress? = nil) throws(SystemError) -> FileDescriptor {
         let socket = try open(family: address.family)
         setNoDelay(socket.raw)
+        if let source {
+            // The port is left to `connect`, which can use it once for each destination.
+            try set(socket.raw, Int32(IPPROTO_IP), IP_BIND_ADDRESS_NO_PORT, 1)
+            guard SocketAddress(ip: source, port: 0).withSockaddr({ bind(socket.raw, $0, $1) }) == 0 else {
+                throw SystemError("connect from", source.description)
+            }
+        }
         let result = address.withSockaddr { connect(socket.raw, $0, $1) }
         guard result == 0 || errno == EINPROGRESS else { throw SystemError("connect to", address.description) }
+        return socket
+    }
+
+    /// Returns a socket that keeps `connect` from choosing the port of `address`, which need not be assigned to this
+    /// machine yet. Requires CAP_NET_ADMIN.
+    public static func reservePort(of address: SocketAddress) throws(SystemError) -> FileDescriptor {
+        let socket = try open(family: address.family)
+        try setTransparent(socket.raw, isIPv4: address.ip.isIPv4)
+        try set(socket.raw, SOL_SOCKET, SO_REUSEADDR, 1)
+        guard address.withSockaddr({ bind(socket.raw, $0, $1) }) == 0 else {
+            throw SystemError("bind", address.description)
+        }
         return socket
     }
 
@@ -137,6 +156,12 @@ public enum Socket {
     /// Makes `close` send RST, which frees all resources at once and avoids TIME_WAIT.
     public static func resetOnClose(_ descriptor: Int32) {
         var option = linger(l_onoff: 1, l_linger: 0)
+        setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
+    }
+
+    /// Undoes `resetOnClose`.
+    public static func finishOnClose(_ descriptor: Int32) {
+        var option = linger(l_onoff: 0, l_linger: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
     }
 

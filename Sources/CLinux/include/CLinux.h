@@ -95,6 +95,8 @@ struct clinux_tcp_idle_info {
 /// Returns true and fills in `idle_info` if the socket is an established TCP connection with no unread, unsent or
 /// unacknowledged data.
 bool clinux_tcp_is_idle(int socket, struct clinux_tcp_idle_info *idle_info);
+/// Like `clinux_tcp_is_idle`, for a connection that may have data in its queues.
+bool clinux_tcp_is_established(int socket, struct clinux_tcp_idle_info *summary);
 /// Resizes a pipe with F_SETPIPE_SZ. Returns the new capacity, or -1 and sets errno.
 int clinux_set_pipe_capacity(int pipe, int bytes);
 /// Sets M_MMAP_THRESHOLD with mallopt(3), so that allocations of at least `bytes` are returned to the kernel when they

@@ -240,6 +240,12 @@ package final class WorkerPool: Sendable {
         }
     }
 
+    package func adoptTunnels(_ tunnels: [MigratedTunnel]) {
+        // Tunnels often arrive one at a time, so the first worker must not always get the first one.
+        let shares = Dictionary(grouping: tunnels) { Int(StableHash.hash($0.client.peer) % UInt64(workers.count)) }
+        for (index, share) in shares { post(.adoptTunnels(share), to: workers[index]) }
+    }
+
     /// Drops all connections to `addresses` without sending FIN or RST, so that their clients notice nothing. This is
     /// for addresses that moved away without an orderly migration, and whose connections another node has rebuilt.
     package func dropConnections(_ addresses: Set<IPAddress>) { post(.dropConnections(addresses)) }

@@ -6,6 +6,9 @@ public struct TCPConnectionImage: Equatable, Sendable {
     /// to another node.
     public static let maxQueueBytes = 1 << 20
 
+    /// The same limit for a connection that moves in the middle of a transfer. The kernel's default limits are lower.
+    public static let maxBusyQueueBytes = 48 << 20
+
     public struct Options: Hashable, Sendable {
         public var maximumSegmentSize: UInt32
         /// The window scale factors (RFC 7323), or nil if scaling was not negotiated.
@@ -67,6 +70,15 @@ public struct TCPConnectionImage: Equatable, Sendable {
     public var receiveSequence: UInt32
     /// The bytes that were acknowledged to the peer but not yet consumed by the application.
     public var unread: [UInt8]
+    /// Whether the peer has half-closed the connection. Its FIN counts into `receiveSequence`, as if it preceded `unread`.
+    public var hasReceivedFIN = false
+    /// Whether a FIN was sent after `unacknowledged`. One that was only queued is not part of the image.
+    public var hasSentFIN = false
+
+    /// The sequence number of the next byte that the application reads.
+    public var readPosition: UInt32 { receiveSequence &- (hasReceivedFIN ? 1 : 0) }
+    /// The sequence number of the next byte that the application writes.
+    public var writePosition: UInt32 { sendSequence &+ UInt32(unacknowledged.count) }
 
     public init(
         local: SocketAddress, peer: SocketAddress, options: Options, windows: Windows, sendSequence: UInt32,

@@ -14,7 +14,17 @@ public final class TCPRepairSocket {
         case send = 2
     }
 
-    private static let established: UInt8 = 1
+    /// The states of include/net/tcp_states.h in which a connection can still carry data.
+    private enum State: UInt8 {
+        case established = 1, finWait1 = 4, finWait2 = 5, closeWait = 8, lastAck = 9, closing = 11
+
+        var hasQueuedFIN: Bool { self != .established && self != .closeWait }
+        var hasUnacknowledgedFIN: Bool { hasQueuedFIN && self != .finWait2 }
+    }
+
+    /// SO_BUF_LOCK, which exists since Linux 5.14.
+    private static let bufferLock: Int32 = 72
+    private static let chunkBytes = 32 << 10
 
     public let image: TCPConnectionImage
     private var descriptor: FileDescriptor?
@@ -37,28 +47,40 @@ public final class TCPRepairSocket {
     /// Puts a connection into repair mode and captures its state. The caller must already have blocked incoming
     /// packets, because data that is acknowledged after the capture is lost. Throws, and closes the socket silently,
     /// unless the connection is in the ESTABLISHED state.
-    public init(capturing descriptor: consuming FileDescriptor) throws(SystemError) {
+    ///
+    /// - Parameter isBusy: Also accepts long queues and a half-closed connection, and blocks incoming packets itself,
+    ///   which includes those of a peer on this machine.
+    public init(capturing descriptor: consuming FileDescriptor, isBusy: Bool = false) throws(SystemError) {
         let raw = descriptor.raw
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
+        if isBusy { try Socket.dropIncomingPackets(raw) }
         let info = try Self.tcpInfo(raw)
-        guard info.tcpi_state == Self.established else { throw SystemError("move a connection", code: ENOTCONN) }
+        guard let state = State(rawValue: info.tcpi_state), isBusy || state == .established else {
+            throw SystemError("move a connection", code: ENOTCONN)
+        }
         guard let local = Socket.localAddress(of: raw), let peer = Socket.peerAddress(of: raw) else {
             throw SystemError("move a connection")
         }
+        let limit = isBusy ? TCPConnectionImage.maxBusyQueueBytes : TCPConnectionImage.maxQueueBytes
         let options = try Self.options(raw, info)
         let windows = try Self.get(raw, TCP_REPAIR_WINDOW, tcp_repair_window())
-        let (received, unread) = try Self.contents(of: .receive, raw, count: Self.count(raw, UInt(FIONREAD)))
-        let outstanding = try Self.count(raw, UInt(TIOCOUTQ))
-        let (written, unacknowledged) = try Self.contents(of: .send, raw, count: outstanding)
-        image = TCPConnectionImage(
+        let (received, unread) = try Self.contents(of: .receive, raw, Self.count(raw, UInt(FIONREAD)), limit: limit)
+        // The kernel's counts include a FIN, which takes a sequence number.
+        let (fin, unsentCount) = (state.hasQueuedFIN ? 1 : 0, try Self.count(raw, UInt(SIOCOUTQNSD)))
+        let outstanding = try Self.count(raw, UInt(TIOCOUTQ)) - (state.hasUnacknowledgedFIN ? 1 : 0)
+        let (written, unacknowledged) = try Self.contents(of: .send, raw, max(outstanding, 0), limit: limit)
+        var image = TCPConnectionImage(
             local: local, peer: peer, options: options,
             windows: .init(
                 sendWL1: windows.snd_wl1, send: windows.snd_wnd, maxWindow: windows.max_window,
                 receive: windows.rcv_wnd,
                 receiveUpdatedAt: windows.rcv_wup),
-            sendSequence: written &- UInt32(unacknowledged.count), unacknowledged: unacknowledged,
-            unsentCount: min(try Self.count(raw, UInt(SIOCOUTQNSD)), unacknowledged.count),
+            sendSequence: written &- UInt32(unacknowledged.count + fin), unacknowledged: unacknowledged,
+            unsentCount: min(max(unsentCount - fin, 0), unacknowledged.count),
             receiveSequence: received &- UInt32(unread.count), unread: unread)
+        image.hasReceivedFIN = isBusy && Self.hasReceivedFIN(raw)
+        image.hasSentFIN = state.hasQueuedFIN && unsentCount == 0
+        self.image = image
         unsent = []
         self.descriptor = consume descriptor
     }
@@ -81,12 +103,17 @@ public final class TCPRepairSocket {
             throw SystemError("restore the connection from", image.peer.description)
         }
         try Self.set(image.options, raw)
+        try Self.enlargeBuffers(raw, for: image)
         try Self.fill(.receive, raw, with: image.unread[...])
         try Self.fill(.send, raw, with: image.unacknowledged.dropLast(image.unsentCount))
         let windows = tcp_repair_window(
             snd_wl1: image.windows.sendWL1, snd_wnd: image.windows.send, max_window: image.windows.maxWindow,
             rcv_wnd: image.windows.receive, rcv_wup: image.windows.receiveUpdatedAt)
         try Self.set(raw, TCP_REPAIR_WINDOW, windows)
+        // While the send queue is selected, the FIN counts as sent. A received FIN cannot be restored, but reads end
+        // in the same way after SHUT_RD.
+        if image.hasSentFIN { shutdown(raw, Int32(SHUT_WR)) }
+        if image.hasReceivedFIN { shutdown(raw, Int32(SHUT_RD)) }
         self.image = image
         unsent = image.unacknowledged.suffix(image.unsentCount)
         descriptor = consume socket
@@ -103,6 +130,8 @@ public final class TCPRepairSocket {
         Socket.setNoDelay(raw)
         try Self.write(unsent, raw)
         Socket.limitUnsentBytes(raw)
+        // Setting the size of a buffer has turned its automatic tuning off.
+        try? Socket.set(raw, SOL_SOCKET, Self.bufferLock, 0)
         return socket
     }
 
@@ -122,8 +151,8 @@ public final class TCPRepairSocket {
         public var maximumSegmentSize: UInt32
     }
 
-    /// Reads the sequence state of a live connection by briefly entering repair mode. Call this only while there is
-    /// nothing to send.
+    /// Reads the sequence state of a live connection by briefly entering repair mode. Data that the kernel would send in
+    /// those microseconds is treated as lost, and retransmitted.
     public static func sequenceState(of raw: Int32) throws(SystemError) -> SequenceState {
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
         defer { try? endRepair(raw, TCP_REPAIR_OFF_NO_WP) }
@@ -131,6 +160,20 @@ public final class TCPRepairSocket {
             send: try sequence(of: .send, raw), receive: try sequence(of: .receive, raw),
             timestamp: try get(raw, TCP_TIMESTAMP, UInt32(0)),
             maximumSegmentSize: UInt32(clamping: try get(raw, TCP_MAXSEG, Int32(0))))
+    }
+
+    /// Returns the number of bytes in the receive queue and in the send queue.
+    public static func queueLengths(of raw: Int32) throws(SystemError) -> (unread: Int, unacknowledged: Int) {
+        (try count(raw, UInt(FIONREAD)), try count(raw, UInt(TIOCOUTQ)))
+    }
+
+    /// Returns the current value of the connection's TCP timestamp clock.
+    public static func timestamp(of raw: Int32) throws(SystemError) -> UInt32 { try get(raw, TCP_TIMESTAMP, UInt32(0)) }
+
+    /// Whether the peer has half-closed the connection, which may have been before it was restored.
+    public static func hasReceivedFIN(_ raw: Int32) -> Bool {
+        var entry = pollfd(fd: raw, events: Int16(EPOLLRDHUP.rawValue), revents: 0)
+        return retryingOnInterrupt { poll(&entry, 1, 0) } == 1 && entry.revents & entry.events != 0
     }
 
     /// Destroys the connection of `raw` without notifying the peer, even if other descriptors refer to it.
@@ -169,17 +212,19 @@ public final class TCPRepairSocket {
             timestamp: has(TCPI_OPT_TIMESTAMPS) ? try get(raw, TCP_TIMESTAMP, UInt32(0)) : nil)
     }
 
-    /// Returns the sequence number that follows the last byte of `queue`, and the bytes in the queue.
+    /// Returns the sequence number that follows the last byte of `queue`, and the `count` bytes in the queue.
     private static func contents(
-        of queue: Queue, _ raw: Int32, count: Int
+        of queue: Queue, _ raw: Int32, _ count: Int, limit: Int
     ) throws(SystemError) -> (UInt32, [UInt8]) {
         let sequence = try sequence(of: queue, raw)
-        guard count <= TCPConnectionImage.maxQueueBytes else { throw SystemError("move a connection", code: EMSGSIZE) }
+        guard count <= limit else { throw SystemError("move a connection", code: EMSGSIZE) }
         if count == 0 { return (sequence, []) }
-        var bytes = [UInt8](repeating: 0, count: count)
-        let peeked = retryingOnInterrupt { recv(raw, &bytes, count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)) }
-        guard peeked == count else { throw SystemError("move a connection", code: peeked < 0 ? errno : EMSGSIZE) }
-        return (sequence, bytes)
+        // The send queue holds whole segments, so it may start with bytes that are already acknowledged.
+        let capacity = count + (queue == .send ? Int(UInt16.max) : 0)
+        var bytes = [UInt8](repeating: 0, count: capacity)
+        let peeked = retryingOnInterrupt { recv(raw, &bytes, capacity, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)) }
+        guard peeked >= count else { throw SystemError("move a connection", code: peeked < 0 ? errno : EMSGSIZE) }
+        return (sequence, capacity == count ? bytes : Array(bytes[peeked - count..<peeked]))
     }
 
     private static func sequence(of queue: Queue, _ raw: Int32) throws(SystemError) -> UInt32 {
@@ -244,18 +289,20 @@ public final class TCPRepairSocket {
         try write(bytes, raw)
     }
 
-    /// Writes all of `bytes` or throws. The socket buffers are enlarged if necessary.
-    private static func write(_ bytes: ArraySlice<UInt8>, _ raw: Int32) throws(SystemError) {
-        let chunkSize = 32 << 10
-        if bytes.count > chunkSize {
-            try Socket.enlarge(raw, .sending, toHold: 2 * bytes.count)
-            try Socket.enlarge(raw, .receiving, toHold: 2 * bytes.count)
+    private static func enlargeBuffers(_ raw: Int32, for image: TCPConnectionImage) throws(SystemError) {
+        if image.unacknowledged.count > chunkBytes {
+            try Socket.enlarge(raw, .sending, toHold: 2 * image.unacknowledged.count)
         }
+        if image.unread.count > chunkBytes { try Socket.enlarge(raw, .receiving, toHold: 2 * image.unread.count) }
+    }
+
+    /// Writes all of `bytes` or throws.
+    private static func write(_ bytes: ArraySlice<UInt8>, _ raw: Int32) throws(SystemError) {
         var rest = bytes
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { bytes in
                 retryingOnInterrupt {
-                    Glibc.send(raw, bytes.baseAddress!, min(bytes.count, chunkSize), Int32(MSG_NOSIGNAL))
+                    Glibc.send(raw, bytes.baseAddress!, min(bytes.count, chunkBytes), Int32(MSG_NOSIGNAL))
                 }
             }
             guard count > 0 else { throw SystemError("restore a connection's queues") }

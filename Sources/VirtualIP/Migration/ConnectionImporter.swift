@@ -7,6 +7,7 @@ import Synchronization
 final class ConnectionImporter: Sendable {
     private enum Message: Sendable {
         case offer(ConnectionMigrationOffer, from: NodeID)
+        case tunnels(TunnelOfferChunk, from: NodeID)
         case withdrawn(move: UInt64, by: NodeID)
         case serve([IPAddress], ports: [UInt16])
         case orphaned(VirtualIPReleaseNotice, ReleaseNoticeSigningKey, ReleaseNoticeListener.ReplyAddress)
@@ -43,6 +44,8 @@ final class ConnectionImporter: Sendable {
 
     func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) { mailbox.post(.offer(offer, from: node)) }
 
+    func handleTunnels(_ chunk: TunnelOfferChunk, by node: NodeID) { mailbox.post(.tunnels(chunk, from: node)) }
+
     /// Discards the client connections that `node` offered in the migration `move`, because it keeps them after all.
     func handleWithdrawal(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
 
@@ -64,6 +67,7 @@ final class ConnectionImporter: Sendable {
     private func run() {
         var imports = ImportedConnections()
         var orphans = OrphanConnectionImporter(on: interface)
+        var offeredTunnels: [NodeID: TunnelOfferChunk] = [:]
         var (addresses, ports): ([IPAddress], [UInt16]) = ([], [])
         func isServed(_ image: TCPConnectionImage) -> Bool {
             addresses.contains(image.local.ip) && ports.contains(image.local.port)
@@ -73,7 +77,15 @@ final class ConnectionImporter: Sendable {
             for message in mailbox.drain() {
                 switch message {
                 case .serve(let newAddresses, let newPorts): (addresses, ports) = (newAddresses, newPorts)
+                case .tunnels(let chunk, let node):
+                    if chunk.offset == 0 {
+                        offeredTunnels[node] = chunk
+                    } else if offeredTunnels[node]?.append(chunk) != true {
+                        continue
+                    }
+                    host.send(.tunnelsReceived(move: chunk.move, bytes: chunk.offset + chunk.bytes.count), to: [node])
                 case .offer(let offer, let node):
+                    let tunnels = offer.isLast ? offeredTunnels.removeValue(forKey: node) : nil
                     let offeredAddresses = Set(offer.addresses)
                     guard acceptsOffer(from: node, for: offeredAddresses) else {
                         imports.drop(offer.move, by: node)
@@ -82,8 +94,13 @@ final class ConnectionImporter: Sendable {
                     tracking.admit(offer.images.map(\.flow))
                     imports.add(
                         offer.images.filter(isServed), to: offeredAddresses, of: offer.move, by: node, at: .now())
+                    if let tunnels, tunnels.move == offer.move, !restore(tunnels, of: offer, by: node, into: &imports) {
+                        continue
+                    }
                     if offer.isLast { acknowledgeOffer(node, offer.move, imports.count(of: offer.move, by: node)) }
-                case .withdrawn(let move, let node): imports.drop(move, by: node)
+                case .withdrawn(let move, let node):
+                    imports.drop(move, by: node)
+                    offeredTunnels[node] = nil
                 case .orphaned(let notice, let key, let sender):
                     orphans.add(notice, key: key, from: sender, at: .now())
                 case .orphanMessage(let orphanMessage): orphans.handle(orphanMessage, at: .now())
@@ -95,11 +112,13 @@ final class ConnectionImporter: Sendable {
                 switch arrival {
                 case .list(let list):
                     stats.addLost(list.ended.count)
-                    let flows = takeOver(list.images.filter(isServed))
+                    let flows = takeOver(list.tunnels).union(takeOver(list.images.filter(isServed)))
                     rebuilder.didImport(flows, ended: list.flowsToReset(resumed: flows))
                 case .connections(let recovered):
                     resume(with: recovered.connections)
-                    rebuilder.didImport(Set(recovered.connections.lazy.map(\.flow)), ended: recovered.ended)
+                    adopt(recovered.tunnels, of: recovered.tunnels.count)
+                    let flows = recovered.connections.map(\.flow) + recovered.tunnels.flatMap(\.flows)
+                    rebuilder.didImport(Set(flows), ended: recovered.ended)
                 case .unavailable: rebuilder.didImport([], ended: [])
                 }
             }
@@ -123,6 +142,40 @@ final class ConnectionImporter: Sendable {
         return flows
     }
 
+    /// Like the other `takeOver`, for a killed gateway's tunnels.
+    private func takeOver(_ images: [TunnelImage]) -> Set<ConnectionRebuildRecord.Flow> {
+        tracking.admit(images.flatMap(\.flows))
+        let tunnels = images.compactMap { RepairedTunnel(restoring: $0)?.resume() }
+        adopt(tunnels, of: images.count)
+        return Set(tunnels.lazy.flatMap(\.flows))
+    }
+
+    /// Restores the tunnels of a planned move. Returns false if they are unreadable, so that the move is cancelled.
+    private func restore(
+        _ encoded: TunnelOfferChunk, of offer: ConnectionMigrationOffer, by node: NodeID,
+        into imports: inout ImportedConnections
+    ) -> Bool {
+        do throws(BinaryDecodingError) {
+            let images = try encoded.tunnels().filter { offer.addresses.contains($0.address) }
+            tracking.admit(images.flatMap(\.flows))
+            let lost = imports.add(tunnels: images, of: offer.move, by: node, at: .now())
+            if !lost.isEmpty, let view = host.view { rebuilder.resetOnArrival(lost, at: view.raft.id) }
+            return true
+        } catch {
+            Log.error("vip: cannot read the tunnels of node \(node): \(error)")
+            return false
+        }
+    }
+
+    /// Passes the `tunnels` that could be resumed, out of `total`, to the workers.
+    private func adopt(_ tunnels: [MigratedTunnel], of total: Int) {
+        if total == 0 { return }
+        host.adopt(tunnels: tunnels)
+        stats.addMovedHere(tunnels.count)
+        stats.addLost(total - tunnels.count)
+        Log.info("vip: took over \(tunnels.count) of \(total) open tunnels")
+    }
+
     /// Returns whether this node accepts the client connections that `node` offers: `node` must be entitled to hand
     /// over the virtual `addresses`, and this node must not hold any of them yet.
     private func acceptsOffer(from node: NodeID, for addresses: Set<IPAddress>) -> Bool {
@@ -138,8 +191,9 @@ final class ConnectionImporter: Sendable {
     /// Resumes the connections imported from other nodes whose virtual addresses this node now holds, and drops those
     /// whose addresses did not arrive.
     private func takeOver(_ imports: inout ImportedConnections) {
-        let arrived = imports.takeSockets(for: Set(host.view?.heldAddresses ?? []))
-        if !arrived.isEmpty, case let count = resume(with: arrived), count > 0 {
+        let arrived = imports.take(for: Set(host.view?.heldAddresses ?? []))
+        adopt(arrived.tunnels.compactMap { $0.resume() }, of: arrived.tunnels.count)
+        if !arrived.sockets.isEmpty, case let count = resume(with: arrived.sockets), count > 0 {
             Log.info("vip: took over \(count) open client connections")
         }
         drop(imports.expire(at: .now(), isHeldElsewhere))

@@ -11,6 +11,8 @@ package protocol ConnectionMigrationDelegate: Sendable {
     /// Hands client connections from another node or process to the worker threads, which continue to serve them.
     func adopt(_ connections: [MigratedConnection])
 
+    func adopt(tunnels: [MigratedTunnel])
+
     /// Makes the workers drop their connections to `addresses` without sending a FIN or RST, because another node now
     /// holds those virtual addresses.
     func abandon(_ addresses: Set<IPAddress>)

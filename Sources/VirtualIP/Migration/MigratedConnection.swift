@@ -5,6 +5,10 @@ package struct DetachedSocket: Sendable {
     package var descriptor: Int32
     /// The bytes that were read from the socket but not yet processed.
     package var unread: [UInt8]
+    /// The output that the kernel had not accepted yet. Only a tunnel's socket is detached with any.
+    package var unsent: [UInt8] = []
+    /// Whether a send or receive had failed. The socket does not report that error again.
+    package var hasFailed = false
 
     package init(descriptor: Int32, unread: [UInt8]) {
         self.descriptor = descriptor
@@ -23,6 +27,14 @@ package struct MigratedConnection: Sendable {
         self.socket = socket
         self.local = local
         self.peer = peer
+    }
+
+    /// Returns nil if the socket is no longer connected.
+    package init?(describing descriptor: Int32) {
+        guard let local = Socket.localAddress(of: descriptor), let peer = Socket.peerAddress(of: descriptor) else {
+            return nil
+        }
+        self.init(DetachedSocket(descriptor: descriptor, unread: []), local: local, peer: peer)
     }
 
     init(resuming repaired: TCPRepairSocket) throws(SystemError) {

@@ -20,6 +20,10 @@ extension TCPConnectionImage: BinaryCodable {
     }
 
     public init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        try self.init(from: &reader, queueLimit: Self.maxQueueBytes)
+    }
+
+    init(from reader: inout BinaryReader, queueLimit: Int) throws(BinaryDecodingError) {
         let (local, peer): (SocketAddress, SocketAddress) = (try reader.read(), try reader.read())
         guard local.ip.isIPv4 == peer.ip.isIPv4 else {
             throw .invalid(label: "pair of addresses", offset: reader.offset)
@@ -30,12 +34,12 @@ extension TCPConnectionImage: BinaryCodable {
             receive: try reader.read(), receiveUpdatedAt: try reader.read())
         let (sendSequence, receiveSequence) = (try reader.read(UInt32.self), try reader.read(UInt32.self))
         let unsentCount = Int(try reader.read(UInt32.self))
-        let unacknowledged = try reader.readBytes("unacknowledged bytes", limit: Self.maxQueueBytes)
+        let unacknowledged = try reader.readBytes("unacknowledged bytes", limit: queueLimit)
         guard unsentCount <= unacknowledged.count else { throw .invalid(label: "unsent count", offset: reader.offset) }
         self.init(
             local: local, peer: peer, options: options, windows: windows, sendSequence: sendSequence,
             unacknowledged: unacknowledged, unsentCount: unsentCount, receiveSequence: receiveSequence,
-            unread: try reader.readBytes("unread bytes", limit: Self.maxQueueBytes))
+            unread: try reader.readBytes("unread bytes", limit: queueLimit))
     }
 }
 

@@ -24,6 +24,9 @@ package enum UpgradeMessage: Equatable, Sendable {
     /// Passes client connections as attached descriptors, with the bytes that were received on each but not processed
     /// yet.
     case connections(unread: [[UInt8]])
+    /// Passes tunnels as attached descriptors: the result of `MigratedTunnel.encodeToFile`, and then their sockets. Only
+    /// configurations of feature level 3 have such tunnels, so a process that does not know this message never gets it.
+    case tunnels
 
     /// The protocol version, which must be incremented whenever a message changes. If the two processes' versions
     /// differ, the upgrade is aborted.
@@ -66,6 +69,7 @@ package enum UpgradeMessage: Equatable, Sendable {
         case .connections(let unread):
             writer.write(UInt8(10))
             writer.write(list: unread) { $0.write(bytes: $1) }
+        case .tunnels: writer.write(UInt8(135))
         }
         return writer.bytes
     }
@@ -91,6 +95,7 @@ package enum UpgradeMessage: Equatable, Sendable {
                     reader throws(BinaryDecodingError) in
                     try reader.readBytes("received bytes", limit: DescriptorChannel.maxBytes)
                 })
+        case 135: self = .tunnels
         default: throw .invalid(label: "message kind", offset: 1)
         }
         try reader.finish()

@@ -21,6 +21,7 @@ extension Worker where E: ~Copyable {
             case .depart(let departing, let limits): depart(departing, limits)
             case .endDeparture: migration.endDeparture()
             case .adoptConnections(let connections): adoptConnections(connections)
+            case .adoptTunnels(let tunnels): for tunnel in tunnels { adoptTunnel(tunnel) }
             case .transferToNewProcess(let departing, let deadline): transferToNewProcess(departing, until: deadline)
             case .dropConnections(let addresses): dropConnections(addresses)
             case .drain(let deadline): drainClients(until: deadline)

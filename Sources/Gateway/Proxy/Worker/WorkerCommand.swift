@@ -34,6 +34,7 @@ enum WorkerCommand: Sendable {
     case endDeparture
     /// Continues serving connections that have migrated to this worker.
     case adoptConnections([MigratedConnection])
+    case adoptTunnels([MigratedTunnel])
     /// Hands listeners and client connections to the new process of an in-place upgrade. Connections that cannot be
     /// transferred are served until the deadline.
     case transferToNewProcess(DepartingConnections, until: Instant)

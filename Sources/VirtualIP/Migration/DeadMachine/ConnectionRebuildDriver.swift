@@ -11,6 +11,8 @@ struct ConnectionRebuildDriver: ~Copyable {
     private static let pollMilliseconds: Int32 = 2
     /// The maximum size of an IPv4 header plus a TCP header.
     private static let maxHeaderBytes = 120
+    /// The raw sockets also get all segments of the connections that already continue, which must not delay the others.
+    private static let maxSegmentsPerTurn = 2048
 
     private struct PendingRetransmission {
         var connection: MigratedConnection
@@ -22,6 +24,9 @@ struct ConnectionRebuildDriver: ~Copyable {
     private(set) var outcome = ConnectionRebuildStateMachine.Outcome()
     private let host: any ConnectionMigrationDelegate
     private var rebuild: ConnectionRebuildStateMachine
+    private var tunnels: TunnelRebuildStateMachine
+    /// The number of tunnels that were passed to `TunnelProbation`, which counts their outcome.
+    private(set) var restoredTunnels = 0
     private var earlyResets: EarlyConnectionResets
     private var sockets: [IPAddress: RawTCPSocket] = [:]
     private var awaitingData: [PendingRetransmission] = []
@@ -36,36 +41,52 @@ struct ConnectionRebuildDriver: ~Copyable {
             }
         }
         let sockets = sockets
-        earlyResets = EarlyConnectionResets(records, at: .now())
-        rebuild = ConnectionRebuildStateMachine(records.filter { sockets[$0.local.ip] != nil }, at: .now())
+        let reachable = records.filter { sockets[$0.local.ip] != nil }
+        // The connection to a tunnel's backend may have a record of its own from before the tunnel could be rebuilt.
+        let backendFlows = Set(reachable.lazy.compactMap(\.tunnel?.backendFlow))
+        let others = reachable.filter { $0.tunnel == nil && !backendFlows.contains($0.flow) }
+        earlyResets = EarlyConnectionResets(others, at: .now())
+        rebuild = ConnectionRebuildStateMachine(others, at: .now())
+        tunnels = TunnelRebuildStateMachine(reachable, at: .now())
     }
 
-    /// Resumes as many of a dead machine's connections as possible, and returns when each is decided. `allowResets`
-    /// must stop the dropping of outgoing RSTs. Connections that cannot continue are added to `resetter`.
-    mutating func run(_ resetter: inout ConnectionResetter, allowResets: () -> Void) {
-        while !rebuild.isFinished || !awaitingData.isEmpty {
+    /// Whether every peer has answered or timed out, so that the kernel may reset unknown connections again.
+    private var isProbingFinished: Bool { rebuild.isFinished && tunnels.isFinished }
+
+    /// Resumes as many of a dead machine's connections as possible, and returns when each is decided or, for a tunnel,
+    /// on `probation`. `allowResets` must stop the dropping of outgoing RSTs. Connections that cannot continue are added
+    /// to `resetter`.
+    mutating func run(_ resetter: inout ConnectionResetter, _ probation: inout TunnelProbation, allowResets: () -> Void) {
+        var (ending, areResetsAllowed): ([ConnectionRebuildRecord], Bool) = ([], false)
+        while !areResetsAllowed || !awaitingData.isEmpty {
             for action in rebuild.turn(at: .now()) {
                 switch action {
                 case .probe(let record): sockets[record.local.ip]?.sendProbe(record)
                 case .restore: preconditionFailure("only an answer restores a connection")
-                case .allowResets(let ending):
-                    allowResets()
-                    resetter.add(ending)
+                case .allowResets(let records): ending = records
                 }
             }
-            if !rebuild.isFinished { probeForEarlyResets() }
-            receiveSegments(&resetter)
+            for probe in tunnels.turn(at: .now()) {
+                let (local, peer) = (probe.flow.local.ip, probe.flow.peer.ip)
+                sockets[local]?.send(probe.segment.encoded(from: local, to: peer), to: peer)
+            }
+            if !isProbingFinished { probeForEarlyResets() }
+            receiveSegments(&resetter, &probation)
+            if isProbingFinished, !areResetsAllowed {
+                areResetsAllowed = true
+                allowResets()
+                resetter.add(ending + ConnectionRebuildRecord.all(of: tunnels.ended))
+            }
             checkRetransmissions(&resetter)
             host.adopt(ready)
             ready = []
+            probation.turn(&resetter)
             resetter.turn()
-            wait(
-                atMostUntil: rebuild.isFinished
-                    ? resetter.nextDeadline
-                    : [resetter.nextDeadline, earlyResets.nextDeadline].compactMap(\.self).min())
+            let earlyResetsAt = isProbingFinished ? nil : earlyResets.nextDeadline
+            wait(atMostUntil: [resetter.nextDeadline, probation.nextDeadline, earlyResetsAt].compactMap(\.self).min())
         }
-        outcome.ended += rebuild.outcome.ended
-        outcome.gone += rebuild.outcome.gone
+        outcome.ended += rebuild.outcome.ended + tunnels.outcome.ended
+        outcome.gone += rebuild.outcome.gone + tunnels.outcome.gone
     }
 
     private mutating func probeForEarlyResets() {
@@ -75,9 +96,10 @@ struct ConnectionRebuildDriver: ~Copyable {
         }
     }
 
-    private mutating func receiveSegments(_ resetter: inout ConnectionResetter) {
+    private mutating func receiveSegments(_ resetter: inout ConnectionResetter, _ probation: inout TunnelProbation) {
         for (address, socket) in sockets {
-            while let (bytes, total, peer) = socket.receive(&buffer) {
+            for _ in 0..<Self.maxSegmentsPerTurn {
+                guard let (bytes, total, peer) = socket.receive(&buffer) else { break }
                 guard let segment = TCPSegmentHeader(parsing: buffer[bytes], total: total) else { continue }
                 if let reset = earlyResets.handleSegment(segment, at: address, from: peer) {
                     socket.send(reset.encoded(from: address, to: peer), to: peer)
@@ -85,6 +107,9 @@ struct ConnectionRebuildDriver: ~Copyable {
                     segment, at: address, from: peer)
                 {
                     restore(image, unacknowledged, &resetter)
+                } else if let restoration = tunnels.handleSegment(segment, at: address, from: peer) {
+                    probation.restore(restoration)
+                    restoredTunnels += 1
                 }
             }
         }
@@ -126,7 +151,7 @@ struct ConnectionRebuildDriver: ~Copyable {
             if count == pending.unacknowledged, RetransmittedRequestCheck.isSafeToProcess(bytes) {
                 ready.append(pending.connection)
                 outcome.restored += 1
-            } else if rebuild.isFinished, count == pending.unacknowledged || now >= pending.deadline {
+            } else if isProbingFinished, count == pending.unacknowledged || now >= pending.deadline {
                 Socket.resetOnClose(raw)
                 close(raw)
                 resetter.add([pending.record])
@@ -142,7 +167,7 @@ struct ConnectionRebuildDriver: ~Copyable {
     /// are awaited, it waits only for a short polling interval.
     private func wait(atMostUntil other: Instant?) {
         var timeout = Self.pollMilliseconds
-        if awaitingData.isEmpty, let deadline = rebuild.nextDeadline {
+        if awaitingData.isEmpty, let deadline = [rebuild.nextDeadline, tunnels.nextDeadline].compactMap(\.self).min() {
             timeout = Int32((min(deadline, other ?? deadline) - .now()).milliseconds.rounded(.up))
         }
         var polls = sockets.values.map { pollfd(fd: $0.raw, events: Int16(POLLIN), revents: 0) }

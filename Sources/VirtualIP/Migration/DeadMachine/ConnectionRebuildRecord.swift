@@ -30,6 +30,8 @@ package struct ConnectionRebuildRecord: Hashable, Sendable {
     /// The TCP state, or nil if the connection was busy. A busy connection cannot be rebuilt, but its client must be
     /// reset actively: while it waits for a response, it sends nothing that would trigger an RST.
     package var idleState: IdleState?
+    /// Set if the connection is the client's side of a tunnel that can be rebuilt. `idleState` is then nil.
+    package var tunnel: TunnelRebuildRecord?
 
     package init(slot: UInt32, local: SocketAddress, peer: SocketAddress, idleState: IdleState?) {
         self.slot = slot
@@ -39,6 +41,9 @@ package struct ConnectionRebuildRecord: Hashable, Sendable {
     }
 
     package var flow: Flow { Flow(local: local, peer: peer) }
+
+    /// The records with which to reset the peers: this one, and for a tunnel that of the connection to its backend.
+    var ends: [ConnectionRebuildRecord] { [self] + Self.all(of: tunnel.map { [$0.backendFlow] } ?? []) }
 
     /// The local and peer socket addresses (the 4-tuple) that identify a TCP connection.
     package struct Flow: Hashable, Sendable {
@@ -64,8 +69,15 @@ extension ConnectionRebuildRecord {
 
     /// Creates the records needed to rebuild exported connections, which no longer belong to a worker. Their slot
     /// numbers count down from `UInt32.max`, so they cannot collide with those of workers.
-    package static func all(of images: [TCPConnectionImage]) -> [ConnectionRebuildRecord] {
-        images.enumerated().map { ConnectionRebuildRecord($1, slot: .max - UInt32($0)) }
+    package static func all(of images: [TCPConnectionImage], _ tunnels: [TunnelImage] = []) -> [ConnectionRebuildRecord] {
+        var records = images.enumerated().map { ConnectionRebuildRecord($1, slot: .max - UInt32($0)) }
+        for image in tunnels {
+            var record = ConnectionRebuildRecord(
+                slot: .max - UInt32(records.count), local: image.client.local, peer: image.client.peer, idleState: nil)
+            record.tunnel = TunnelRebuildRecord(image)
+            records.append(record)
+        }
+        return records
     }
 
     /// Creates records without TCP state, which suffice to reset the clients of connections of which only the 4-tuple
@@ -116,14 +128,24 @@ extension ConnectionRebuildRecord: BinaryCodable {
     package func write(to writer: inout BinaryWriter) {
         writer.write(slot)
         writer.write(flow)
-        writer.write(optional: idleState)
+        guard let tunnel else { return writer.write(optional: idleState) }
+        writer.write(UInt8(2))
+        writer.write(tunnel)
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         slot = try reader.read()
         let flow = try reader.read(Flow.self)
         (local, peer) = (flow.local, flow.peer)
-        idleState = try reader.readOptional("idle state")
+        switch try reader.read(UInt8.self) {
+        case 0: break
+        case 1: idleState = try reader.read(IdleState.self)
+        case 2: tunnel = try reader.read(TunnelRebuildRecord.self)
+        case _: throw .invalid(label: "idle state", offset: reader.offset - 1)
+        }
+        guard tunnel.map({ $0.backendFlow.local.ip == flow.local.ip }) != false else {
+            throw .invalid(label: "source address of a tunnel", offset: reader.offset)
+        }
     }
 }
 

@@ -6,7 +6,7 @@ import Raft
 /// The records need not be accurate or complete. `ConnectionRebuildStateMachine` verifies each one against its client, and a
 /// connection without a record is simply lost with its machine.
 package struct ConnectionRebuildRecordTable: Sendable {
-    /// The maximum number of other nodes' client connections whose state this node stores. Each takes about 100 bytes.
+    /// The maximum number of other nodes' client connections whose state this node stores. Each takes about 250 bytes.
     package static let capacity = 65_536
     /// Another node's connection whose record is not refreshed within this time is assumed to be closed, and the record
     /// expires.
@@ -23,7 +23,7 @@ package struct ConnectionRebuildRecordTable: Sendable {
         var receivedAt: Instant
         var isOrphaned = false
 
-        var isRebuildable: Bool { record.idleState != nil && !isOrphaned }
+        var isRebuildable: Bool { (record.idleState != nil || record.tunnel != nil) && !isOrphaned }
     }
 
     private var entries: [Key: Entry] = [:]
@@ -102,6 +102,8 @@ package struct ConnectionRebuildRecordTable: Sendable {
         }
         return taken
     }
+
+    var tunnels: [ConnectionRebuildRecord] { entries.values.compactMap { $0.record.tunnel == nil ? nil : $0.record } }
 
     package var addresses: Set<IPAddress> { Set(entries.values.lazy.map(\.record.local.ip)) }
 }

@@ -50,10 +50,6 @@ package struct ConnectionRebuildStateMachine: Sendable {
         var probesSent = 0
     }
 
-    /// The receive window of a restored connection. The dead machine may have advertised more, but the client has not
-    /// used it.
-    private static let receiveWindow: UInt32 = 65_535
-
     package private(set) var outcome = Outcome()
     package private(set) var isFinished = false
     private var pending: [ConnectionRebuildRecord.Flow: PendingConnection] = [:]
@@ -115,7 +111,8 @@ package struct ConnectionRebuildStateMachine: Sendable {
         case .resume(let unacknowledged):
             pending[flow] = nil
             outcome.restored += 1
-            return .restore(makeImage(client.record, client.idleState, segment), unacknowledged: unacknowledged)
+            let image = TCPConnectionImage(rebuilding: flow, client.idleState, after: segment)
+            return .restore(image, unacknowledged: unacknowledged)
         }
     }
 
@@ -133,24 +130,6 @@ package struct ConnectionRebuildStateMachine: Sendable {
         if idleState.options.timestamp != nil, segment.timestamps == nil { return .end }
         let unacknowledged = Int(Int32(bitPattern: segment.sequence &- idleState.receiveSequence))
         return 0...RetransmittedRequestCheck.maxBytes ~= unacknowledged ? .resume(unacknowledged: unacknowledged) : .end
-    }
-
-    private func makeImage(
-        _ record: ConnectionRebuildRecord, _ idleState: ConnectionRebuildRecord.IdleState, _ response: TCPSegmentHeader
-    ) -> TCPConnectionImage {
-        var options = idleState.options
-        // The echoed timestamp is the newest that the client has seen from the dead machine, so continue right after
-        // it.
-        if let timestamps = response.timestamps, options.timestamp != nil { options.timestamp = timestamps.echo &+ 1 }
-        let window = UInt32(response.window) << UInt32(options.windowScales?.sending ?? 0)
-        return TCPConnectionImage(
-            local: record.local, peer: record.peer, options: options,
-            windows: .init(
-                sendWL1: idleState.receiveSequence, send: window, maxWindow: max(window, 1),
-                receive: Self.receiveWindow,
-                receiveUpdatedAt: idleState.receiveSequence),
-            sendSequence: idleState.sendSequence, unacknowledged: [], unsentCount: 0,
-            receiveSequence: idleState.receiveSequence, unread: [])
     }
 
     private mutating func probe(_ flow: ConnectionRebuildRecord.Flow, at now: Instant) -> [Action] {
@@ -185,5 +164,26 @@ package struct ConnectionRebuildStateMachine: Sendable {
         pending = [:]
         isFinished = true
         return [.allowResets(ending: ended)]
+    }
+}
+
+extension TCPConnectionImage {
+    /// The receive window of a rebuilt connection. The dead machine may have advertised more, but the peer has not used
+    /// it, or retransmits what it has sent.
+    private static let rebuiltReceiveWindow: UInt32 = 65_535
+
+    /// Creates the image of a dead machine's connection from its state and the peer's `reply` to a probe.
+    init(rebuilding flow: ConnectionRebuildRecord.Flow, _ state: ConnectionRebuildRecord.IdleState, after reply: TCPSegmentHeader) {
+        var options = state.options
+        // The echoed timestamp is the newest that the peer has seen from the dead machine, so continue right after it.
+        if let timestamps = reply.timestamps, options.timestamp != nil { options.timestamp = timestamps.echo &+ 1 }
+        let window = UInt32(reply.window) << UInt32(options.windowScales?.sending ?? 0)
+        self.init(
+            local: flow.local, peer: flow.peer, options: options,
+            windows: .init(
+                sendWL1: state.receiveSequence, send: window, maxWindow: max(window, 1),
+                receive: Self.rebuiltReceiveWindow, receiveUpdatedAt: state.receiveSequence),
+            sendSequence: state.sendSequence, unacknowledged: [], unsentCount: 0,
+            receiveSequence: state.receiveSequence, unread: [])
     }
 }

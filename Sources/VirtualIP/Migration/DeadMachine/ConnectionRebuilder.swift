@@ -57,8 +57,13 @@ package final class ConnectionRebuilder: Sendable {
 
     /// Keeps the TCP state of the connections that were handed to `nextHolder`, so that this node can rebuild them if
     /// that machine dies before it has shared them itself.
-    func didHandOver(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
-        mailbox.post(.handedOver(ConnectionRebuildRecord.all(of: images), nextHolder))
+    func didHandOver(_ images: [TCPConnectionImage], _ tunnels: [TunnelImage], to nextHolder: NodeID) {
+        mailbox.post(.handedOver(ConnectionRebuildRecord.all(of: images, tunnels), nextHolder))
+    }
+
+    /// Resets the peers of connections that this `node` could not import, as soon as it holds their addresses.
+    func resetOnArrival(_ flows: [ConnectionRebuildRecord.Flow], at node: NodeID) {
+        mailbox.post(.handedOver(ConnectionRebuildRecord.all(of: flows), node))
     }
 
     /// Discards the stored TCP state of connections to `addresses`, because their move to another node was cancelled

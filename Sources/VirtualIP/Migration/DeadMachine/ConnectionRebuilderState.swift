@@ -10,20 +10,27 @@ struct ConnectionRebuilderState: ~Copyable {
     private var ownership = VirtualIPOwnershipTracker()
     private var orphans = UnresolvedOrphanConnections()
     private(set) var resetter = ConnectionResetter()
+    private var probation: TunnelProbation
+    private var ports = TunnelPortReservation()
 
     init(_ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats) {
         self.host = host
         self.resetFilter = resetFilter
         self.stats = stats
+        probation = TunnelProbation(host, stats: stats)
     }
 
     /// The time at which the rebuild thread must call `turn` to reset clients, even if no message arrives.
-    var nextDeadline: Instant? { [orphans.deadline, resetter.nextDeadline].compactMap(\.self).min() }
+    var nextDeadline: Instant? {
+ [orphans.deadline, resetter.nextDeadline, probation.nextDeadline, ports.deadline].compactMap(\.self).min()
+ }
 
     /// Resets the clients of connections that a killed gateway's guard process did not hand over in time, sends the
     /// reset probes that are due, and updates the statistics. The rebuild thread calls this after each batch of messages.
     mutating func turn() {
         resetOrphans(orphans.expire(at: .now()))
+        probation.turn(&resetter)
+        ports.expire(at: .now())
         resetter.turn()
         stats.setKnown(connections.idleCount)
     }
@@ -57,20 +64,31 @@ struct ConnectionRebuilderState: ~Copyable {
 
     mutating func didCancelMove(of addresses: Set<IPAddress>) { connections.removeRecords(for: addresses) }
 
-    mutating func handleKilledGateway(on node: NodeID) { connections.markOrphaned(from: node) }
+    mutating func handleKilledGateway(on node: NodeID) {
+        connections.markOrphaned(from: node)
+        // A busy tunnel's ends keep sending, and no election precedes the takeover of a borrower's addresses.
+        let tunnels = connections.tunnels
+        resetFilter?.suppressResets(Set(tunnels.lazy.map(\.local.ip)))
+        ports.reserve(for: tunnels, at: .now())
+    }
 
     mutating func didImport(_ flows: Set<ConnectionRebuildRecord.Flow>, ended: [ConnectionRebuildRecord.Flow]) {
         resetOrphans(orphans.resolve(resumed: flows, ended: ended.filter { ownership.held.contains($0.local.ip) }))
     }
 
-    func handleLeaderLoss() { resetFilter?.suppressResets(connections.addresses) }
+    mutating func handleLeaderLoss() {
+        resetFilter?.suppressResets(connections.addresses)
+        ports.reserve(for: connections.tunnels, at: .now())
+    }
 
     /// Sets the virtual addresses that this node holds, and rebuilds the connections that a dead machine had on the
     /// newly gained ones.
     mutating func setHeld(_ addresses: Set<IPAddress>) {
         let gained = ownership.setHeld(addresses)
         resetter.retain(for: addresses)
+        probation.retain(for: addresses)
         let taken = connections.takeRecords(for: gained, at: .now())
+        ports.reserve(for: taken.records + taken.orphaned, at: .now())
         rebuild(taken.records)
         orphans.add(taken.orphaned, at: .now())
     }
@@ -81,7 +99,7 @@ struct ConnectionRebuilderState: ~Copyable {
     /// lost, and only for the connections that it knows.
     private mutating func resetOrphans(_ records: [ConnectionRebuildRecord]) {
         if records.isEmpty { return }
-        resetClients(records)
+        resetClients(records.flatMap(\.ends))
         Log.info("vip: closed \(records.count) connections of a killed gateway")
     }
 
@@ -97,13 +115,14 @@ struct ConnectionRebuilderState: ~Copyable {
         if records.isEmpty { return }
         let startedAt = Instant.now()
         resetFilter?.suppressResets(Set(records.map(\.local.ip)))
-        ConnectionTracking(through: resetFilter).admit(records.map(\.flow))
+        ConnectionTracking(through: resetFilter).admit(records.flatMap(\.ends).map(\.flow))
         var driver = ConnectionRebuildDriver(records, host)
-        driver.run(&resetter) { [resetFilter] in resetFilter?.allowResets() }
+        driver.run(&resetter, &probation) { [resetFilter] in resetFilter?.allowResets() }
         stats.add(driver.outcome)
         Log.info(
             "vip: \(records.count) connections of the failed node: \(driver.outcome.restored) restored, "
-                + "\(driver.outcome.ended) closed, \(driver.outcome.gone) already gone, after \(Instant.now() - startedAt)"
+ + "\(driver.restoredTunnels) tunnels restored, "
+ + "\(driver.outcome.ended) closed, \(driver.outcome.gone) already gone, after \(Instant.now() - startedAt)"
         )
     }
 

@@ -33,9 +33,14 @@ package final class DescriptorStore: Sendable {
     /// Creates the store through which client sockets are passed to the guard process. The guard also gets a duplicate
     /// of the socket of `resetFilter`, so that the kernel's slow close of it does not delay this process's exit.
     package init(_ resetFilter: OutgoingTCPResetFilter? = nil) throws(SystemError) {
-        table = try DescriptorStoreTable(capacity: Self.capacity)
+        table = try DescriptorStoreTable(capacity: Self.descriptionSlot(for: Self.capacity))
         self.resetFilter = resetFilter
     }
+
+    /// The table has the slots of all clients first, then those of their tunnels' backends, and then the descriptions.
+    package static func backendSlot(for slot: Int) -> Int { capacity + slot }
+
+    package static func descriptionSlot(for slot: Int) -> Int { 2 * capacity + slot * DescriptorStoreTable.slotsPerTunnel }
 
     /// A number that identifies the guard process that currently accepts duplicates of client sockets, or 0 while there
     /// is none. It changes when a new guard connects.

@@ -19,6 +19,13 @@ package final class DescriptorStoreTable: @unchecked Sendable {
     private let entries: UnsafeMutablePointer<Entry>
 
     private static let maxCapacity = 1 << 24
+    /// The number of otherwise unused slots that hold one `GuardedTunnel`.
+    package static let slotsPerTunnel = 4
+    /// In `consumed`, this bit marks a tunnel's client, and the other bits give the slot of its `GuardedTunnel`. A guard
+    /// that knows no tunnels finds that the count differs from the kernel's, and resets the connection.
+    private static let tunnelMark: UInt64 = 1 << 63
+    /// A value of `consumed` that no socket has, for the backend's side of a tunnel.
+    package static let neverIdle = tunnelMark - 1
 
     /// Creates a memfd for `capacity` connections. Pages that are never touched use no memory.
     package convenience init(capacity: Int) throws(SystemError) {
@@ -55,6 +62,27 @@ package final class DescriptorStoreTable: @unchecked Sendable {
     package func markIdle(_ slot: Int, generation: UInt64, consumed: UInt64) {
         entries[slot].consumed.store(consumed, ordering: .relaxed)
         entries[slot].generation.store(generation, ordering: .releasing)
+    }
+
+    /// Writes a tunnel's description into the unused slots from `slot` on. Returns the value of `consumed` for the
+    /// entry of its client.
+    package func describe(_ tunnel: GuardedTunnel, at slot: Int) -> UInt64 {
+        var writer = BinaryWriter()
+        writer.write(tunnel)
+        description(at: slot).copyBytes(from: writer.bytes)
+        return Self.tunnelMark | UInt64(slot)
+    }
+
+    /// Returns the tunnel whose client has this slot, if any.
+    package func tunnel(_ slot: Int) -> GuardedTunnel? {
+        let position = consumed(slot) ^ Self.tunnelMark
+        guard position < capacity, Int(position) + Self.slotsPerTunnel <= capacity else { return nil }
+        var reader = BinaryReader(Array(description(at: Int(position))))
+        return try? reader.read(GuardedTunnel.self)
+    }
+
+    private func description(at slot: Int) -> UnsafeMutableRawBufferPointer {
+        UnsafeMutableRawBufferPointer(start: entries + slot, count: Self.slotsPerTunnel * MemoryLayout<Entry>.stride)
     }
 
     /// Marks `slot` as unused, so that the guard process closes its duplicate of that connection's socket.

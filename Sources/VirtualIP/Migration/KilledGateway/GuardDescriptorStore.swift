@@ -89,6 +89,29 @@ package final class GuardDescriptorStore: Sendable {
         }
     }
 
+    /// Removes the tunnels on `addresses` and captures those that can continue, because no byte was inside the gateway.
+    /// The others are dropped silently. Call it before `takeIdleAndResetOthers`, under the same conditions.
+    ///
+    /// - Returns: The captured tunnels, and the flows of all.
+    package func takeTunnels(_ addresses: Set<IPAddress>) -> (intact: [RepairedTunnel], all: [ConnectionRebuildRecord.Flow]) {
+        stored.withLock { stored in
+            _ = receiveDescriptors(&stored)
+            sweep(&stored)
+            var (intact, all): ([RepairedTunnel], [ConnectionRebuildRecord.Flow]) = ([], [])
+            for (slot, socket) in stored {
+                guard let guarded = table.tunnel(Int(slot)), guarded.backendSlot != slot, stored[slot] != nil,
+                    let client = MigratedConnection(describing: socket.descriptor), addresses.contains(client.local.ip),
+                    let backend = stored[guarded.backendSlot].flatMap({ MigratedConnection(describing: $0.descriptor) })
+                else { continue }
+                (stored[slot], stored[guarded.backendSlot]) = (nil, nil)
+                all += [client.flow, backend.flow]
+                let tunnel = RepairedTunnel(capturing: MigratedTunnel(guarded.origin, client: client, backend: backend))
+                if let tunnel, tunnel.image.offsets == guarded.offsets { intact.append(tunnel) } else { tunnel?.abandon() }
+            }
+            return (intact, all)
+        }
+    }
+
     /// Returns the idle connections to `addresses` and resets all others, because a request in flight cannot be
     /// resumed. Call it once the gateway has exited and no more packets arrive for the addresses.
     ///

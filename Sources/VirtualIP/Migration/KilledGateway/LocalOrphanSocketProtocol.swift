@@ -12,6 +12,9 @@ import Synchronization
 enum LocalOrphanSocketProtocol {
     static let request: [UInt8] = [1]
     static let response: [UInt8] = [2]
+    /// The first byte of a datagram with tunnels, which `MigratedTunnel.encode` describes.
+    static let tunnels: UInt8 = 3
+    static let tunnelsPerDatagram = 16
     static let maxFlowsPerDatagram = 64
 
     fileprivate static func name(_ interface: String) -> String { "gwnode-left-\(interface)" }
@@ -85,6 +88,12 @@ final class LocalOrphanSocketServer: Sendable {
         }
     }
 
+    func sendTunnels(_ tunnels: [MigratedTunnel]) -> Bool {
+        tunnels.chunks(of: LocalOrphanSocketProtocol.tunnelsPerDatagram).allSatisfy {
+            send([LocalOrphanSocketProtocol.tunnels] + MigratedTunnel.encode($0), passing: $0.flatMap(\.descriptors))
+        }
+    }
+
     func sendEnded(flows ended: [ConnectionRebuildRecord.Flow]) -> Bool {
         ended.chunks(of: LocalOrphanSocketProtocol.maxFlowsPerDatagram).allSatisfy { batch in
             var writer = BinaryWriter()
@@ -113,6 +122,7 @@ package struct LocalOrphanSocketClient: ~Copyable {
 
     package struct RecoveredConnections {
         package var connections: [MigratedConnection] = []
+        package var tunnels: [MigratedTunnel] = []
         package var ended: [ConnectionRebuildRecord.Flow] = []
     }
 
@@ -141,6 +151,8 @@ package struct LocalOrphanSocketClient: ~Copyable {
             switch channel.receive() {
             case .wouldBlock: return nil
             case .closed: return recovered
+            case .datagram(let bytes, let descriptors) where !descriptors.isEmpty && bytes.first == LocalOrphanSocketProtocol.tunnels:
+                recovered.tunnels += MigratedTunnel.decode(Array(bytes.dropFirst()), descriptors)
             case .datagram(let bytes, let descriptors):
                 recovered.connections += descriptors.compactMap(Self.connection)
                 if descriptors.isEmpty { recovered.ended += Self.decodeEnded(bytes) }
@@ -159,10 +171,8 @@ package struct LocalOrphanSocketClient: ~Copyable {
     }
 
     private static func connection(_ descriptor: Int32) -> MigratedConnection? {
-        guard let local = Socket.localAddress(of: descriptor), let peer = Socket.peerAddress(of: descriptor) else {
-            close(descriptor)
-            return nil
-        }
-        return MigratedConnection(DetachedSocket(descriptor: descriptor, unread: []), local: local, peer: peer)
+        let connection = MigratedConnection(describing: descriptor)
+        if connection == nil { close(descriptor) }
+        return connection
     }
 }

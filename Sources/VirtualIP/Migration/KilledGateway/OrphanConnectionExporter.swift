@@ -48,13 +48,14 @@ final class OrphanConnectionExporter: Sendable {
             localServer = nil
         }
         let started = try Thread(name: "orphans", stackBytes: 256 << 10) { [self] in
+            let tunnels = store.takeTunnels(addresses)
             let (idle, all) = store.takeIdleAndResetOthers(addresses)
-            let captured = SocketsInRepairMode(idle)
+            let captured = SocketsInRepairMode(idle, tunnels.intact)
             // A dump can skip sockets while others are being closed, so the connections are listed a second time.
-            let flows = Set(open + all + SocketDiagnostics.knownFlows(to: addresses))
-            let list = OrphanConnectionList(captured.images, open: flows)
+            let flows = Set(open + all + tunnels.all + SocketDiagnostics.knownFlows(to: addresses))
+            let list = OrphanConnectionList(captured.images, captured.tunnels.map(\.image), open: flows)
             Log.info(
-                "guard: keeping \(list.images.count) open connections for the next holder of their addresses, "
+                "guard: keeping \(list.images.count + list.tunnels.count) open connections for the next holder of their addresses, "
                     + "\(list.ended.count) cannot be kept")
             serve(captured, list)
             withExtendedLifetime(captured) {}
@@ -106,8 +107,11 @@ final class OrphanConnectionExporter: Sendable {
         through localServer: LocalOrphanSocketServer
     ) {
         let descriptors = captured.resume()
-        let isTaken = localServer.sendDescriptors(descriptors) && localServer.sendEnded(flows: ended)
-        descriptors.forEach { close($0) }
+        let tunnels = captured.tunnels.compactMap { $0.resume() }
+        let isTaken =
+            localServer.sendDescriptors(descriptors) && localServer.sendTunnels(tunnels)
+            && localServer.sendEnded(flows: ended)
+        (descriptors + tunnels.flatMap(\.descriptors)).forEach { close($0) }
         if isTaken {
             Log.info("guard: the restarted gateway took over the open connections")
         } else {
@@ -131,7 +135,10 @@ final class OrphanConnectionExporter: Sendable {
 private final class SocketsInRepairMode {
     private var sockets: [TCPRepairSocket] = []
 
-    init(_ descriptors: [Int32]) {
+    let tunnels: [RepairedTunnel]
+
+    init(_ descriptors: [Int32], _ tunnels: [RepairedTunnel]) {
+        self.tunnels = RepairedTunnel.limit(tunnels, toBytes: OrphanConnectionReassembler.maxBytes / 4)
         var bytes = 0
         for descriptor in descriptors {
             let owned = FileDescriptor(owning: descriptor)

@@ -120,7 +120,7 @@ private struct RemoteOrphanConnectionFetch {
         if fetched == nil, let encodedList = reassembler.completeList {
             do throws(BinaryDecodingError) {
                 let list = try OrphanConnectionList(decoding: encodedList)
-                fetched = (list, Set(list.images.map(\.local.ip) + list.ended.map(\.local.ip)), now)
+                fetched = (list, Set(list.flowsToReset(resumed: []).lazy.map(\.local.ip)), now)
             } catch {
                 Log.error("vip: cannot read the connections of node \(notice.node): \(error)")
                 return .abandoned
@@ -132,6 +132,7 @@ private struct RemoteOrphanConnectionFetch {
             guard missing.isEmpty || now - fetched.at >= Self.addressTimeout else { return .waiting }
             var list = fetched.list
             list.images.removeAll { missing.contains($0.local.ip) }
+            list.tunnels.removeAll { missing.contains($0.address) }
             return .list(list)
         }
         if let request = reassembler.nextRequest(at: now) {

@@ -6,6 +6,7 @@ package struct OrphanConnectionList: Equatable, Sendable {
 
     /// The TCP_REPAIR images of the idle connections, which can be resumed.
     package var images: [TCPConnectionImage]
+    package var tunnels: [TunnelImage]
     /// The killed gateway's connections that cannot be resumed, and whose clients must be reset. The kernel closes some
     /// of its sockets only after the virtual addresses are removed, so their FIN or RST never arrives.
     package var ended: [ConnectionRebuildRecord.Flow]
@@ -13,15 +14,16 @@ package struct OrphanConnectionList: Equatable, Sendable {
     /// Lists a killed gateway's connections: the idle ones in `images` can be resumed, and the rest of `open` must be
     /// reset. At most `ConnectionRebuildRecordTable.capacity` clients are reset actively; the others notice only when
     /// they send something.
-    package init(_ images: [TCPConnectionImage], open: Set<ConnectionRebuildRecord.Flow>) {
+    package init(_ images: [TCPConnectionImage], _ tunnels: [TunnelImage] = [], open: Set<ConnectionRebuildRecord.Flow>) {
         self.images = images
-        ended = Array(open.subtracting(images.lazy.map(\.flow)).prefix(ConnectionRebuildRecordTable.capacity))
+        self.tunnels = tunnels
+        ended = Array(open.subtracting(images.map(\.flow) + tunnels.flatMap(\.flows)).prefix(ConnectionRebuildRecordTable.capacity))
     }
 
-    package var isEmpty: Bool { images.isEmpty && ended.isEmpty }
+    package var isEmpty: Bool { images.isEmpty && tunnels.isEmpty && ended.isEmpty }
 
     package func flowsToReset(resumed flows: Set<ConnectionRebuildRecord.Flow>) -> [ConnectionRebuildRecord.Flow] {
-        ended + images.lazy.map(\.flow).filter { !flows.contains($0) }
+        ended + (images.map(\.flow) + tunnels.flatMap(\.flows)).filter { !flows.contains($0) }
     }
 
     package func encoded() -> [UInt8] {
@@ -29,6 +31,8 @@ package struct OrphanConnectionList: Equatable, Sendable {
         writer.write(Self.version)
         writer.write(list: images)
         writer.write(list: ended)
+        // Tunnels need feature level 3, so a node that cannot read them never gets any.
+        if !tunnels.isEmpty { writer.write(list: tunnels) }
         return writer.bytes
     }
 
@@ -37,6 +41,7 @@ package struct OrphanConnectionList: Equatable, Sendable {
         try reader.expectVersion(Self.version)
         images = try reader.readList("connections", limit: DescriptorStore.capacity)
         ended = try reader.readList("ended connections", limit: ConnectionRebuildRecordTable.capacity)
+        tunnels = reader.isAtEnd ? [] : try reader.readList("tunnels", limit: DescriptorStore.capacity)
         try reader.finish()
     }
 }

@@ -11,6 +11,8 @@ package final class ConnectionExporter: Sendable {
     /// addition to `timeoutPerConnection` for each.
     private static let baseTimeout = Nanoseconds.milliseconds(300)
     private static let timeoutPerConnection = Nanoseconds.microseconds(500)
+    /// Further time for each chunk of tunnels, which allows for a link of 100 Mbit/s.
+    private static let timeoutPerChunk = Nanoseconds.milliseconds(25)
     private static let pollMilliseconds: Int32 = 1
 
     private struct PendingOffer {
@@ -19,6 +21,7 @@ package final class ConnectionExporter: Sendable {
         /// The number of offered client connections that the receiving node restored, or nil until it has acknowledged
         /// them.
         var restoredCount: Int?
+        var receivedTunnelBytes = 0
     }
 
     private let host: any ConnectionMigrationDelegate
@@ -52,6 +55,12 @@ package final class ConnectionExporter: Sendable {
                 Log.debug("vip: \(error)")
             }
         }
+        let tunnels = departing.takeTunnels()
+        exported.tunnels = RepairedTunnel.limit(
+            tunnels.compactMap { RepairedTunnel(capturing: $0) }, toBytes: TunnelOfferChunk.maxTotalBytes)
+        let captured = Set(exported.tunnels.lazy.map(\.image.client.flow))
+        exported.lostTunnelFlows = tunnels.filter { !captured.contains($0.client.flow) }.flatMap(\.flows)
+        stats.addLost(tunnels.count - captured.count)
         return exported
     }
 
@@ -72,17 +81,24 @@ package final class ConnectionExporter: Sendable {
     {
         pendingOffer.withLock { $0 = PendingOffer(move: exported.move, nextHolder: nextHolder) }
         defer { pendingOffer.withLock { $0 = nil } }
+        let chunks = TunnelOfferChunk.split(move: exported.move, exported.tunnels.map(\.image))
+        let deadline =
+            Instant.now() + Self.baseTimeout + Self.timeoutPerConnection * UInt64(exported.flows.count)
+            + Self.timeoutPerChunk * UInt64(chunks.count)
+        guard send(chunks, to: nextHolder, until: deadline) else {
+            Log.warning("vip: node \(nextHolder) did not take over the open tunnels in time")
+            return false
+        }
         for offer in ConnectionMigrationOffer.split(
             move: exported.move, of: exported.addresses, exported.images, toReset: flowsToReset)
         {
             host.send(.offer(offer), to: [nextHolder])
         }
-        let deadline = Instant.now() + Self.baseTimeout + Self.timeoutPerConnection * UInt64(exported.images.count)
         while Instant.now() < deadline {
             if let restoredCount = pendingOffer.withLock({ $0?.restoredCount }) {
-                if restoredCount < exported.images.count {
+                if restoredCount < exported.count {
                     Log.warning(
-                        "vip: node \(nextHolder) took over \(restoredCount) of \(exported.images.count) open connections"
+                        "vip: node \(nextHolder) took over \(restoredCount) of \(exported.count) open connections"
                     )
                 }
                 return true
@@ -93,10 +109,21 @@ package final class ConnectionExporter: Sendable {
         return false
     }
 
+    private func send(_ chunks: [TunnelOfferChunk], to nextHolder: NodeID, until deadline: Instant) -> Bool {
+        for chunk in chunks {
+            while chunk.offset - pendingOffer.withLock({ $0?.receivedTunnelBytes ?? 0 }) >= TunnelOfferChunk.windowBytes {
+                if Instant.now() >= deadline { return false }
+                _ = poll(nil, 0, Self.pollMilliseconds)
+            }
+            host.send(.tunnels(chunk), to: [nextHolder])
+        }
+        return true
+    }
+
     /// Keeps the TCP state of the exported connections, so that this node can rebuild them if `nextHolder` dies before
     /// it has sent that state to its peers.
     package func retainRecords(_ exported: ExportedConnections, at nextHolder: NodeID) {
-        rebuilder?.didHandOver(exported.images, to: nextHolder)
+        rebuilder?.didHandOver(exported.images, exported.tunnels.map(\.image), to: nextHolder)
     }
 
     /// Tells `nextHolder` to discard the connections that were offered to it, whether or not it acknowledged them,
@@ -110,7 +137,14 @@ package final class ConnectionExporter: Sendable {
     /// connections.
     package func commit(_ exported: ExportedConnections) {
         exported.abandon()
-        stats.addMovedAway(exported.images.count)
+        stats.addMovedAway(exported.count)
+    }
+
+    func handleProgress(move: UInt64, by node: NodeID, receivedBytes: Int) {
+        pendingOffer.withLock { pendingOffer in
+            guard pendingOffer?.move == move, pendingOffer?.nextHolder == node else { return }
+            pendingOffer?.receivedTunnelBytes = receivedBytes
+        }
     }
 
     /// Records that `node` has restored `restoredCount` of the client connections that were offered to it in the

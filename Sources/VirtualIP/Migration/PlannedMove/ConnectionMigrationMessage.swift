@@ -14,6 +14,9 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
     /// An encoded `ConnectionRebuildRecordBatch` of the connections that the sender drops because another node holds their
     /// addresses. That holder either continues them or resets their clients.
     case abandoned([UInt8])
+    case tunnels(TunnelOfferChunk)
+    /// Confirms that the first `bytes` of the tunnels in the connection migration `move` have arrived.
+    case tunnelsReceived(move: UInt64, bytes: Int)
 
     private static let maxRecordBytes = 512 << 10
     private static let version: UInt8 = 5
@@ -38,6 +41,13 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         case .abandoned(let records):
             writer.write(UInt8(5))
             writer.write(bytes: records)
+        case .tunnels(let chunk):
+            writer.write(UInt8(135))
+            writer.write(chunk)
+        case .tunnelsReceived(let move, let bytes):
+            writer.write(UInt8(136))
+            writer.write(move)
+            writer.write(UInt32(clamping: bytes))
         }
         return writer.bytes
     }
@@ -51,6 +61,8 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         case 3: self = .shared(try reader.readBytes("records", limit: Self.maxRecordBytes))
         case 4: self = .withdrawn(move: try reader.read())
         case 5: self = .abandoned(try reader.readBytes("records", limit: Self.maxRecordBytes))
+        case 135: self = .tunnels(try reader.read())
+        case 136: self = .tunnelsReceived(move: try reader.read(), bytes: Int(try reader.read(UInt32.self)))
         case _: throw .invalid(label: "message kind", offset: reader.offset - 1)
         }
         try reader.finish()

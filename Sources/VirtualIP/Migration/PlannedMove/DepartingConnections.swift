@@ -12,6 +12,7 @@ package final class DepartingConnections: Sendable {
     /// False if no connection can follow the addresses, so that all have to close.
     package let migrates: Bool
     private let sockets = Lock<[DetachedSocket]>([])
+    private let tunnels = Lock<[MigratedTunnel]>([])
     private let resets = Lock<[ConnectionRebuildRecord.Flow]>([])
     private let interruptions = Atomic(0)
     private let pendingRequests = Atomic(0)
@@ -37,6 +38,7 @@ package final class DepartingConnections: Sendable {
 
     deinit {
         for socket in sockets.withLock({ $0 }) { _ = FileDescriptor(owning: socket.descriptor) }
+        for tunnel in takeTunnels() { tunnel.reset() }
     }
 
     /// Whether all requests have completed that were in flight when the workers were told that their connections are
@@ -62,6 +64,19 @@ package final class DepartingConnections: Sendable {
     }
 
     package func add(_ socket: DetachedSocket) { sockets.withLock { $0.append(socket) } }
+
+    package func add(_ tunnel: MigratedTunnel) { tunnels.withLock { $0.append(tunnel) } }
+
+    /// The connections of the tunnels that the workers have given up and that `takeTunnels` has not returned yet.
+    package var tunnelFlows: Set<ConnectionRebuildRecord.Flow> { tunnels.withLock { Set($0.lazy.flatMap(\.flows)) } }
+
+    /// Removes and returns the tunnels that the workers have given up so far. The caller must close their sockets.
+    package func takeTunnels() -> [MigratedTunnel] {
+        tunnels.withLock { tunnels in
+            defer { tunnels = [] }
+            return tunnels
+        }
+    }
 
     /// Records how many in-flight requests one worker must finish before its connections can move. Each worker calls
     /// this exactly once.

@@ -11,7 +11,14 @@ package struct ImportedConnections {
         var offeredAt: Instant
         var count = 0
         /// The restored sockets, keyed by their local virtual address.
-        var waiting: [IPAddress: [TCPRepairSocket]] = [:]
+        var waiting: [IPAddress: Arrival] = [:]
+    }
+
+    package struct Arrival {
+        package var sockets: [TCPRepairSocket] = []
+        package var tunnels: [RepairedTunnel] = []
+
+        fileprivate var flows: [ConnectionRebuildRecord.Flow] { sockets.map(\.image.flow) + tunnels.flatMap(\.image.flows) }
     }
 
     /// How long connections imported from another node wait for this node to hold their virtual address before they are
@@ -42,7 +49,25 @@ package struct ImportedConnections {
         let sockets = TCPRepairSocket.restored(images.prefix(max(remainingCapacity, 0)))
         let index = index(of: moveID, by: node, at: now)
         moves[index].count += sockets.count
-        for socket in sockets { moves[index].waiting[socket.image.local.ip, default: []].append(socket) }
+        for socket in sockets { moves[index].waiting[socket.image.local.ip, default: Arrival()].sockets.append(socket) }
+    }
+
+    /// Restores the tunnels of a migration, after `add` has discarded earlier offers. Returns the connections of those
+    /// that could not be restored.
+    package mutating func add(tunnels: [TunnelImage], of moveID: UInt64, by node: NodeID, at now: Instant)
+        -> [ConnectionRebuildRecord.Flow]
+    {
+        let index = index(of: moveID, by: node, at: now)
+        var lost: [ConnectionRebuildRecord.Flow] = []
+        for image in tunnels {
+            guard let tunnel = RepairedTunnel(restoring: image) else {
+                lost += image.flows
+                continue
+            }
+            moves[index].count += 1
+            moves[index].waiting[image.address, default: Arrival()].tunnels.append(tunnel)
+        }
+        return lost
     }
 
     private mutating func index(of moveID: UInt64, by node: NodeID, at now: Instant) -> Int {
@@ -62,11 +87,13 @@ package struct ImportedConnections {
         moves.removeAll { $0.moveID == moveID && $0.node == node }
     }
 
-    package mutating func takeSockets(for held: Set<IPAddress>) -> [TCPRepairSocket] {
-        var arrived: [TCPRepairSocket] = []
+    package mutating func take(for held: Set<IPAddress>) -> Arrival {
+        var arrived = Arrival()
         for index in moves.indices {
             for address in moves[index].waiting.keys where held.contains(address) {
-                arrived += moves[index].waiting.removeValue(forKey: address) ?? []
+                let waiting = moves[index].waiting.removeValue(forKey: address) ?? Arrival()
+                arrived.sockets += waiting.sockets
+                arrived.tunnels += waiting.tunnels
             }
         }
         return arrived
@@ -87,7 +114,7 @@ package struct ImportedConnections {
             where now >= offeredAt + Self.addressTimeout
                 || isHeldElsewhere(address, node, offeredAt + Self.maxReportAge)
             {
-                expired += moves[index].waiting.removeValue(forKey: address)?.map(\.image.flow) ?? []
+                expired += moves[index].waiting.removeValue(forKey: address)?.flows ?? []
             }
         }
         moves.removeAll { now >= $0.offeredAt + Self.addressTimeout }

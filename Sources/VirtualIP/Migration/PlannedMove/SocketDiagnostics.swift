@@ -22,9 +22,14 @@ package struct SocketDiagnostics: ~Copyable {
     }
 
     /// Returns the number of unfinished client connections to `addresses`, ignoring unresponsive clients.
-    package borrowing func connectionCount(to addresses: Set<IPAddress>) throws(SystemError) -> Int {
+    package borrowing func connectionCount(
+        to addresses: Set<IPAddress>, excluding excluded: Set<ConnectionRebuildRecord.Flow> = []
+    ) throws(SystemError) -> Int {
         var count = 0
-        try forEach(to: addresses) { if !Self.isUnresponsive($0) { count += 1 } }
+        try forEach(to: addresses) { message in
+            let isExcluded = !excluded.isEmpty && ConnectionRebuildRecord.Flow(message).map(excluded.contains) == true
+            if !isExcluded, !Self.isUnresponsive(message) { count += 1 }
+        }
         return count
     }
 

@@ -84,6 +84,7 @@ struct ConnectionMigrationSetup {
         }
 
         func adopt(_ connections: [MigratedConnection]) { workers.adoptConnections(connections) }
+        func adopt(tunnels: [MigratedTunnel]) { workers.adoptTunnels(tunnels) }
         func abandon(_ addresses: Set<IPAddress>) { workers.dropConnections(addresses) }
     }
 }

@@ -7,7 +7,7 @@ import VirtualIP
 ///
 /// 1. In-flight requests get `timeout` to finish. Clients whose connections cannot migrate are told to reconnect.
 /// 2. New connections are held back, and the workers release each connection that is between two requests. Tunnels
-/// and overdue requests are ended.
+/// are released at once if they can move. The others are ended, like overdue requests.
 /// 3. All packets for the addresses are dropped, because anything this kernel acknowledged from now on would be lost.
 /// 4. The connections are exported from the kernel and recreated on the target node, which does not use them yet.
 /// 5. Leadership is handed over, or the addresses are released to the node that borrows them or lent them. The target
@@ -43,7 +43,7 @@ extension VirtualIPMover {
         let exported = exporter.export(departing)
         let abandoned = isComplete ? [] : abandonedFlows(to: addresses, excluding: exported)
         reportCutRequests(departing.interruptedCount + abandoned.count)
-        let flowsToReset = abandoned + departing.resetFlows + exporter.pendingResets(to: addresses)
+        let flowsToReset = abandoned + exported.lostTunnelFlows + departing.resetFlows + exporter.pendingResets(to: addresses)
         guard exporter.offer(exported, flowsToReset: flowsToReset, to: nextHolder) else {
             exporter.withdraw(exported, from: nextHolder)
             rollBack(exported, addresses)
@@ -62,9 +62,9 @@ extension VirtualIPMover {
     }
 
     /// Waits until the workers have released all client connections that are about to migrate, and the clients have
-    /// acknowledged all data. Returns false on timeout.
+    /// acknowledged all data except that of tunnels. Returns false on timeout.
     private func waitUntilIdle(_ departing: DepartingConnections) -> Bool {
-        waitForConnectionCount(departing.addresses, until: .now() + Self.maxHoldTime) { open in
+        waitForConnectionCount(departing.addresses, until: .now() + Self.maxHoldTime, ignoringTunnelsOf: departing) { open in
             departing.count >= open && departing.descriptors.allSatisfy(Socket.isAllAcknowledged)
         }
     }
@@ -76,7 +76,7 @@ extension VirtualIPMover {
         -> [ConnectionRebuildRecord
         .Flow]
     {
-        Array(Set(SocketDiagnostics.knownFlows(to: addresses)).subtracting(exported.images.map(\.flow)))
+        Array(Set(SocketDiagnostics.knownFlows(to: addresses)).subtracting(exported.flows))
     }
 
     private func rollBack(_ exported: ExportedConnections, _ addresses: Set<IPAddress>) {
@@ -86,11 +86,13 @@ extension VirtualIPMover {
         // have been stopped for so long that they have moved to another node.
         if addresses.isSubset(of: view.current?.heldAddresses ?? []) {
             workers.adoptConnections(exported.resumeLocally())
+            workers.adoptTunnels(exported.resumeTunnelsLocally())
         }
     }
 
     private func rollBack(_ departing: DepartingConnections) {
         workers.endDeparture()
+        workers.adoptTunnels(departing.takeTunnels())
         workers.adoptConnections(
             departing.take().compactMap { socket in
                 guard let local = Socket.localAddress(of: socket.descriptor),

@@ -227,13 +227,13 @@ final class VirtualIPMover: Sendable {
 
     /// Waits until `condition` holds for the number of connections to `addresses` in the kernel. Returns false on
     /// timeout or error.
-    func waitForConnectionCount(_ addresses: Set<IPAddress>, until deadline: Instant, _ condition: (Int) -> Bool)
+    func waitForConnectionCount(_ addresses: Set<IPAddress>, until deadline: Instant, ignoringTunnelsOf departing: DepartingConnections? = nil, _ condition: (Int) -> Bool)
         -> Bool
     {
         do throws(SystemError) {
             let diagnostics = try SocketDiagnostics()
             return try wait(until: deadline) { () throws(SystemError) in
-                condition(try diagnostics.connectionCount(to: addresses))
+                condition(try diagnostics.connectionCount(to: addresses, excluding: departing?.tunnelFlows ?? []))
             }
         } catch {
             Log.warning("vip: cannot list open connections: \(error)")

@@ -54,7 +54,7 @@ extension GatewayNode {
         let probationEnd = Instant.now() + Self.probationPeriod
         while true {
             let until = isProven ? Instant.distantFuture : probationEnd
-            if let connections = oldProcess.receiveConnections(until: until) {
+            if let connections = oldProcess.receiveConnections(until: until, adoptTunnels: workers.adoptTunnels) {
                 if connections.isEmpty { break }
                 workers.adoptConnections(connections)
             }

@@ -28,6 +28,7 @@ final class UpgradeDriver {
     /// The idle client connections that the workers have released, but that have not been sent to the new process of
     /// the upgrade yet.
     private var pendingSockets: [DetachedSocket] = []
+    private var pendingTunnels: [MigratedTunnel] = []
     private var outcome: UpgradeStateMachine.Outcome?
     /// The time at which the lease on the virtual addresses expires during an upgrade, so that this process must close
     /// its own listeners on them.
@@ -112,7 +113,7 @@ final class UpgradeDriver {
             consensusPause = suspendedAt.map { .now() - $0 }
             return .serving
         case .stable: return .stable
-        case .offer, .listeners, .state, .connections: return .refused("the new process sent an unexpected message")
+        case .offer, .listeners, .state, .connections, .tunnels: return .refused("the new process sent an unexpected message")
         }
     }
 
@@ -199,6 +200,7 @@ final class UpgradeDriver {
 
     private func transferIdleConnections() {
         guard let departing else { return }
+        transferTunnels(departing)
         pendingSockets += departing.take()
         while !pendingSockets.isEmpty {
             var batch: [DetachedSocket] = []
@@ -219,6 +221,28 @@ final class UpgradeDriver {
             connectionsHandedOver += batch.count
             pendingSockets.removeFirst(batch.count)
         }
+    }
+
+    private func transferTunnels(_ departing: DepartingConnections) {
+        pendingTunnels += departing.takeTunnels()
+        while !pendingTunnels.isEmpty {
+            let batch = pendingTunnels.prefix(MigratedTunnel.batchSize)
+            let descriptors = batch.flatMap(\.descriptors)
+            if send(batch, descriptors) {
+                for descriptor in descriptors { close(descriptor) }
+                connectionsHandedOver += batch.count
+            } else {
+                guard sequence.isFinished else { return }
+                for tunnel in batch { tunnel.reset() }
+            }
+            pendingTunnels.removeFirst(batch.count)
+        }
+    }
+
+    private func send(_ tunnels: ArraySlice<MigratedTunnel>, _ descriptors: [Int32]) -> Bool {
+        guard let file = MigratedTunnel.encodeToFile(tunnels)?.take() else { return false }
+        defer { close(file) }
+        return newProcess?.send(.tunnels, [file] + descriptors) == true
     }
 
     private func closePendingSockets() {

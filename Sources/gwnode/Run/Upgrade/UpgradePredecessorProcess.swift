@@ -59,13 +59,18 @@ final class UpgradePredecessorProcess: Sendable {
     }
 
     /// Receives a batch of client connections from the old process of an upgrade. Returns nil if none arrived by
-    /// `deadline`, and an empty list if the old process has closed the channel.
-    func receiveConnections(until deadline: Instant) -> [MigratedConnection]? {
+    /// `deadline` or the batch was of tunnels, and an empty list if the old process has closed the channel.
+    func receiveConnections(until deadline: Instant, adoptTunnels: ([MigratedTunnel]) -> Void) -> [MigratedConnection]? {
         switch channel.receive(until: deadline) {
         case .timedOut: return nil
         case .closed: return []
         case .datagram(let bytes, let descriptors):
-            guard case .connections(let unread)? = try? UpgradeMessage(decoding: bytes),
+            let message = try? UpgradeMessage(decoding: bytes)
+            if message == .tunnels, let file = descriptors.first {
+                adoptTunnels(MigratedTunnel.decode(file: FileDescriptor(owning: file), Array(descriptors.dropFirst())))
+                return nil
+            }
+            guard case .connections(let unread)? = message,
                 unread.count == descriptors.count
             else {
                 for descriptor in descriptors { close(descriptor) }

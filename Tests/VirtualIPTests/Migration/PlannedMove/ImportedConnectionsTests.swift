@@ -22,13 +22,13 @@ struct ImportedConnectionsTests {
 
     @Test mutating func resumeWhenTheAddressArrives() {
         #expect(imported.expire(at: offeredAt + .milliseconds(2999)) { _, _, _ in false } == [])
-        #expect(imported.takeSockets(for: [pair.address.ip]).map(\.image.flow) == [image.flow])
+        #expect(imported.take(for: [pair.address.ip]).sockets.map(\.image.flow) == [image.flow])
         #expect(imported.isEmpty)
     }
 
     @Test mutating func expireIfTheAddressDoesNotArrive() {
         #expect(imported.expire(at: offeredAt + .seconds(3)) { _, _, _ in false } == [image.flow])
-        #expect(imported.isEmpty && imported.takeSockets(for: [pair.address.ip]).isEmpty)
+        #expect(imported.isEmpty && imported.take(for: [pair.address.ip]).sockets.isEmpty)
     }
 
     /// Only reports from after the offer count, and not those of the offering node, which still held the address.

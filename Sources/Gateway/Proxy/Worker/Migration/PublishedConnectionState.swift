@@ -52,15 +52,11 @@ struct PublishedConnectionState {
     func makeRecord(_ idleInfo: clinux_tcp_idle_info, recordID: UInt32, local: SocketAddress, peer: SocketAddress)
         -> ConnectionRebuildRecord
     {
-        func has(_ option: Int32) -> Bool { Int32(idleInfo.options) & option != 0 }
-        let scales = TCPConnectionImage.WindowScales(sending: idleInfo.send_scale, receiving: idleInfo.receive_scale)
-        return ConnectionRebuildRecord(
+        ConnectionRebuildRecord(
             slot: recordID, local: local, peer: peer,
             idleState: ConnectionRebuildRecord.IdleState(
                 options: TCPConnectionImage.Options(
-                    maximumSegmentSize: maximumSegmentSize, windowScales: has(TCPI_OPT_WSCALE) ? scales : nil,
-                    hasSelectiveAcknowledgements: has(TCPI_OPT_SACK),
-                    timestamp: has(TCPI_OPT_TIMESTAMPS) ? timestamp : nil),
+                    idleInfo, maximumSegmentSize: maximumSegmentSize, timestamp: timestamp),
                 sendSequence: initialSendSequence &+ UInt32(truncatingIfNeeded: idleInfo.sent),
                 receiveSequence: initialReceiveSequence &+ UInt32(truncatingIfNeeded: idleInfo.received)))
     }

@@ -1,0 +1,54 @@
+import Posix
+
+/// A piece of the encoded tunnels of a planned move. The pieces precede the move's `ConnectionMigrationOffer`s, because
+/// a single busy tunnel can exceed the size of a message.
+package struct TunnelOfferChunk: Equatable, Sendable {
+    package static let maxBytes = 256 << 10
+    /// The limit on all tunnels of a move, during whose transfer no client is served.
+    package static let maxTotalBytes = 128 << 20
+    /// The number of bytes that may be unacknowledged, which is well below what the transport queues.
+    static let windowBytes = 4 << 20
+    private static let maxTunnels = 200_000
+
+    package var move: UInt64
+    package var offset: Int
+    package var bytes: [UInt8]
+
+    package static func split(move: UInt64, _ tunnels: [TunnelImage]) -> [TunnelOfferChunk] {
+        if tunnels.isEmpty { return [] }
+        var writer = BinaryWriter(reserving: tunnels.reduce(0) { $0 + $1.encodedSize })
+        writer.write(list: tunnels)
+        return writer.bytes.chunks(of: maxBytes).enumerated().map {
+            TunnelOfferChunk(move: move, offset: $0 * maxBytes, bytes: Array($1))
+        }
+    }
+
+    /// Appends the next piece of the same move. Returns false if `next` is not that piece.
+    package mutating func append(_ next: TunnelOfferChunk) -> Bool {
+        guard next.move == move, next.offset == offset + bytes.count else { return false }
+        bytes += next.bytes
+        return true
+    }
+
+    /// Decodes the tunnels, once all pieces have been appended to the first.
+    package func tunnels() throws(BinaryDecodingError) -> [TunnelImage] {
+        var reader = BinaryReader(bytes)
+        let tunnels: [TunnelImage] = try reader.readList("tunnels", limit: Self.maxTunnels)
+        try reader.finish()
+        return tunnels
+    }
+}
+
+extension TunnelOfferChunk: BinaryCodable {
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(move)
+        writer.write(UInt64(offset))
+        writer.write(bytes: bytes)
+    }
+
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        move = try reader.read()
+        offset = Int(try reader.read(upTo: UInt64(Self.maxTotalBytes), "offset in the tunnels"))
+        bytes = try reader.readBytes("tunnels", limit: Self.maxBytes)
+    }
+}

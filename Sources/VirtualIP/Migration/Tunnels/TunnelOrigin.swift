@@ -1,0 +1,54 @@
+import Posix
+
+/// What a worker must know about a tunnel, apart from its two sockets, in order to continue it.
+package struct TunnelOrigin: Hashable, Sendable {
+    /// The `StableHash` of the upstream's name.
+    package var upstream: UInt64
+    /// The client's address, which is not the socket's peer if there was a PROXY header.
+    package var client: SocketAddress
+    /// Whether a listener with `forwardTo` opened the tunnel, rather than an HTTP upgrade.
+    package var isTCP: Bool
+
+    package init(upstream: UInt64, client: SocketAddress, isTCP: Bool) {
+        self.upstream = upstream
+        self.client = client
+        self.isTCP = isTCP
+    }
+}
+
+/// The differences between the sequence numbers that a byte has on the two connections of a tunnel. They never change,
+/// because a tunnel neither adds nor removes bytes.
+package struct TunnelSequenceOffsets: Hashable, Sendable {
+    /// A byte's sequence number towards the backend, minus the one with which the client sent it.
+    package var toBackend: UInt32
+    package var toClient: UInt32
+
+    package init(toBackend: UInt32, toClient: UInt32) {
+        self.toBackend = toBackend
+        self.toClient = toClient
+    }
+}
+
+extension TunnelOrigin: BinaryCodable {
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(upstream)
+        writer.write(client)
+        writer.write(isTCP)
+    }
+
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        (upstream, client) = (try reader.read(), try reader.read())
+        isTCP = try reader.readBool("kind of tunnel")
+    }
+}
+
+extension TunnelSequenceOffsets: BinaryCodable {
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(toBackend)
+        writer.write(toClient)
+    }
+
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        (toBackend, toClient) = (try reader.read(), try reader.read())
+    }
+}

@@ -65,6 +65,10 @@ extension GatewayConfiguration {
     ).rule(
         at: "withoutQuorum", { $0.withoutQuorum == .release || !$0.virtualAddresses.isEmpty },
         message: "there is no virtual address to hold", hint: "add virtualAddresses, or remove it"
+    ).warning(
+        unless: \.hasVirtualSourceForItsBackends,
+        message: "an upstream has sourceAddress \"virtual\", but no virtual address can connect to one of its backends",
+        hint: "add a virtual address of the backends' IP version; loopback addresses and Unix sockets cannot be reached"
     ).rule(
         at: "listeners",
         { gateway in

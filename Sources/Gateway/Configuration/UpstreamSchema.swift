@@ -57,7 +57,7 @@ extension Schema where Value == Upstream {
                 "HTTP version to use with backends. \"http2\" multiplexes requests and is required for gRPC. "
                     + "\"auto\": HTTP/2 if the backend selects it through ALPN, otherwise HTTP/1.1."
             ).since(.second),
-            .backendHTTP2,
+            .backendHTTP2, .sourceAddress,
             make: Upstream.init
         ).rule(
             at: "health", { $0.health?.port == nil || !$0.backends.contains(where: \.address.isUnix) },
@@ -67,9 +67,27 @@ extension Schema where Value == Upstream {
             message: "requests of several clients cannot share a connection with a PROXY header",
             hint: "use \"http1\", or remove proxyProtocol"
         ).warning(
+            unless: { $0.sourceAddress == .node || $0.tls == nil },
+            message: "tunnels to this upstream do not survive a failover despite sourceAddress, because it uses tls",
+            hint: "let client and backend speak TLS with each other, or remove sourceAddress"
+        ).warning(
+            unless: { $0.sourceAddress == .node || $0.version != .http2 },
+            message: "sourceAddress has no effect on WebSockets, because this upstream uses HTTP/2",
+            hint: "set protocol to \"http1\" or \"auto\", or remove sourceAddress"
+        ).warning(
             unless: { $0.http2 == .standard || $0.version == .http2 || $0.version == .auto && $0.tls != nil },
             message: "http2 has no effect, because this upstream uses HTTP/1.1",
             hint: "set protocol to \"http2\", or remove http2")
+    }
+}
+
+extension SchemaField where Value == TunnelSourceAddress {
+    fileprivate static var sourceAddress: SchemaField {
+        SchemaField.optional(
+            "sourceAddress", .choice, default: TunnelSourceAddress.node,
+            "Address from which TCP connections and WebSockets reach the backends. \"virtual\": the virtual address "
+                + "that the client used, so that they survive a failover. Backends must admit both."
+        ).since(.third)
     }
 }
 

@@ -36,9 +36,9 @@ package enum CompiledBackendAddress: Equatable, CustomStringConvertible {
     package var description: String { configured.description }
 
     /// Starts a non-blocking connect. Once the socket is writable, `Socket.pendingError` returns the result.
-    func startConnecting() throws(SystemError) -> FileDescriptor {
+    func startConnecting(from source: IPAddress? = nil) throws(SystemError) -> FileDescriptor {
         switch self {
-        case .tcp(let address): return try Socket.startConnecting(to: address)
+        case .tcp(let address): return try Socket.startConnecting(to: address, from: source)
         case .unix(let socket): return try socket.connect()
         }
     }

@@ -17,6 +17,7 @@ package struct CompiledUpstream {
     /// between clients.
     let proxyProtocol: ProxyHeaderVersion?
     let http2: BackendHTTP2Settings
+    let sourceAddress: TunnelSourceAddress
     /// The maximum number of attempts after the first one.
     package private(set) var retries: Int
     private(set) var retry: RetryPolicy

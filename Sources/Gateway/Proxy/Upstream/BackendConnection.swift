@@ -1,6 +1,7 @@
 import HTTP
 import Model
 import Posix
+import VirtualIP
 
 /// A worker's state for one connection or HTTP/2 stream to a backend.
 struct BackendConnection {
@@ -34,6 +35,9 @@ struct BackendConnection {
     /// a server that leaves a request body unread could take it for another request, and the gateway would take the
     /// response to that for a verdict.
     var isForAuthOnly = false
+    /// Whether the socket is bound to the virtual address of a tunnel's client. Such a connection is never pooled.
+    var isFromVirtualAddress = false
+    var tunnelBaseline: TunnelBaseline?
     var state = State.connecting
     var timer = Timer.none
     /// Whether the connection came from the idle pool for its current exchange, and so may have died unnoticed.
@@ -79,6 +83,7 @@ struct BackendConnection {
     var isQueued = false
     var demand = StreamDemand.headOnly
     /// While an HTTP/2 connection is being opened for one exclusive stream, each of the two refers to the other here.
+    /// While a tunnel is being detached, this is its client.
     var partner = ConnectionSlot.none
 
     // The following fields apply only to HTTP/2 connections.
@@ -97,6 +102,15 @@ struct BackendConnection {
         backendID = backend.runtimeID
         tlsClient = backend.tlsClient?.toOpaque()
         self.isStream = isStream
+    }
+
+    /// Creates the established connection of a tunnel that another process has opened. It never enters a pool.
+    init(continuing address: CompiledBackendAddress) {
+        self.address = address
+        backendID = .max
+        tlsClient = nil
+        isStream = false
+        state = .serving
     }
 
     /// Creates an HTTP/2 connection to the same backend as `stream`.

@@ -34,6 +34,7 @@ package struct Upstream: Equatable, Sendable {
     package var http2 = BackendHTTP2Settings.standard
     /// When the tunnels to a lost backend are closed, or nil if the gateway file does not say.
     package var tunnelClosing: TunnelClosingDelay?
+    package var sourceAddress = TunnelSourceAddress.node
     /// The networks to which a grant confines the backends, or nil if they may be anywhere.
     package var grantedNetworks: [IPNetwork]?
 
@@ -70,7 +71,7 @@ package struct Upstream: Equatable, Sendable {
         limits: UpstreamConcurrencyLimits, tunnelClosing: TunnelClosingDelay?,
         slowStart: Nanoseconds, sticky: StickySessionSettings?, scaling: ScalingPolicy?,
         proxyProtocol: ProxyHeaderVersion?,
-        tls: TLSClientSettings?, version: BackendHTTPVersion, http2: BackendHTTP2Settings
+        tls: TLSClientSettings?, version: BackendHTTPVersion, http2: BackendHTTP2Settings, sourceAddress: TunnelSourceAddress
     ) {
         self.init(
             name: name, algorithm: algorithm, backends: Self.addresses(in: entries), health: health, timeouts: timeouts,
@@ -79,6 +80,7 @@ package struct Upstream: Equatable, Sendable {
             names: Self.names(in: entries))
         self.tunnelClosing = tunnelClosing
         self.http2 = http2
+        self.sourceAddress = sourceAddress
     }
 
     package static let defaultRetries = 2

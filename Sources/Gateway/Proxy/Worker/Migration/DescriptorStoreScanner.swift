@@ -58,6 +58,20 @@ struct DescriptorStoreScanner {
         return generation
     }
 
+    /// Like `add`, for the two sockets of a tunnel. Returns the generation of the client's descriptor.
+    mutating func addTunnel(
+        _ slot: ConnectionSlot, _ descriptors: (client: Int32, backend: Int32), storeIndex: Int, _ origin: TunnelOrigin,
+        _ offsets: TunnelSequenceOffsets
+    ) -> UInt64 {
+        let backendIndex = DescriptorStore.backendSlot(for: storeIndex)
+        let mark = store.table.describe(
+            GuardedTunnel(backendSlot: UInt32(backendIndex), origin: origin, offsets: offsets),
+            at: DescriptorStore.descriptionSlot(for: storeIndex))
+        _ = add(slot, descriptors.backend, storeIndex: backendIndex, consumed: DescriptorStoreTable.neverIdle)
+        return add(slot, descriptors.client, storeIndex: storeIndex, consumed: mark)
+    }
+
+    var hasRoomForTunnel: Bool { slots.count + 2 <= DescriptorStore.batchSize }
     var isFull: Bool { slots.count == DescriptorStore.batchSize }
 
     /// Sends the collected descriptors of idle connections to the guard process, and clears the batch. Returns false if

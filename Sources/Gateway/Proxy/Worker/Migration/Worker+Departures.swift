@@ -13,13 +13,13 @@ extension Worker where E: ~Copyable {
         releaseToNewProcess(departing)
     }
 
-    /// Detaches the connections that are between requests now, and the others as soon as they are. Tunnels stay, and
-    /// the clients of other connections that cannot migrate get `Connection: close` or GOAWAY.
+    /// Detaches the connections that are between requests now, and the others as soon as they are. Tunnels that
+    /// cannot migrate stay, and the clients of other connections that cannot migrate get `Connection: close` or GOAWAY.
     private mutating func releaseToNewProcess(_ departing: DepartingConnections) {
         migration.depart(departing, idleUntil: .distantFuture)
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
-            guard client.pointee.isActive, request(on: client)?.pointee.exchange.isTunnel != true else { continue }
+            guard client.pointee.isActive, !departIfDue(slot), request(on: client)?.pointee.exchange.isTunnel != true else { continue }
             if !client.pointee.isMigratable {
                 closeAfterResponse(slot, client)
             } else if client.pointee.isBetweenRequests {
@@ -84,11 +84,17 @@ extension Worker where E: ~Copyable {
                 let local = engine.localAddress(slot), addresses.contains(local.ip)
             else { continue }
             TCPRepairSocket.abandon(engine.descriptor(slot))
+            if let backend = request(on: clients[slot])?.pointee.backendConnection, backend != .none,
+                backendConnections[backend].pointee.isFromVirtualAddress
+            {
+                TCPRepairSocket.abandon(engine.descriptor(backend))
+            }
             handleClientLost(slot)
         }
     }
 
     mutating func handleDetached(_ slot: ConnectionSlot) {
+        if takeDetachedTunnelSocket(slot) { return }
         let socket = engine.takeDetached(slot)
         if let departure = migration.departure {
             departure.add(socket)

@@ -59,6 +59,9 @@ extension Worker where E: ~Copyable {
     private mutating func examineForDescriptorStore(
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ guardGeneration: UInt64
     ) -> Bool {
+        if client.pointee.tunnelMobility == .movable, let request = request(on: client) {
+            return examineTunnelForDescriptorStore(request, guardGeneration)
+        }
         guard client.pointee.canContinueElsewhere,
             let storeIndex = storeScanner?.storeIndex(slot)
         else {
@@ -104,6 +107,32 @@ extension Worker where E: ~Copyable {
         return storeScanner?.isFull == true ? sendDescriptorBatch() : true
     }
 
+    /// Passes both descriptors of a tunnel to the guard process when a scan finds it for the second time, however busy
+    /// it is. Returns true if it has to be examined again.
+    private mutating func examineTunnelForDescriptorStore(_ request: UnsafeMutablePointer<Request>, _ guardGeneration: UInt64) -> Bool {
+        let (slot, backendSlot) = (request.pointee.client, request.pointee.backendConnection)
+        let client = clients[slot]
+        guard client.pointee.guardState.idleness != .unknown else {
+            client.pointee.guardState.idleness = .seenIdleOnce
+            return true
+        }
+        guard let storeIndex = storeScanner?.storeIndex(slot), isStorable(slot) else {
+            withdrawFromStore(slot)
+            client.pointee.guardState = .init(guardGeneration: guardGeneration, idleness: .ineligible)
+            return false
+        }
+        guard let baseline = baseline(of: request) else { return canBeMeasured(request) }
+        if storeScanner?.hasRoomForTunnel == false, !sendDescriptorBatch() { return true }
+        withdrawFromStore(slot)
+        for end in [slot, backendSlot] { engine.markShared(end) }
+        let descriptors = (engine.descriptor(slot), engine.descriptor(backendSlot))
+        let origin = origin(of: request)
+        let generation = storeScanner?.addTunnel(slot, descriptors, storeIndex: storeIndex, origin, baseline.offsets)
+        client.pointee.guardState = .init(generation: generation ?? 0, guardGeneration: guardGeneration, idleness: .guarded)
+        counters.pointee.guardedConnections.change(by: 1)
+        return storeScanner?.isFull == true && !sendDescriptorBatch()
+    }
+
     private func isStorable(_ slot: ConnectionSlot) -> Bool {
         guard let local = engine.localAddress(slot)?.ip else { return false }
         return storeScanner?.store.addresses.contains(local) == true
@@ -122,7 +151,12 @@ extension Worker where E: ~Copyable {
     mutating func withdrawFromStore(_ slot: ConnectionSlot) {
         let client = clients[slot]
         guard client.pointee.guardState.generation != 0 else { return }
-        if let storeIndex = storeScanner?.storeIndex(slot) { storeScanner?.store.table.clear(storeIndex) }
+        if let storeIndex = storeScanner?.storeIndex(slot) {
+            storeScanner?.store.table.clear(storeIndex)
+            if client.pointee.tunnelMobility == .movable {
+                storeScanner?.store.table.clear(DescriptorStore.backendSlot(for: storeIndex))
+            }
+        }
         clearIdleState(client)
         client.pointee.guardState = ClientConnection.GuardState()
     }

@@ -50,10 +50,11 @@ extension Worker where E: ~Copyable {
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ departing: DepartingConnections,
         overdueSince: Instant
     ) {
+        if departIfDue(slot) { return }
         let request = request(on: client)
         let isTunnel = request?.pointee.exchange.isTunnel == true
         let isOverdue = client.pointee.isAwaitedByMigration && client.pointee.lastRequestAt < overdueSince
-        if isTunnel || isOverdue, isBacklogged(slot) {
+        if isTunnel && client.pointee.isTCP || (isTunnel || isOverdue) && isBacklogged(slot) {
             if client.pointee.state != .http2 { departing.recordInterruptedRequest() }
             return resetForMove(slot, client, departing)
         }
@@ -129,12 +130,11 @@ extension Worker where E: ~Copyable {
     private mutating func resetForMove(
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ departing: DepartingConnections
     ) {
-        if !client.pointee.isStream, let local = engine.localAddress(slot),
-            let peer = Socket.peerAddress(of: engine.descriptor(slot))
-        {
-            departing.recordReset(ConnectionRebuildRecord.Flow(local: local, peer: peer))
-        }
+        if !client.pointee.isStream, let flow = flow(of: slot) { departing.recordReset(flow) }
         if let request = request(on: client) {
+            if client.pointee.tunnelMobility != .none, let flow = flow(of: request.pointee.backendConnection) {
+                departing.recordReset(flow)
+            }
             perform(request.pointee.exchange.abandonForMove(), request)
         } else {
             closeClient(slot, .reset)

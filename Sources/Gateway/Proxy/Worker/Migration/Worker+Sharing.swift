@@ -29,6 +29,10 @@ extension Worker where E: ~Copyable {
         let isDue =
             client.pointee.sharedState.renewAt <= now
             || client.pointee.sharedState.publisherGeneration != publishingScanner?.publisherGeneration
+        if client.pointee.tunnelMobility != .none, let request = request(on: client) {
+            if isDue { shareTunnel(request) }
+            return
+        }
         guard client.pointee.canContinueElsewhere else {
             if isDue { shareBusyConnection(slot, client) }
             return
@@ -90,6 +94,35 @@ extension Worker where E: ~Copyable {
         // Make sure that the connection's full TCP state is published to other nodes as soon as it becomes idle.
         client.pointee.sharedState.lastRequestAtRecord = .distantFuture
         markAsShared(client)
+    }
+
+    /// Publishes a tunnel from a virtual address, however busy it is. If it cannot be rebuilt, only the addresses of both
+    /// connections are published, so that another node can reset them. It is skipped the first time, like a busy connection.
+    private mutating func shareTunnel(_ request: UnsafeMutablePointer<Request>) {
+        let (slot, client) = (request.pointee.client, clients[request.pointee.client])
+        guard client.pointee.sharedState.wasBusy else {
+            client.pointee.sharedState.wasBusy = true
+            return
+        }
+        guard sharedAddress(slot) != nil else { return markAsShared(client) }
+        let tunnel = client.pointee.tunnelMobility == .movable ? rebuildRecord(of: request) : nil
+        for end in tunnel == nil ? [slot, request.pointee.backendConnection] : [slot] {
+            guard let recordID = publishingScanner?.recordID(end), let flow = flow(of: end) else { continue }
+            var record = ConnectionRebuildRecord(slot: recordID, local: flow.local, peer: flow.peer, idleState: nil)
+            record.tunnel = tunnel
+            publishingScanner?.add(record)
+        }
+        if tunnel != nil || !canBeMeasured(request) { markAsShared(client) }
+    }
+
+    private func rebuildRecord(of request: UnsafeMutablePointer<Request>) -> TunnelRebuildRecord? {
+        let backendSlot = request.pointee.backendConnection
+        guard let baseline = baseline(of: request), let backendFlow = flow(of: backendSlot),
+            let client = baseline.client.state(of: engine.descriptor(request.pointee.client)),
+            let backend = baseline.backend.state(of: engine.descriptor(backendSlot))
+        else { return nil }
+        return TunnelRebuildRecord(
+            origin(of: request), offsets: baseline.offsets, client: client, backend: backend, backendFlow: backendFlow)
     }
 
     private func markAsShared(_ client: UnsafeMutablePointer<ClientConnection>) {

@@ -1,0 +1,168 @@
+import HTTP
+import Model
+import Posix
+import Synchronization
+import VirtualIP
+
+/// A tunnel whose sockets the engine is still releasing. Its client slot stays in use until both have come back.
+struct DetachingTunnel {
+    let backendSlot: ConnectionSlot
+    /// The tunnel, still without the bytes that the engine holds.
+    var tunnel: MigratedTunnel
+    var client: DetachedSocket?
+    var backend: DetachedSocket?
+}
+
+/// Detaches tunnels that continue on another node or in a new process, and adopts those that arrive. A tunnel leaves at
+/// once, with the bytes that this worker holds, because a busy one may never be without any.
+extension Worker where E: ~Copyable {
+    /// Whether the tunnel moves in the departure that is in progress, provided that its address does.
+    func followsDeparture(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard let departure = migration.departure, departure.migrates else { return false }
+        guard departure.isUpgrade else { return clients[request.pointee.client].pointee.tunnelMobility == .movable }
+        // Other WebSockets stay, because the new process may be of a release that cannot adopt tunnels.
+        return isPlainTunnel(request)
+            && (request.pointee.isTCP || request.pointee.upstream?.pointee.sourceAddress == .virtual)
+    }
+
+    /// Detaches the client's tunnel if it has to follow a departure in progress, and returns whether it did.
+    @discardableResult
+    mutating func departIfDue(_ slot: ConnectionSlot) -> Bool {
+        guard migration.isDeparting, let request = request(on: clients[slot]), request.pointee.exchange.isTunnel,
+            !clients[slot].pointee.isTunnelEnding, followsDeparture(request),
+            migration.departure?.isUpgrade == true || isMovingAway(slot)
+        else { return false }
+        let backendSlot = request.pointee.backendConnection
+        // A socket without a peer has been reset or closed from both sides, so its tunnel is about to end.
+        guard !backendConnections[backendSlot].pointee.isSendBroken,
+            let client = MigratedConnection(describing: engine.descriptor(slot)),
+            let backend = MigratedConnection(describing: engine.descriptor(backendSlot))
+        else { return false }
+        detachingTunnels[slot.index] = DetachingTunnel(
+            backendSlot: backendSlot, tunnel: MigratedTunnel(origin(of: request), client: client, backend: backend))
+        releaseDepartingTunnel(request)
+        withdrawFromStore(slot)
+        (clients[slot].pointee.state, clients[slot].pointee.timer) = (.closed, .none)
+        let connection = backendConnections[backendSlot]
+        (connection.pointee.state, connection.pointee.timer, connection.pointee.request) = (.closed, .none, .none)
+        connection.pointee.partner = slot
+        for end in [slot, backendSlot] { engine.flushSends(end) }
+        for end in [slot, backendSlot] { engine.detach(end) }
+        return true
+    }
+
+    private mutating func releaseDepartingTunnel(_ request: UnsafeMutablePointer<Request>) {
+        if request.pointee.isTCP { return releaseTCPRequest(request, .handedOver) }
+        counters.pointee.activeRequests.change(by: -1)
+        scheduler.endAttempt(&request.pointee.attempts)
+        clients[request.pointee.client].pointee.request = .none
+        releaseRequest(request)
+    }
+
+    /// Takes a detached socket from the engine if it belongs to a tunnel, and returns whether it did.
+    mutating func takeDetachedTunnelSocket(_ end: ConnectionSlot) -> Bool {
+        let slot = clients.contains(end) ? end : backendConnections[end].pointee.partner
+        guard var detaching = detachingTunnels.removeValue(forKey: slot.index) else { return false }
+        let socket = engine.takeDetached(end)
+        if end == slot { detaching.client = socket } else { detaching.backend = socket }
+        guard let client = detaching.client, let backend = detaching.backend else {
+            detachingTunnels[slot.index] = detaching
+            return true
+        }
+        freeBackendSlot(detaching.backendSlot)
+        freeClientSlot(slot)
+        var tunnel = detaching.tunnel
+        tunnel.client.socket.unread = backend.unsent + client.unread
+        tunnel.backend.socket.unread = client.unsent + backend.unread
+        let unreadBytes = max(tunnel.client.socket.unread.count, tunnel.backend.socket.unread.count)
+        if client.hasFailed || backend.hasFailed || unreadBytes > MigratedTunnel.maxUnreadBytes {
+            tunnel.reset()
+        } else if migration.isDeparting, let departure = migration.departure {
+            departure.add(tunnel)
+        } else {
+            adoptTunnel(tunnel)
+        }
+        return true
+    }
+
+    /// Continues a tunnel from another node or process, or one that returns after a canceled migration. A WebSocket
+    /// continues as plain TCP, because its request and its frame boundaries are unknown here.
+    mutating func adoptTunnel(_ tunnel: MigratedTunnel) {
+        guard let (listener, state) = listener(for: tunnel), connectionBudget.canOpen else { return refuse(tunnel) }
+        let target = tunnelDirectory.targets[tunnel.origin.upstream] ?? -1
+        let address = CompiledBackendAddress.tcp(tunnel.backend.peer)
+        guard let backendSlot = backendConnections.insert(BackendConnection(continuing: address)) else {
+            return refuse(tunnel)
+        }
+        guard let slot = admitTunnelClient(tunnel, on: listener) else {
+            backendConnections.remove(backendSlot)
+            return refuseConnection(tunnel.backend.socket.descriptor)
+        }
+        // The engine closes the socket if it fails.
+        Socket.resetOnClose(tunnel.backend.socket.descriptor)
+        do { try engine.adopt(tunnel.backend.socket.descriptor, as: backendSlot) } catch {
+            backendConnections.remove(backendSlot)
+            return closeClient(slot, .reset)
+        }
+        // The sockets may still be set as the previous process needed them.
+        for descriptor in tunnel.descriptors { Socket.finishOnClose(descriptor) }
+        counters.pointee.backendConnections.change(by: 1)
+        registerTCPConnection(slot, on: state)
+        let request = allocateTCPRequest(on: slot, target: target)
+        scheduler.continueAttempt(&request.pointee.attempts, at: address, on: backendSlot, now: now)
+        _ = request.pointee.exchange.handle(.connected)
+        let connection = backendConnections[backendSlot]
+        connection.pointee.request = request.pointee.slot
+        connection.pointee.isFromVirtualAddress = virtualAddress(of: slot, toReach: address) == tunnel.backend.local.ip
+        tunnel.client.socket.unread.withUnsafeBytes { engine.unread(slot, $0) }
+        tunnel.backend.socket.unread.withUnsafeBytes { engine.unread(backendSlot, $0) }
+        if hasLostBackend(request) { return abortTunnel(request, .backendDown) }
+        startTCPTunnel(request)
+        // The tunnel has already lasted, so the other nodes learn of it in the next scan.
+        clients[slot].pointee.sharedState.wasBusy = true
+    }
+
+    private func listener(for tunnel: MigratedTunnel) -> (ListenerID, Unmanaged<TCPListenerState>)? {
+        guard let listener = listeners.listener(onPort: tunnel.client.local.port) else { return nil }
+        let settings = listeners.settings(listener)
+        guard settings.tlsServer == nil, settings.forwardsTCP == tunnel.origin.isTCP else { return nil }
+        guard settings.forwardsTCP else { return (listener, .passUnretained(tunnelDirectory.continuedWebSockets)) }
+        return tables.current.pointee.tcpListeners.first { $0.nameHash == settings.nameHash }.map { (listener, $0.state) }
+    }
+
+    private mutating func admitTunnelClient(_ tunnel: MigratedTunnel, on listener: ListenerID) -> ConnectionSlot? {
+        let (descriptor, settings) = (tunnel.client.socket.descriptor, listeners.settings(listener))
+        guard let slot = admitClient(descriptor, by: settings, on: listener, from: tunnel.origin.client) else {
+            return nil
+        }
+        let client = clients[slot]
+        if client.pointee.state == .awaitingProxyHeader { _ = acquirePeerLimit(of: &client.pointee) }
+        client.pointee.state = .open
+        client.pointee.isMigratable = false
+        client.pointee.isContinuedWebSocket = !tunnel.origin.isTCP
+        return slot
+    }
+
+    private func refuse(_ tunnel: MigratedTunnel) {
+        counters.pointee.connectionsRefused.increase()
+        tunnel.reset()
+    }
+}
+
+extension AttemptScheduler {
+    /// Counts a tunnel from another process against its backend and upstream, even beyond their limits. It has no
+    /// backend here if that was removed from the upstream after the tunnel had started.
+    mutating func continueAttempt(
+        _ attempts: inout Attempts, at address: CompiledBackendAddress, on connection: ConnectionSlot, now: Instant
+    ) {
+        attempts.count = 1
+        attempts.current.connection = connection
+        attempts.current.startedAt = now
+        guard let upstream = attempts.upstream,
+            let index = upstream.pointee.backends.firstIndex(where: { $0.address == address })
+        else { return }
+        _ = acquirePermit(&attempts, upstream)
+        attempts.current.backendIndex = Int32(index)
+        upstream.pointee.backends[index].counters.pointee.activeRequests.add(1, ordering: .relaxed)
+    }
+}

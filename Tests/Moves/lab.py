@@ -69,17 +69,19 @@ class Lab(Machines):
 class Cluster:
     """Three nodes, each with its own copy of the program, as an upgrade replaces it."""
 
-    def __init__(self, lab, directory, binary, timing, spreads, check):
-        """`check` raises when there is nothing more to wait for."""
+    def __init__(self, lab, directory, binary, timing, spreads, check, additions=None):
+        """`check` raises when there is nothing more to wait for. `additions` extend the lists of the gateway file."""
         self.lab, self.directory, self.binary, self.spreads, self.check = lab, directory, binary, spreads, check
         self.addresses = SPREAD_ADDRESSES if spreads else ADDRESSES
         # The gateway's process on each machine; and all that were started here, which would be waited for too early else.
         self.gateways, self.started = {}, []
+        gateway = {"virtualAddresses": self.addresses, "spreadVirtualAddresses": spreads,
+                   "listeners": [{"name": "web", "port": PORT}], "routes": [{"path": "/", "upstream": "app"}],
+                   "upstreams": [{"name": "app", "backends": [{"address": f"{BACKEND[0]}:{BACKEND[1]}"}]}]}
+        for key, entries in (additions or {}).items():
+            gateway[key] += entries
         with open(f"{directory}/gateway.json5", "w") as file:
-            file.write(f"""{{ virtualAddresses: {json.dumps(self.addresses)}, spreadVirtualAddresses: {json.dumps(spreads)},
-                listeners: [{{ name: "web", port: {PORT} }}],
-                routes: [{{ path: "/", upstream: "app" }}],
-                upstreams: [{{ name: "app", backends: [{{ address: "{BACKEND[0]}:{BACKEND[1]}" }}] }}] }}""")
+            json.dump(gateway, file)
         peers = ", ".join(
             f'{{ id: {n}, name: "m{n}", raft: "10.78.0.{n}:8101", admin: "{self.admin(n)}" }}' for n in lab.numbers)
         for n in lab.numbers:

@@ -194,6 +194,9 @@ class Load:
         self.bell, self.rung = 1, None
         # When the machine that had an address fell silent for the last time, and when another one had it.
         self.silences = {address: (0.0, 0.0) for address in addresses}
+        self.earlier_silences = {address: [] for address in addresses}
+        # Further coroutines for this thread.
+        self.companions = []
         # Connections that were made right before, or by the kernel of the silent machine: nobody else could know of them.
         self.unknown = 0
         # The longest that a request took of late, and which.
@@ -216,6 +219,7 @@ class Load:
         self.loop, self.rung, self.stopping = asyncio.get_running_loop(), asyncio.Event(), asyncio.Event()
         server = await asyncio.start_server(self.server.serve, *self.backend, limit=1 << 20)
         tasks = [asyncio.create_task(client.run()) for client in self.clients]
+        tasks += [asyncio.create_task(run()) for run in self.companions]
         tasks += [asyncio.create_task(self.watch()), stop := asyncio.create_task(self.stopping.wait())]
         self.is_running.set()
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -249,6 +253,7 @@ class Load:
     def fall_silent(self, addresses):
         """The machine that has them does."""
         for address in addresses:
+            self.earlier_silences[address].append(self.silences[address])
             self.silences[address] = (self.clock.now, float("inf"))
 
     def are_succeeded(self, addresses):

@@ -3,10 +3,12 @@
 Each event hits a machine that has addresses, or at times another one. After each, every client has to be answered
 again, and the cluster has to be well. All the while history.py is told what was asked, carried out and answered.
 """
-import argparse, collections, enum, os, random, shutil, signal, socket, sys, tempfile, time
+import argparse, collections, os, random, shutil, socket, sys, tempfile, time
 
 import lab
 import link
+import streams
+from events import Event, cause
 from harness import ending_descendants
 from history import History
 from load import Load
@@ -20,77 +22,6 @@ REST_SECONDS = (0, 0.8)
 LOOKS_SECONDS = 0.2
 # For which an event waits until each machine has its share of spread addresses, at most.
 SHARE_SECONDS = 8
-
-
-class Event(enum.Enum):
-    TRANSFER = "transfer"
-    DRAIN = "drain"
-    STOP = "stop and start"
-    KILL = "kill"
-    KILL_AND_START = "kill and start at once"
-    CRASH = "crash of the machine"
-    UPGRADE = "upgrade"
-    PAUSE_GATEWAY = "gateway paused"
-    PAUSE_ALL = "gateway and guard paused"
-    CUT = "cable cut"
-    KILL_GUARD = "guard killed"
-
-    @property
-    def keeps_the_addresses(self):
-        """Whether the machine may keep them, or get them back, before it is mended."""
-        return self in (Event.UPGRADE, Event.KILL_AND_START, Event.KILL_GUARD)
-
-    @property
-    def silences_the_machine(self):
-        """Whether clients can hear nothing of it any more."""
-        return self in (Event.CRASH, Event.CUT, Event.PAUSE_GATEWAY, Event.PAUSE_ALL)
-
-
-def cause(event, n, cluster):
-    """Returns what mends it."""
-    def nothing():
-        pass
-
-    def start_again():
-        cluster.wait_for_end(n)
-        cluster.start(n)
-
-    gateway, everything = [cluster.gateways[n]], cluster.everything(n)
-    match event:
-        case Event.TRANSFER:
-            cluster.order(cluster.lab.numbers[0], "leader", "transfer")
-            return nothing
-        case Event.DRAIN:
-            cluster.order(n, "node", "drain", f"m{n}")
-            return lambda: cluster.order(n, "node", "undrain", f"m{n}")
-        case Event.STOP:
-            cluster.signal(signal.SIGTERM, gateway)
-            return start_again
-        case Event.KILL:
-            cluster.signal(signal.SIGKILL, gateway)
-            return start_again
-        case Event.KILL_AND_START:
-            cluster.signal(signal.SIGKILL, gateway)
-            start_again()
-            return nothing
-        case Event.CRASH:
-            cluster.crash(n)
-            return lambda: cluster.reboot(n)
-        case Event.UPGRADE:
-            cluster.upgrade(n)
-            return nothing
-        case Event.PAUSE_GATEWAY:
-            cluster.signal(signal.SIGSTOP, gateway)
-            return lambda: cluster.signal(signal.SIGCONT, gateway)
-        case Event.PAUSE_ALL:
-            cluster.signal(signal.SIGSTOP, everything)
-            return lambda: cluster.signal(signal.SIGCONT, everything)
-        case Event.CUT:
-            cluster.lab.cable(n, "down").wait()
-            return lambda: cluster.lab.cable(n, "up").wait()
-        case Event.KILL_GUARD:
-            cluster.signal(signal.SIGKILL, [pid for pid in everything if pid not in gateway])
-            return nothing
 
 
 class Tally:
@@ -120,6 +51,31 @@ class Tally:
             yield f"{event.value:26} {times:5} {rows[0]:>26} {rows[1]:>18}  {seconds:.2f} s: {what}"
 
 
+class StreamTally:
+    """What the events did to tunnels, by event and by whether those were idle."""
+
+    def __init__(self):
+        self.kept, self.all, self.losses = collections.Counter(), collections.Counter(), []
+
+    def note(self, event, before, rests, said):
+        """`rests` is false if idle streams were made to send while their machine could still acknowledge bytes."""
+        for stream in before:
+            is_idle = rests and stream.owner.pattern is streams.IDLE
+            self.all[event, is_idle] += 1
+            self.kept[event, is_idle] += not stream.was_reset
+            # A half-closed tunnel may end in a reset just as its second FIN arrives.
+            is_complete = all(end.received == end.peer.sent and end.has_closed for end in (stream.client, stream.backend))
+            if stream.was_reset and not is_complete and (is_idle or event.is_planned):
+                self.losses.append(f"{said}: {stream} should have survived")
+
+    def lines(self):
+        yield f"{'event':26} {'idle tunnels kept':>20} {'busy ones':>18}"
+        for event in sorted({event for event, _ in self.all}, key=lambda event: event.value):
+            idle, busy = (f"{self.kept[event, is_idle]} of {self.all[event, is_idle]}" for is_idle in (True, False))
+            yield f"{event.value:26} {idle:>20} {busy:>18}"
+        yield from self.losses
+
+
 class Run:
     def __init__(self, options, directory):
         self.options, self.directory = options, directory
@@ -129,9 +85,14 @@ class Run:
         self.load = Load(
             self.history, options.seed, self.make_socket, lab.CLIENTS,
             lab.SPREAD_ADDRESSES if options.spread else lab.ADDRESSES, lab.PORT, lab.BACKEND)
+        self.streams, self.stream_tally = None, StreamTally()
+        if options.streams:
+            self.streams = streams.Streams(self.load, options.seed, lab.CLIENTS, list(self.load.silences))
+            self.load.companions.append(self.streams.run)
         self.load.start()
         self.cluster = lab.Cluster(
-            self.lab, directory, os.path.abspath(options.binary), options.timing, options.spread, self.check)
+            self.lab, directory, os.path.abspath(options.binary), options.timing, options.spread, self.check,
+            streams.configuration() if options.streams else None)
 
     @staticmethod
     def make_socket(space, address):
@@ -148,6 +109,8 @@ class Run:
             self.one(number)
         self.lab.link.become(link.SMOOTH)
         self.settle()
+        if self.stream_tally.losses:
+            raise lab.Failed(self.stream_tally.losses[0])
 
     def one(self, number):
         event = self.dice.choice(self.options.only or list(Event))
@@ -162,6 +125,7 @@ class Run:
         self.load.take_longest()
         before = [(client, client.connection) for client in self.load.clients
                   if client.connection and client.address in addresses]
+        tunnels = self.streams.established(addresses) if self.streams else []
         if event.silences_the_machine:
             self.load.fall_silent(addresses)
         mend = cause(event, n, self.cluster)
@@ -174,6 +138,7 @@ class Run:
         self.hear()
         mend()
         self.cluster.wait_until_well()
+        self.stream_tally.note(event, tunnels, event.is_planned or bool(has_successor and waits), self.said)
         if addresses:
             self.tally.note(event, before, self.load.take_longest())
         else:
@@ -232,6 +197,8 @@ class Run:
 
     def hear(self):
         self.cluster.wait_until("every client is answered", self.load.has_heard, pause=0.01)
+        if self.streams:
+            self.cluster.wait_until("every stream has arrived or was reset", self.streams.checkpoint(), pause=0.01)
 
     def check(self):
         if self.history.problems:
@@ -246,7 +213,11 @@ class Run:
                 waits = ", ".join(map(str, self.history.open.get(client.connection, ())))
                 print(f"  not answered: {client.temper.name}, {client.space}, {client.address}, connection "
                       f"{client.connection}: {waits}")
+        for stream in list(self.streams.open.values()) if self.streams else []:
+            if stream.client.is_waiting or stream.backend.is_waiting:
+                print(f"  waiting: {stream}")
         with open(f"{self.directory}/kernels", "w") as file:
+            file.write(f"backends: ss -tanoie\n{lab.sh('ss', '-tanoie').stdout}\n")
             for space in [*lab.CLIENTS, *(f"m{n}" for n in self.lab.numbers)]:
                 for words in (["ss", "-tanoie"], ["ip", "neighbour"], ["nstat", "-azs"], ["nft", "list", "ruleset"]):
                     shown = lab.sh("ip", "netns", "exec", space, *words, check=False).stdout
@@ -260,6 +231,7 @@ class Run:
         counts = self.history.count()
         return "\n".join([
             *self.tally.lines(),
+            *([*self.stream_tally.lines(), f"streams: {dict(self.streams.counts)}"] if self.streams else []),
             "requests: " + ", ".join(f"{what} {count}" for what, count in sorted(counts.items())),
             f"refused with: {dict(self.load.refusals)}; connections ended by: {dict(self.load.ends)}; known to nobody else "
             f"when their machine fell silent: {self.load.unknown}",
@@ -273,6 +245,7 @@ def main():
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
     parser.add_argument("--timing", default="cautious")
     parser.add_argument("--spread", action="store_true", help="the addresses over the machines")
+    parser.add_argument("--streams", action="store_true", help="also numbered byte streams through tunnels")
     parser.add_argument("--only", type=Event, action="append", help=", ".join(event.value for event in Event))
     options = parser.parse_args()
     enter_lab(os.path.abspath(__file__))
@@ -292,7 +265,8 @@ def main():
     if failure:
         only = "".join(f" --only '{event.value}'" for event in options.only or [])
         print(f"FAILED: {failure}; again: Tests/Moves/run {options.binary} --seed {options.seed} --count {options.count} "
-              f"--timing {options.timing}{' --spread' if options.spread else ''}{only}")
+              f"--timing {options.timing}{' --spread' if options.spread else ''}"
+              f"{' --streams' if options.streams else ''}{only}")
         return 1
     shutil.rmtree(directory)
     print(f"seed {options.seed}: {options.count} moves and kills in {time.monotonic() - began:.0f} s, nothing lost, "

@@ -61,6 +61,8 @@ final class TestSocket: @unchecked Sendable {
 
     var localAddress: SocketAddress? { Socket.localAddress(of: descriptor) }
 
+    var peerAddress: SocketAddress? { Socket.peerAddress(of: descriptor) }
+
     func setTimeout(seconds: Int) {
         var limit = timeval(tv_sec: seconds, tv_usec: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
@@ -200,6 +202,13 @@ final class TestSocket: @unchecked Sendable {
     /// Reads all bytes until the peer closes.
     func readToEnd() throws -> [UInt8] {
         while try fillBuffer() {}
+        defer { buffer = [] }
+        return buffer
+    }
+
+    /// Returns the bytes that have arrived, after waiting for at least one. The result is empty at EOF.
+    func readSome() throws -> [UInt8] {
+        if buffer.isEmpty { _ = try fillBuffer() }
         defer { buffer = [] }
         return buffer
     }

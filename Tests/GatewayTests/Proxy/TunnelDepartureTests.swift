@@ -1,0 +1,122 @@
+import Glibc
+import Model
+import Posix
+import Proxy
+import Testing
+import VirtualIP
+
+@testable import GatewayTestKit
+
+/// Tunnels with `sourceAddress: "virtual"` that leave their worker and continue in another.
+@Suite struct TunnelDepartureTests {
+    private static let virtualAddress = IPAddress("127.0.0.9")!
+    private static let upgrade = "GET / HTTP/1.1\r\nHost: test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
+
+    /// Replies with the address that it sees, and echoes after an upgrade.
+    private func backend() throws -> TestBackend {
+        try TestBackend { socket, _ in
+            while true {
+                let request = try socket.readMessage()
+                let source = "Source: \(socket.peerAddress?.ip.description ?? "")\r\n"
+                guard request["upgrade"] != nil, request["refuse"] == nil else {
+                    try socket.send("HTTP/1.1 200 OK\r\n\(source)Content-Length: 0\r\n\r\n")
+                    continue
+                }
+                try socket.send("HTTP/1.1 101 OK\r\n\(source)Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+                while case let bytes = try socket.readSome(), !bytes.isEmpty { try socket.send(bytes) }
+                return
+            }
+        }
+    }
+
+    private func gateway(
+        _ backend: TestBackend, _ engine: IOEngineKind = .epoll, source: TunnelSourceAddress = .virtual
+    ) throws -> TestGateway {
+        var configuration = TestGateway.configuration([backend.address])
+        configuration.virtualAddresses = [Self.virtualAddress]
+        configuration.upstreams[0].sourceAddress = source
+        var options = DataPlaneOptions(limits: TestGateway.limits)
+        options.engine = engine
+        return try TestGateway(configuration, options: options, pki: nil, at: SocketAddress(ip: Self.virtualAddress, port: 0))
+    }
+
+    private func open(_ gateway: TestGateway) throws -> TestSocket {
+        let client = try gateway.connect(receiveBuffer: 64 << 10)
+        try client.send(Self.upgrade)
+        #expect(try client.readMessage().status == 101)
+        return client
+    }
+
+    /// Takes the tunnel out of the gateway and returns it, by way of the encoding that an upgrade uses.
+    private func takeTunnel(from gateway: TestGateway) throws -> [MigratedTunnel] {
+        let departing = gateway.pool.announceDeparture(from: [Self.virtualAddress])
+        gateway.pool.depart(departing)
+        try #require(gateway.wait { departing.tunnelFlows.count == 2 })
+        gateway.pool.endDeparture()
+        let tunnels = departing.takeTunnels()
+        let file = try #require(MigratedTunnel.encodeToFile(tunnels)?.take())
+        return MigratedTunnel.decode(file: FileDescriptor(owning: file), tunnels.flatMap(\.descriptors))
+    }
+
+    @Test func onlyUpgradesComeFromTheVirtualAddressAndShareNoConnection() throws {
+        let backend = try backend()
+        let gateway = try gateway(backend)
+        let client = try gateway.connect()
+        #expect(try client.get()["source"] == "127.0.0.1")
+        let refused = try client.get(fields: "Connection: Upgrade\r\nUpgrade: websocket\r\nRefuse: yes\r\n")
+        #expect(refused["source"] == "127.0.0.9")
+        #expect(try client.get()["source"] == "127.0.0.1")
+        try client.send(Self.upgrade)
+        #expect(try client.readMessage()["source"] == "127.0.0.9")
+    }
+
+    @Test(arguments: [IOEngineKind.epoll, .ioUring]) func aCongestedTunnelMovesWithAllItsBytes(engine: IOEngineKind) throws {
+        let backend = try backend()
+        let gateway = try gateway(backend, engine)
+        let client = try open(gateway)
+        let block = (0..<65_521).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8) }
+        var (sent, received) = ([UInt8](), [UInt8]())
+        // From the second round on, the tunnel is one that was adopted, and so splices.
+        for _ in 0..<3 {
+            var refusals = 0
+            while refusals < 20 {
+                let count = client.sendSome(block)
+                sent += block[..<count]
+                refusals = count == 0 ? refusals + 1 : 0
+                if count == 0 { _ = poll(nil, 0, 1) }
+            }
+            gateway.pool.adoptTunnels(try takeTunnel(from: gateway))
+            while received.count < sent.count - 100_000 { received += try client.readSome() }
+        }
+        client.shutdownWrite()
+        received += try client.readToEnd()
+        #expect(received.count == sent.count && memcmp(received, sent, sent.count) == 0)
+        #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
+    }
+
+    @Test func aContinuedTunnelCountsAtItsBackendAndOutlivesItsUpstream() throws {
+        let backend = try backend()
+        let gateway = try gateway(backend)
+        let client = try open(gateway)
+        let tunnels = try takeTunnel(from: gateway)
+        #expect(gateway.activeRequests(backend.address) == 0)
+        gateway.pool.adoptTunnels(tunnels)
+        #expect(gateway.wait { gateway.activeRequests(backend.address) == 1 })
+        var configuration = TestGateway.configuration([])
+        (configuration.virtualAddresses, configuration.routes, configuration.upstreams) = ([Self.virtualAddress], [], [])
+        gateway.publish(configuration)
+        gateway.pool.adoptTunnels(try takeTunnel(from: gateway))
+        try client.send("still here")
+        #expect(try client.readBytes(count: 10) == Array("still here".utf8))
+    }
+
+    @Test func aTunnelFromTheNodesAddressEndsInAMove() throws {
+        let backend = try backend()
+        let gateway = try gateway(backend, source: .node)
+        let client = try open(gateway)
+        let departing = gateway.pool.announceDeparture(from: [Self.virtualAddress])
+        gateway.pool.depart(departing)
+        #expect(try client.readToEnd() == [0x88, 2, 0x03, 0xE9])
+        #expect(departing.tunnelFlows.isEmpty)
+    }
+}

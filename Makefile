@@ -138,6 +138,7 @@ interop: setup-interop build
 	Tests/apart Tests/Interop/run $(PRODUCT)
 	Tests/Examples/install-kubernetes .build/kubernetes
 	Tests/apart Tests/Examples/run $(PRODUCT) --real .build/kubernetes
+	Tests/Moves/run $(PRODUCT) --streams --count 30
 
 # This is a separate target, because two builds in one folder would wait for each other.
 write-mutants: setup-build

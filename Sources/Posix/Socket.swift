@@ -30,7 +30,9 @@ public enum Socket {
     }
 
     /// Starts a non-blocking connect. Once the socket is writable, `pendingError` returns the result.
-    public static func startConnecting(to address: SocketAddress, from source: IPAddress? = nil) throws(SystemError) -> FileDescriptor {
+    public static func startConnecting(to address: SocketAddress, from source: IPAddress? = nil) throws(SystemError)
+        -> FileDescriptor
+    {
         let socket = try open(family: address.family)
         setNoDelay(socket.raw)
         if let source {

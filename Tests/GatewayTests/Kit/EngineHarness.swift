@@ -51,7 +51,7 @@ final class EngineHarness {
     func finishAccepting(on listener: ListenerID) { engine.finishAccepting(on: listener) }
     func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws { try engine.adopt(descriptor, as: slot) }
     func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws {
-        try engine.connect(slot, to: .tcp(address))
+        try engine.connect(slot, to: .tcp(address), from: nil)
     }
     func receive(_ slot: ConnectionSlot, limit: Int) { engine.receive(slot, limit: limit) }
     func receiveMore(_ slot: ConnectionSlot) { engine.receiveMore(slot) }

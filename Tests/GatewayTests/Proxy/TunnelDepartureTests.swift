@@ -37,7 +37,8 @@ import VirtualIP
         configuration.upstreams[0].sourceAddress = source
         var options = DataPlaneOptions(limits: TestGateway.limits)
         options.engine = engine
-        return try TestGateway(configuration, options: options, pki: nil, at: SocketAddress(ip: Self.virtualAddress, port: 0))
+        return try TestGateway(
+            configuration, options: options, pki: nil, at: SocketAddress(ip: Self.virtualAddress, port: 0))
     }
 
     private func open(_ gateway: TestGateway) throws -> TestSocket {
@@ -54,7 +55,8 @@ import VirtualIP
         try #require(gateway.wait { departing.tunnelFlows.count == 2 })
         gateway.pool.endDeparture()
         let tunnels = departing.takeTunnels()
-        let file = try #require(MigratedTunnel.encodeToFile(tunnels)?.take())
+        let encoded = MigratedTunnel.encodeToFile(tunnels)?.take()
+        let file = try #require(encoded)
         return MigratedTunnel.decode(file: FileDescriptor(owning: file), tunnels.flatMap(\.descriptors))
     }
 
@@ -70,7 +72,9 @@ import VirtualIP
         #expect(try client.readMessage()["source"] == "127.0.0.9")
     }
 
-    @Test(arguments: [IOEngineKind.epoll, .ioUring]) func aCongestedTunnelMovesWithAllItsBytes(engine: IOEngineKind) throws {
+    @Test(arguments: [IOEngineKind.epoll, .ioUring]) func aCongestedTunnelMovesWithAllItsBytes(engine: IOEngineKind)
+        throws
+    {
         let backend = try backend()
         let gateway = try gateway(backend, engine)
         let client = try open(gateway)
@@ -103,7 +107,9 @@ import VirtualIP
         gateway.pool.adoptTunnels(tunnels)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 1 })
         var configuration = TestGateway.configuration([])
-        (configuration.virtualAddresses, configuration.routes, configuration.upstreams) = ([Self.virtualAddress], [], [])
+        (configuration.virtualAddresses, configuration.routes, configuration.upstreams) = (
+            [Self.virtualAddress], [], []
+        )
         gateway.publish(configuration)
         gateway.pool.adoptTunnels(try takeTunnel(from: gateway))
         try client.send("still here")

@@ -6,6 +6,8 @@ public enum TunnelEndReason: Int, CaseIterable, Sendable {
     /// The backend was marked down, disabled or replaced.
     case backendDown
     case addressMoved, shutdown
+    /// The connection continues in another process or on another node.
+    case handedOver
     case noBackend, connectFailed, queueFull, queueTimeout
     case addressRefused, unknownServerName, invalidClientHello
     /// The TLS handshake failed, or the client left before it had sent a ClientHello.
@@ -22,6 +24,7 @@ public enum TunnelEndReason: Int, CaseIterable, Sendable {
         case .backendDown: "backend-down"
         case .addressMoved: "address-moved"
         case .shutdown: "shutdown"
+        case .handedOver: "handed-over"
         case .noBackend: "no-backend"
         case .connectFailed: "connect-failed"
         case .queueFull: "queue-full"
@@ -37,7 +40,8 @@ public enum TunnelEndReason: Int, CaseIterable, Sendable {
     /// The HTTP status with the same meaning, which log analyzers expect on every line.
     public var status: UInt16 {
         switch self {
-        case .closed, .clientReset, .backendReset, .idleTimeout, .backendDown, .addressMoved, .shutdown: 200
+        case .closed, .clientReset, .backendReset, .idleTimeout, .backendDown, .addressMoved, .shutdown, .handedOver:
+            200
         case .invalidClientHello, .handshakeFailed: 400
         case .addressRefused: 403
         case .unknownServerName: 404

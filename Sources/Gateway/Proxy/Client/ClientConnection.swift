@@ -105,6 +105,9 @@ struct ClientConnection {
     var isAwaitedByMigration = false
     /// Whether the tunnel ends as soon as no WebSocket frame is partly sent, because its virtual address is moving.
     var isTunnelEnding = false
+    var tunnelMobility = TunnelMobility.none
+    /// Whether the connection is a WebSocket from another process, which is relayed here like a TCP connection.
+    var isContinuedWebSocket = false
     /// The position in the frames that the backend sends. Nil unless the connection has become a WebSocket.
     var webSocketFrames: WebSocketFrameScanner?
     /// The number of unsent bytes when the write timer was armed, used to measure the client's progress.

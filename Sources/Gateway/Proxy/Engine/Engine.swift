@@ -87,7 +87,8 @@ package protocol Engine: ~Copyable {
 
     /// Takes ownership of an accepted descriptor and assigns it to `slot`. Closes the descriptor on failure.
     mutating func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws(SystemError)
-    mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError)
+    mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress, from source: IPAddress?)
+        throws(SystemError)
 
     /// Requests one `received`, `receivedEOF` or `receiveFailed` completion. Bytes put back with `unread` are delivered
     /// first, without waiting.
@@ -133,11 +134,14 @@ package protocol Engine: ~Copyable {
     /// possible, the FIN goes out with the last data, which saves a packet in each direction. Only `closed`, `reset` or
     /// `peerClosed` can follow.
     mutating func closeWhenSent(_ slot: ConnectionSlot)
-    /// Removes a socket from the engine without closing it. It must have no unsent output and no splice. The only
-    /// completion that follows is `detached`.
+    /// Removes a socket from the engine without closing it. Call `flushSends` first. Unsent output leaves with the
+    /// socket, and the bytes of a relay become unread input of its source again. The last completion is `detached`.
     mutating func detach(_ slot: ConnectionSlot)
     /// Returns the socket that `detach` has removed from the I/O engine, after which its slot may be reused.
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket
+    /// Returns the socket with the number of bytes that the engine holds from and for it, or nil if a failure has lost
+    /// some. The numbers are exact only while `isDrained` is true.
+    func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket?
     /// Records that another process also holds a descriptor of the socket, so that closing the slot must shut the
     /// connection down explicitly.
     mutating func markShared(_ slot: ConnectionSlot)

@@ -29,6 +29,14 @@ struct EngineBuffers: ~Copyable {
         return count
     }
 
+    /// Moves as much of a socket's buffered input into the scratch buffer as fits, and returns it.
+    mutating func takeUnread(_ channel: UnsafeMutablePointer<EngineSocketState>) -> UnsafeMutableRawBufferPointer {
+        let count = min(Int(channel.pointee.unread.count), ReceiveBufferLayout.capacity)
+        data.copyMemory(from: channel.pointee.unread.bytes.baseAddress!, byteCount: count)
+        pool.removeFirst(count, of: &channel.pointee.unread)
+        return UnsafeMutableRawBufferPointer(start: data, count: count)
+    }
+
     /// Returns a pooled buffer that preserves `bytes` beyond the current call. If they lie in the I/O engine's scratch
     /// buffer and exceed a small buffer, the result takes over the scratch buffer and the engine gets a new one.
     /// Otherwise they are copied.

@@ -97,10 +97,14 @@ struct EngineSocketState: BitwiseCopyable {
     /// The errno of a failed receive, or 0.
     var receiveError: Int32
 
-    /// Frees the slot and returns its socket with any unread input. `outbox` and `backlog` must be empty.
+    /// Frees the slot and returns its socket with any unread input and unsent output.
     mutating func detach(_ pool: inout BufferPool) -> DetachedSocket {
-        let detached = DetachedSocket(descriptor: descriptor, unread: Array(unread.bytes))
+        var detached = DetachedSocket(descriptor: descriptor, unread: Array(unread.bytes))
+        detached.unsent = Array(outbox.bytes) + backlog.bytes
+        detached.hasFailed = sendError != 0 || receiveError != 0
         pool.release(&unread)
+        pool.release(&outbox)
+        pool.release(&backlog)
         (sendError, receiveError) = (0, 0)
         flags = []
         generation &+= 1

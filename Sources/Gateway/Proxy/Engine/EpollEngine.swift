@@ -182,8 +182,10 @@ package struct EpollEngine: ~Copyable, Engine {
         try register(FileDescriptor(owning: descriptor), as: slot, flags: .open)
     }
 
-    package mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError) {
-        let socket = try address.startConnecting()
+    package mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress, from source: IPAddress?)
+        throws(SystemError)
+    {
+        let socket = try address.startConnecting(from: source)
         try register(socket, as: slot, flags: [.open, .connecting])
     }
 
@@ -248,8 +250,7 @@ package struct EpollEngine: ~Copyable, Engine {
     {
         let data = buffers.scratch + ReceiveBufferLayout.headroom
         if !channel.pointee.unread.isEmpty && !channel.pointee.flags.contains(.wantsMore) {
-            let count = buffers.moveUnread(channel, to: data)
-            return completeReceive(slot, channel, UnsafeMutableRawBufferPointer(start: data, count: count))
+            return completeReceive(slot, channel, buffers.takeUnread(channel))
         }
         if channel.pointee.flags.contains(.relays) {
             switch splices.startRelay(from: slot.index, channels, batch: batch.number) {
@@ -322,8 +323,8 @@ package struct EpollEngine: ~Copyable, Engine {
 
     package mutating func detach(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
-        precondition(
-            channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the slot is closed or has unsent bytes")
+        precondition(channel.pointee.flags.contains(.open), "the slot is not open")
+        if channel.pointee.spliceID != 0 { splices.undo(Int(channel.pointee.spliceID), channels, &buffers.pool) }
         poller.remove(channel.pointee.descriptor)
         channel.pointee.flags = channel.pointee.flags.intersection([.open, .queued]).union(.detaching)
         enqueue(slot.index, channel)
@@ -337,6 +338,10 @@ package struct EpollEngine: ~Copyable, Engine {
     @inline(__always)
     package func mayHaveInput(_ slot: ConnectionSlot) -> Bool {
         channels[Int(slot.index)].flags.contains(.readable) || !channels[Int(slot.index)].unread.isEmpty
+    }
+
+    package func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket? {
+        batch.bufferedSocket(channels + Int(slot.index), piped: Int(unsplicedBytes(slot)))
     }
 
     package mutating func markShared(_ slot: ConnectionSlot) {

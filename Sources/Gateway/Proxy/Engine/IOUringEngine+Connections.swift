@@ -8,8 +8,10 @@ extension IOUringEngine {
         register(descriptor, as: slot, flags: [.open, .writable])
     }
 
-    package mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError) {
-        let socket = try address.startConnecting()
+    package mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress, from source: IPAddress?)
+        throws(SystemError)
+    {
+        let socket = try address.startConnecting(from: source)
         register(socket.take(), as: slot, flags: [.open, .connecting])
         pollOutput(slot.index, channels + Int(slot.index))
     }
@@ -94,8 +96,8 @@ extension IOUringEngine {
 
     package mutating func detach(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
-        precondition(
-            channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the slot is closed or has unsent bytes")
+        precondition(channel.pointee.flags.contains(.open), "the slot is not open")
+        if channel.pointee.spliceID != 0 { splices.undo(Int(channel.pointee.spliceID), channels, &buffers.pool) }
         channel.pointee.flags.subtract([.wantsReceive, .wantsMore])
         channel.pointee.flags.insert(.detaching)
         reserveEntries(IOUringEngine.maxEntriesPerClose)
@@ -106,6 +108,10 @@ extension IOUringEngine {
     package mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket {
         let channel = channels + Int(slot.index)
         return channel.pointee.detach(&buffers.pool)
+    }
+
+    package func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket? {
+        batch.bufferedSocket(channels + Int(slot.index), piped: Int(unsplicedBytes(slot)))
     }
 
     package mutating func markShared(_ slot: ConnectionSlot) {

@@ -234,15 +234,8 @@ extension IOUringEngine {
     private mutating func deliverUnread(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
         -> IOCompletion
     {
-        let bytes = UnsafeRawBufferPointer(rebasing: channel.pointee.unread.bytes.prefix(ReceiveBufferLayout.capacity))
-        buffers.data.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
-        if bytes.count == channel.pointee.unread.count {
-            buffers.pool.release(&channel.pointee.unread)
-        } else {
-            channel.pointee.unread.removeFirst(bytes.count)
-        }
         channel.pointee.flags.remove(.wantsReceive)
-        return .received(slot, UnsafeMutableRawBufferPointer(start: buffers.data, count: bytes.count))
+        return .received(slot, buffers.takeUnread(channel))
     }
 
     private mutating func receiveDirectly(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)

@@ -126,6 +126,14 @@ extension IOUringEngine {
             enqueue(tag.index, channel)
             return nil
         }
+        if channel.pointee.flags.contains(.detaching) {
+            switch entry.result {
+            case 0..., -EAGAIN, -EINTR, -ECANCELED: _ = buffers.consumeOutbox(channel, by: max(Int(entry.result), 0))
+            default: channel.pointee.sendError = -entry.result
+            }
+            enqueue(tag.index, channel)
+            return nil
+        }
         let slot = ConnectionSlot(tag.index)
         let closes = channel.pointee.flags.contains(.closesWhenSent)
         switch entry.result {

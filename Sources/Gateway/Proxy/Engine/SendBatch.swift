@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import VirtualIP
 
 /// Short socket sends that are copied and then submitted together at the end of an event loop iteration.
 ///
@@ -101,6 +102,17 @@ struct SendBatch: ~Copyable {
     @inline(__always)
     func bytes(of channel: UnsafeMutablePointer<EngineSocketState>) -> UnsafeRawBufferPointer {
         entries[Int(channel.pointee.batchIndex)].bytes
+    }
+
+    /// Implements `Engine.bufferedSocket`. `piped` is the number of the socket's input bytes that are in a pipe.
+    func bufferedSocket(_ channel: UnsafeMutablePointer<EngineSocketState>, piped: Int) -> TunnelBaseline
+        .BufferedSocket?
+    {
+        let isBatched = channel.pointee.batchNumber == number
+        guard channel.pointee.sendError == 0, !(isBatched && isWritten) else { return nil }
+        return TunnelBaseline.BufferedSocket(
+            channel.pointee.descriptor, input: Int(channel.pointee.unread.count) + piped,
+            output: channel.pointee.unsentBytes + (isBatched ? bytes(of: channel).count : 0))
     }
 
     /// Checks all reused backend connections in the send batch with one poll(2), and marks those with unsolicited input

@@ -183,6 +183,22 @@ struct SpliceTable: ~Copyable {
         set { splices[id - 1] = newValue }
     }
 
+    /// Ends a splice, and puts the bytes in its pipe back in front of its source's unread input.
+    mutating func undo(_ id: Int, _ channels: UnsafeMutablePointer<EngineSocketState>, _ pool: inout BufferPool) {
+        let (source, count) = (channels + Int(self[id].source), self[id].bytesInPipe)
+        if count > 0 {
+            var bytes = PooledBuffer.none
+            if read(self[id].pipe.readEnd, pool.reserve(count, after: &bytes), count) != count {
+                source.pointee.receiveError = EIO
+            }
+            bytes.grow(by: count)
+            pool.append(source.pointee.unread.bytes, to: &bytes)
+            pool.release(&source.pointee.unread)
+            source.pointee.unread = bytes
+        }
+        end(id, channels)
+    }
+
     /// Removes a splice from the table. Its pipe is reused only if it is empty.
     mutating func end(_ id: Int, _ channels: UnsafeMutablePointer<EngineSocketState>) {
         let splice = self[id]

@@ -120,6 +120,7 @@ extension HTTP2Layer where Base: ~Copyable {
     mutating func relay(_ source: ConnectionSlot, to target: ConnectionSlot) { base.relay(source, to: target) }
     mutating func detach(_ slot: ConnectionSlot) { base.detach(slot) }
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { base.takeDetached(slot) }
+    func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket? { base.bufferedSocket(slot) }
     mutating func markShared(_ slot: ConnectionSlot) { base.markShared(slot) }
     var isDrained: Bool { base.isDrained }
     mutating func stop() { base.stop() }
@@ -132,8 +133,10 @@ extension HTTP2Layer where Base: ~Copyable {
 
     // MARK: Backend connections
 
-    mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError) {
-        try base.connect(slot, to: address)
+    mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress, from source: IPAddress?)
+        throws(SystemError)
+    {
+        try base.connect(slot, to: address, from: source)
     }
 
     mutating func startTLS(

@@ -30,6 +30,7 @@ package final class RoutingTable: @unchecked Sendable {
     package let runtimeIDBound: Int
     let router: Router
     let tcpListeners: UnsafeBufferPointer<CompiledTCPListener>
+    let tunnels: TunnelDirectory
     /// Keeps the backends' counters and health state alive, because each `CompiledBackend` points to them without a
     /// reference count.
     private let runtimes: [BackendCountersOwner]
@@ -113,6 +114,7 @@ package final class RoutingTable: @unchecked Sendable {
             return (runtime.counters, id)
         }
         tcpListeners = CompiledTCPListener.compile(configuration.listeners, &registry, in: arena)
+        tunnels = TunnelDirectory(configuration, &registry)
         tlsClients += cachePeers.members.map(\.tlsClient)
         registry.sweep(oldestAdopted: oldestAdopted)
         self.generation = generation

@@ -17,8 +17,10 @@ extension TLSLayer where Base: ~Copyable {
         try base.adopt(descriptor, as: slot)
     }
 
-    mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress) throws(SystemError) {
-        try base.connect(slot, to: address)
+    mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress, from source: IPAddress?)
+        throws(SystemError)
+    {
+        try base.connect(slot, to: address, from: source)
     }
 
     /// Starts a splice, or returns false if either connection uses TLS, whose data must pass through user space.
@@ -56,6 +58,7 @@ extension TLSLayer where Base: ~Copyable {
     mutating func detach(_ slot: ConnectionSlot) { base.detach(slot) }
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { base.takeDetached(slot) }
 
+    func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket? { base.bufferedSocket(slot) }
     mutating func markShared(_ slot: ConnectionSlot) { base.markShared(slot) }
     func descriptor(_ slot: ConnectionSlot) -> Int32 { base.descriptor(slot) }
     var isDrained: Bool { base.isDrained }

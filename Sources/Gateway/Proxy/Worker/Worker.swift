@@ -54,6 +54,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var tcpConnections: TCPConnectionTable
     var proxyHeaderLogThrottle = LogThrottle()
     var migration = WorkerConnectionMigrationState()
+    /// The departing tunnels, by the index of their client's slot.
+    var detachingTunnels: [UInt32: DetachingTunnel] = [:]
     /// The scan that passes the descriptors of idle connections to the guard process, so that they survive if this
     /// process is killed. Nil if that is disabled.
     var storeScanner: DescriptorStoreScanner?

@@ -56,7 +56,8 @@ struct ConnectionRebuildDriver: ~Copyable {
     /// Resumes as many of a dead machine's connections as possible, and returns when each is decided or, for a tunnel,
     /// on `probation`. `allowResets` must stop the dropping of outgoing RSTs. Connections that cannot continue are added
     /// to `resetter`.
-    mutating func run(_ resetter: inout ConnectionResetter, _ probation: inout TunnelProbation, allowResets: () -> Void) {
+    mutating func run(_ resetter: inout ConnectionResetter, _ probation: inout TunnelProbation, allowResets: () -> Void)
+    {
         var (ending, areResetsAllowed): ([ConnectionRebuildRecord], Bool) = ([], false)
         while !areResetsAllowed || !awaitingData.isEmpty {
             for action in rebuild.turn(at: .now()) {

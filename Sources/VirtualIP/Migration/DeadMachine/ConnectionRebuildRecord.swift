@@ -69,7 +69,8 @@ extension ConnectionRebuildRecord {
 
     /// Creates the records needed to rebuild exported connections, which no longer belong to a worker. Their slot
     /// numbers count down from `UInt32.max`, so they cannot collide with those of workers.
-    package static func all(of images: [TCPConnectionImage], _ tunnels: [TunnelImage] = []) -> [ConnectionRebuildRecord] {
+    package static func all(of images: [TCPConnectionImage], _ tunnels: [TunnelImage] = []) -> [ConnectionRebuildRecord]
+    {
         var records = images.enumerated().map { ConnectionRebuildRecord($1, slot: .max - UInt32($0)) }
         for image in tunnels {
             var record = ConnectionRebuildRecord(

@@ -173,7 +173,10 @@ extension TCPConnectionImage {
     private static let rebuiltReceiveWindow: UInt32 = 65_535
 
     /// Creates the image of a dead machine's connection from its state and the peer's `reply` to a probe.
-    init(rebuilding flow: ConnectionRebuildRecord.Flow, _ state: ConnectionRebuildRecord.IdleState, after reply: TCPSegmentHeader) {
+    init(
+        rebuilding flow: ConnectionRebuildRecord.Flow, _ state: ConnectionRebuildRecord.IdleState,
+        after reply: TCPSegmentHeader
+    ) {
         var options = state.options
         // The echoed timestamp is the newest that the peer has seen from the dead machine, so continue right after it.
         if let timestamps = reply.timestamps, options.timestamp != nil { options.timestamp = timestamps.echo &+ 1 }

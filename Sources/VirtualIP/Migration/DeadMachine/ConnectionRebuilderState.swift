@@ -22,8 +22,8 @@ struct ConnectionRebuilderState: ~Copyable {
 
     /// The time at which the rebuild thread must call `turn` to reset clients, even if no message arrives.
     var nextDeadline: Instant? {
- [orphans.deadline, resetter.nextDeadline, probation.nextDeadline, ports.deadline].compactMap(\.self).min()
- }
+        [orphans.deadline, resetter.nextDeadline, probation.nextDeadline, ports.deadline].compactMap(\.self).min()
+    }
 
     /// Resets the clients of connections that a killed gateway's guard process did not hand over in time, sends the
     /// reset probes that are due, and updates the statistics. The rebuild thread calls this after each batch of messages.
@@ -121,8 +121,8 @@ struct ConnectionRebuilderState: ~Copyable {
         stats.add(driver.outcome)
         Log.info(
             "vip: \(records.count) connections of the failed node: \(driver.outcome.restored) restored, "
- + "\(driver.restoredTunnels) tunnels restored, "
- + "\(driver.outcome.ended) closed, \(driver.outcome.gone) already gone, after \(Instant.now() - startedAt)"
+                + "\(driver.restoredTunnels) tunnels restored, "
+                + "\(driver.outcome.ended) closed, \(driver.outcome.gone) already gone, after \(Instant.now() - startedAt)"
         )
     }
 

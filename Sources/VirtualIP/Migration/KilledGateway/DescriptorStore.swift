@@ -40,7 +40,9 @@ package final class DescriptorStore: Sendable {
     /// The table has the slots of all clients first, then those of their tunnels' backends, and then the descriptions.
     package static func backendSlot(for slot: Int) -> Int { capacity + slot }
 
-    package static func descriptionSlot(for slot: Int) -> Int { 2 * capacity + slot * DescriptorStoreTable.slotsPerTunnel }
+    package static func descriptionSlot(for slot: Int) -> Int {
+        2 * capacity + slot * DescriptorStoreTable.slotsPerTunnel
+    }
 
     /// A number that identifies the guard process that currently accepts duplicates of client sockets, or 0 while there
     /// is none. It changes when a new guard connects.

@@ -93,7 +93,9 @@ package final class GuardDescriptorStore: Sendable {
     /// The others are dropped silently. Call it before `takeIdleAndResetOthers`, under the same conditions.
     ///
     /// - Returns: The captured tunnels, and the flows of all.
-    package func takeTunnels(_ addresses: Set<IPAddress>) -> (intact: [RepairedTunnel], all: [ConnectionRebuildRecord.Flow]) {
+    package func takeTunnels(_ addresses: Set<IPAddress>) -> (
+        intact: [RepairedTunnel], all: [ConnectionRebuildRecord.Flow]
+    ) {
         stored.withLock { stored in
             _ = receiveDescriptors(&stored)
             sweep(&stored)
@@ -106,7 +108,11 @@ package final class GuardDescriptorStore: Sendable {
                 (stored[slot], stored[guarded.backendSlot]) = (nil, nil)
                 all += [client.flow, backend.flow]
                 let tunnel = RepairedTunnel(capturing: MigratedTunnel(guarded.origin, client: client, backend: backend))
-                if let tunnel, tunnel.image.offsets == guarded.offsets { intact.append(tunnel) } else { tunnel?.abandon() }
+                if let tunnel, tunnel.image.offsets == guarded.offsets {
+                    intact.append(tunnel)
+                } else {
+                    tunnel?.abandon()
+                }
             }
             return (intact, all)
         }

@@ -151,7 +151,8 @@ package struct LocalOrphanSocketClient: ~Copyable {
             switch channel.receive() {
             case .wouldBlock: return nil
             case .closed: return recovered
-            case .datagram(let bytes, let descriptors) where !descriptors.isEmpty && bytes.first == LocalOrphanSocketProtocol.tunnels:
+            case .datagram(let bytes, let descriptors)
+            where !descriptors.isEmpty && bytes.first == LocalOrphanSocketProtocol.tunnels:
                 recovered.tunnels += MigratedTunnel.decode(Array(bytes.dropFirst()), descriptors)
             case .datagram(let bytes, let descriptors):
                 recovered.connections += descriptors.compactMap(Self.connection)

@@ -14,10 +14,13 @@ package struct OrphanConnectionList: Equatable, Sendable {
     /// Lists a killed gateway's connections: the idle ones in `images` can be resumed, and the rest of `open` must be
     /// reset. At most `ConnectionRebuildRecordTable.capacity` clients are reset actively; the others notice only when
     /// they send something.
-    package init(_ images: [TCPConnectionImage], _ tunnels: [TunnelImage] = [], open: Set<ConnectionRebuildRecord.Flow>) {
+    package init(_ images: [TCPConnectionImage], _ tunnels: [TunnelImage] = [], open: Set<ConnectionRebuildRecord.Flow>)
+    {
         self.images = images
         self.tunnels = tunnels
-        ended = Array(open.subtracting(images.map(\.flow) + tunnels.flatMap(\.flows)).prefix(ConnectionRebuildRecordTable.capacity))
+        ended = Array(
+            open.subtracting(images.map(\.flow) + tunnels.flatMap(\.flows)).prefix(
+                ConnectionRebuildRecordTable.capacity))
     }
 
     package var isEmpty: Bool { images.isEmpty && tunnels.isEmpty && ended.isEmpty }

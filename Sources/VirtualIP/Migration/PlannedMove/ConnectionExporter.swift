@@ -111,7 +111,8 @@ package final class ConnectionExporter: Sendable {
 
     private func send(_ chunks: [TunnelOfferChunk], to nextHolder: NodeID, until deadline: Instant) -> Bool {
         for chunk in chunks {
-            while chunk.offset - pendingOffer.withLock({ $0?.receivedTunnelBytes ?? 0 }) >= TunnelOfferChunk.windowBytes {
+            while chunk.offset - pendingOffer.withLock({ $0?.receivedTunnelBytes ?? 0 }) >= TunnelOfferChunk.windowBytes
+            {
                 if Instant.now() >= deadline { return false }
                 _ = poll(nil, 0, Self.pollMilliseconds)
             }

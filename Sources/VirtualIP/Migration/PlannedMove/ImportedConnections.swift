@@ -18,7 +18,9 @@ package struct ImportedConnections {
         package var sockets: [TCPRepairSocket] = []
         package var tunnels: [RepairedTunnel] = []
 
-        fileprivate var flows: [ConnectionRebuildRecord.Flow] { sockets.map(\.image.flow) + tunnels.flatMap(\.image.flows) }
+        fileprivate var flows: [ConnectionRebuildRecord.Flow] {
+            sockets.map(\.image.flow) + tunnels.flatMap(\.image.flows)
+        }
     }
 
     /// How long connections imported from another node wait for this node to hold their virtual address before they are

@@ -89,7 +89,8 @@ extension MigratedTunnel {
     package static func encodeToFile(_ tunnels: some Collection<MigratedTunnel>) -> FileDescriptor? {
         let raw = clinux_memfd("gwnode-tunnels")
         guard raw >= 0 else { return nil }
-        let (file, bytes) = (FileDescriptor(owning: raw), encode(tunnels))
+        let file = FileDescriptor(owning: raw)
+        let bytes = encode(tunnels)
         guard retryingOnInterrupt({ write(raw, bytes, bytes.count) }) == bytes.count else { return nil }
         return file
     }

@@ -111,7 +111,8 @@ package struct TunnelBaseline: Sendable {
             else { return nil }
             guard before.sent == after.sent, before.received == after.received else { continue }
             let end = End(
-                initialSendSequence: state.send &- UInt32(truncatingIfNeeded: UInt64(queues.unacknowledged) + after.sent),
+                initialSendSequence: state.send
+                    &- UInt32(truncatingIfNeeded: UInt64(queues.unacknowledged) + after.sent),
                 initialReceiveSequence: state.receive &- UInt32(truncatingIfNeeded: after.received),
                 maximumSegmentSize: state.maximumSegmentSize)
             return (end, state.receive &- UInt32(queues.unread + socket.input), state.send &+ UInt32(socket.output))

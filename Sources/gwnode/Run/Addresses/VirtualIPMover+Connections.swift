@@ -43,7 +43,8 @@ extension VirtualIPMover {
         let exported = exporter.export(departing)
         let abandoned = isComplete ? [] : abandonedFlows(to: addresses, excluding: exported)
         reportCutRequests(departing.interruptedCount + abandoned.count)
-        let flowsToReset = abandoned + exported.lostTunnelFlows + departing.resetFlows + exporter.pendingResets(to: addresses)
+        let flowsToReset =
+            abandoned + exported.lostTunnelFlows + departing.resetFlows + exporter.pendingResets(to: addresses)
         guard exporter.offer(exported, flowsToReset: flowsToReset, to: nextHolder) else {
             exporter.withdraw(exported, from: nextHolder)
             rollBack(exported, addresses)
@@ -64,7 +65,8 @@ extension VirtualIPMover {
     /// Waits until the workers have released all client connections that are about to migrate, and the clients have
     /// acknowledged all data except that of tunnels. Returns false on timeout.
     private func waitUntilIdle(_ departing: DepartingConnections) -> Bool {
-        waitForConnectionCount(departing.addresses, until: .now() + Self.maxHoldTime, ignoringTunnelsOf: departing) { open in
+        waitForConnectionCount(departing.addresses, until: .now() + Self.maxHoldTime, ignoringTunnelsOf: departing) {
+            open in
             departing.count >= open && departing.descriptors.allSatisfy(Socket.isAllAcknowledged)
         }
     }

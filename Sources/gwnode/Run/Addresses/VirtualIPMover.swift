@@ -227,7 +227,10 @@ final class VirtualIPMover: Sendable {
 
     /// Waits until `condition` holds for the number of connections to `addresses` in the kernel. Returns false on
     /// timeout or error.
-    func waitForConnectionCount(_ addresses: Set<IPAddress>, until deadline: Instant, ignoringTunnelsOf departing: DepartingConnections? = nil, _ condition: (Int) -> Bool)
+    func waitForConnectionCount(
+        _ addresses: Set<IPAddress>, until deadline: Instant, ignoringTunnelsOf departing: DepartingConnections? = nil,
+        _ condition: (Int) -> Bool
+    )
         -> Bool
     {
         do throws(SystemError) {

@@ -113,7 +113,8 @@ final class UpgradeDriver {
             consensusPause = suspendedAt.map { .now() - $0 }
             return .serving
         case .stable: return .stable
-        case .offer, .listeners, .state, .connections, .tunnels: return .refused("the new process sent an unexpected message")
+        case .offer, .listeners, .state, .connections, .tunnels:
+            return .refused("the new process sent an unexpected message")
         }
     }
 

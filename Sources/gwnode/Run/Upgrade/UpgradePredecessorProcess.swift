@@ -60,7 +60,8 @@ final class UpgradePredecessorProcess: Sendable {
 
     /// Receives a batch of client connections from the old process of an upgrade. Returns nil if none arrived by
     /// `deadline` or the batch was of tunnels, and an empty list if the old process has closed the channel.
-    func receiveConnections(until deadline: Instant, adoptTunnels: ([MigratedTunnel]) -> Void) -> [MigratedConnection]? {
+    func receiveConnections(until deadline: Instant, adoptTunnels: ([MigratedTunnel]) -> Void) -> [MigratedConnection]?
+    {
         switch channel.receive(until: deadline) {
         case .timedOut: return nil
         case .closed: return []

@@ -110,7 +110,9 @@ final class TunnelRepairTests {
         store.table.markIdle(backendSlot, generation: 1, consumed: DescriptorStoreTable.neverIdle)
         store.table.markIdle(
             5, generation: 2, consumed: store.table.describe(guarded, at: DescriptorStore.descriptionSlot(for: 5)))
-        #expect(store.store([back, front], [.init(slot: UInt32(backendSlot), generation: 1), .init(slot: 5, generation: 2)]))
+        #expect(
+            store.store(
+                [back, front], [.init(slot: UInt32(backendSlot), generation: 1), .init(slot: 5, generation: 2)]))
 
         try send("two", on: client.raw)
         if losesBytes { _ = try read(front, atMost: 1) }

@@ -71,7 +71,8 @@ package struct Upstream: Equatable, Sendable {
         limits: UpstreamConcurrencyLimits, tunnelClosing: TunnelClosingDelay?,
         slowStart: Nanoseconds, sticky: StickySessionSettings?, scaling: ScalingPolicy?,
         proxyProtocol: ProxyHeaderVersion?,
-        tls: TLSClientSettings?, version: BackendHTTPVersion, http2: BackendHTTP2Settings, sourceAddress: TunnelSourceAddress
+        tls: TLSClientSettings?, version: BackendHTTPVersion, http2: BackendHTTP2Settings,
+        sourceAddress: TunnelSourceAddress
     ) {
         self.init(
             name: name, algorithm: algorithm, backends: Self.addresses(in: entries), health: health, timeouts: timeouts,

@@ -40,7 +40,9 @@ extension Worker where E: ~Copyable {
         let slot =
             usesHTTP2(backend, for: request)
             ? try dialStream(backend, timeouts, for: request)
-            : try dial(backend, tlsPreamble: backend.tlsClient == nil ? .empty : preamble(of: request))
+            : try dial(
+                backend, from: sourceAddress(of: request, to: backend),
+                tlsPreamble: backend.tlsClient == nil ? .empty : preamble(of: request))
         guard let slot else { return nil }
         backendConnections[slot].pointee.isForAuthOnly = request.pointee.isForwardAuth
         backendConnections[slot].pointee.request = request.pointee.slot
@@ -52,14 +54,16 @@ extension Worker where E: ~Copyable {
     /// reached.
     ///
     /// - Parameter tlsPreamble: Bytes to send before the TLS handshake.
-    private mutating func dial(_ backend: CompiledBackend, tlsPreamble: UnsafeRawBufferPointer) throws(SystemError)
+    private mutating func dial(_ backend: CompiledBackend, from source: IPAddress?, tlsPreamble: UnsafeRawBufferPointer)
+        throws(SystemError)
         -> ConnectionSlot?
     {
         guard connectionBudget.canOpen, let slot = backendConnections.insert(BackendConnection(to: backend)) else {
             return nil
         }
         do throws(SystemError) {
-            try engine.connect(slot, to: backend.address)
+            try engine.connect(slot, to: backend.address, from: source)
+            backendConnections[slot].pointee.isFromVirtualAddress = source != nil
         } catch {
             backendConnections.remove(slot)
             throw error

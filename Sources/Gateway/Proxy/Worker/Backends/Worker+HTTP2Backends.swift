@@ -143,7 +143,7 @@ extension Worker where E: ~Copyable {
     /// Starts opening an HTTP/2 connection. Returns nil if the limit on backend connections is reached.
     private mutating func dialHTTP2Connection(_ connection: BackendConnection) throws(SystemError) -> ConnectionSlot? {
         guard connectionBudget.canOpen, let slot = backendConnections.insert(connection) else { return nil }
-        do throws(SystemError) { try engine.connect(slot, to: connection.address) } catch {
+        do throws(SystemError) { try engine.connect(slot, to: connection.address, from: nil) } catch {
             backendConnections.remove(slot)
             throw error
         }

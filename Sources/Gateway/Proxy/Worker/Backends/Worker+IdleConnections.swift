@@ -19,7 +19,7 @@ extension Worker where E: ~Copyable {
     {
         if usesHTTP2(backend, for: request) { return openBackendStream(to: backend, StreamDemand(request)) }
         guard sourceAddress(of: request, to: backend) == nil,
- let slot = idlePool.take(backend, forAuth: request.pointee.isForwardAuth, from: backendConnections, at: now)
+            let slot = idlePool.take(backend, forAuth: request.pointee.isForwardAuth, from: backendConnections, at: now)
         else { return nil }
         engine.markReused(slot)
         return slot
@@ -70,7 +70,8 @@ extension Worker where E: ~Copyable {
     /// Adds the connection to the idle pool. If it cannot be pooled, closes it and returns false.
     @discardableResult
     mutating func addToIdlePool(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
-        guard !drain.isActive, !connection.pointee.isFromVirtualAddress, connection.pointee.keepAlive > .zero, connectionBudget.canKeepIdle,
+        guard !drain.isActive, !connection.pointee.isFromVirtualAddress, connection.pointee.keepAlive > .zero,
+            connectionBudget.canKeepIdle,
             idlePool.put(slot, into: backendConnections, at: now)
         else {
             closeBackendConnection(slot)

@@ -23,6 +23,6 @@ extension Worker where E: ~Copyable {
     func hasLostBackend(_ request: UnsafeMutablePointer<Request>) -> Bool {
         guard let counters = request.pointee.backend?.pointee.counters else { return false }
         return counters.pointee.mustCloseTunnel(
-            isTCP: request.pointee.isTCP, startedAt: request.pointee.attempts.current.startedAt)
+            isTCP: isFromTCPListener(request), startedAt: request.pointee.attempts.current.startedAt)
     }
 }

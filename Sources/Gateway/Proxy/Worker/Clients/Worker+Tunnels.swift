@@ -30,8 +30,10 @@ extension Worker where E: ~Copyable {
         let client = clients[request.pointee.client]
         client.pointee.webSocketFrames?.scan(bytes)
         notifyDepartureOfResponse(client)
-        client.pointee.isTunnelEnding = migration.isDeparting && isMovingAway(request.pointee.client)
+        prepareTunnelForFailover(request)
+        let slot = request.pointee.client
         relayToClient(backendSlot, request, Self.prepend(head, to: bytes))
+        departIfDue(slot)
     }
 
     mutating func tunnelToClient(

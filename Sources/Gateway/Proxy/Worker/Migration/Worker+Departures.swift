@@ -19,7 +19,8 @@ extension Worker where E: ~Copyable {
         migration.depart(departing, idleUntil: .distantFuture)
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
-            guard client.pointee.isActive, !departIfDue(slot), request(on: client)?.pointee.exchange.isTunnel != true else { continue }
+            guard client.pointee.isActive, !departIfDue(slot), request(on: client)?.pointee.exchange.isTunnel != true
+            else { continue }
             if !client.pointee.isMigratable {
                 closeAfterResponse(slot, client)
             } else if client.pointee.isBetweenRequests {

@@ -109,7 +109,9 @@ extension Worker where E: ~Copyable {
 
     /// Passes both descriptors of a tunnel to the guard process when a scan finds it for the second time, however busy
     /// it is. Returns true if it has to be examined again.
-    private mutating func examineTunnelForDescriptorStore(_ request: UnsafeMutablePointer<Request>, _ guardGeneration: UInt64) -> Bool {
+    private mutating func examineTunnelForDescriptorStore(
+        _ request: UnsafeMutablePointer<Request>, _ guardGeneration: UInt64
+    ) -> Bool {
         let (slot, backendSlot) = (request.pointee.client, request.pointee.backendConnection)
         let client = clients[slot]
         guard client.pointee.guardState.idleness != .unknown else {
@@ -128,7 +130,8 @@ extension Worker where E: ~Copyable {
         let descriptors = (engine.descriptor(slot), engine.descriptor(backendSlot))
         let origin = origin(of: request)
         let generation = storeScanner?.addTunnel(slot, descriptors, storeIndex: storeIndex, origin, baseline.offsets)
-        client.pointee.guardState = .init(generation: generation ?? 0, guardGeneration: guardGeneration, idleness: .guarded)
+        client.pointee.guardState = .init(
+            generation: generation ?? 0, guardGeneration: guardGeneration, idleness: .guarded)
         counters.pointee.guardedConnections.change(by: 1)
         return storeScanner?.isFull == true && !sendDescriptorBatch()
     }

@@ -127,7 +127,9 @@ extension Worker where E: ~Copyable {
         let settings = listeners.settings(listener)
         guard settings.tlsServer == nil, settings.forwardsTCP == tunnel.origin.isTCP else { return nil }
         guard settings.forwardsTCP else { return (listener, .passUnretained(tunnelDirectory.continuedWebSockets)) }
-        return tables.current.pointee.tcpListeners.first { $0.nameHash == settings.nameHash }.map { (listener, $0.state) }
+        return tables.current.pointee.tcpListeners.first { $0.nameHash == settings.nameHash }.map {
+            (listener, $0.state)
+        }
     }
 
     private mutating func admitTunnelClient(_ tunnel: MigratedTunnel, on listener: ListenerID) -> ConnectionSlot? {

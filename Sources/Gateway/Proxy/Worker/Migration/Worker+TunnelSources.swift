@@ -56,7 +56,11 @@ extension Worker where E: ~Copyable {
         let client = clients[request.pointee.client]
         return TunnelOrigin(
             upstream: StableHash.hash(request.pointee.attempts.upstreamName), client: client.pointee.peer,
-            isTCP: !client.pointee.isContinuedWebSocket && request.pointee.isTCP)
+            isTCP: isFromTCPListener(request))
+    }
+
+    func isFromTCPListener(_ request: UnsafeMutablePointer<Request>) -> Bool {
+        request.pointee.isTCP && !clients[request.pointee.client].pointee.isContinuedWebSocket
     }
 
     /// Returns the addresses of a socket, or nil if it is no longer connected.

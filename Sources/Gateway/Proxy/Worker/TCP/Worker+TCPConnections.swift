@@ -8,7 +8,7 @@ extension Worker where E: ~Copyable {
     /// Starts to forward an admitted connection, whose PROXY header has been read.
     mutating func startTCPConnection(_ slot: ConnectionSlot) {
         guard let listener = tcpListener(of: slot) else { return closeClient(slot, .reset) }
-        registerTCPConnection(slot, on: listener)
+        registerTCPConnection(slot, on: listener.state)
         let client = clients[slot]
         guard listener.access.allows(client.pointee.peer.ip) else { return refuseTCPConnection(slot, .addressRefused) }
         // Nothing is read ahead without need, because in some protocols the server speaks first.
@@ -27,10 +27,10 @@ extension Worker where E: ~Copyable {
         return tables.current.pointee.tcpListeners.first { $0.nameHash == nameHash }
     }
 
-    mutating func registerTCPConnection(_ slot: ConnectionSlot, on listener: CompiledTCPListener) {
-        let counters = listener.state.takeUnretainedValue().counters(of: index)
+    mutating func registerTCPConnection(_ slot: ConnectionSlot, on listener: Unmanaged<TCPListenerState>) {
+        let counters = listener.takeUnretainedValue().counters(of: index)
         counters.countAccepted()
-        tcpConnections.insert(TCPConnection(listener: listener.state, counters: counters, startedAt: now), at: slot)
+        tcpConnections.insert(TCPConnection(listener: listener, counters: counters, startedAt: now), at: slot)
         clients[slot].pointee.isTCP = true
     }
 
@@ -106,16 +106,22 @@ extension Worker where E: ~Copyable {
         let (slot, backendSlot) = (request.pointee.client, request.pointee.backendConnection)
         let reason = request.pointee.exchange.tunnelEndReason
         if reason.status >= 500 { countInUpstream(request, status: reason.status) }
+        releaseTCPRequest(request, reason)
+        if backendSlot != .none { closeBackendConnection(backendSlot, reason == .closed ? .graceful : .reset) }
+        if reason == .closed { closeClientGracefully(slot, clients[slot]) } else { closeClient(slot, .reset) }
+    }
+
+    /// Logs and frees the request, but leaves its sockets open.
+    mutating func releaseTCPRequest(_ request: UnsafeMutablePointer<Request>, _ reason: TunnelEndReason) {
+        let slot = request.pointee.client
         recordEndOfTCPConnection(slot, reason, request)
         scheduler.endAttempt(&request.pointee.attempts)
         scheduler.cancelWaiting(&request.pointee.attempts)
-        if backendSlot != .none { closeBackendConnection(backendSlot, reason == .closed ? .graceful : .reset) }
         releaseTables(of: request)
         request.pointee.client = .none
         requestTimers.cancel(request.pointee.slot)
         requests.remove(request.pointee.slot)
         clients[slot].pointee.request = .none
-        if reason == .closed { closeClientGracefully(slot, clients[slot]) } else { closeClient(slot, .reset) }
     }
 
     /// Resets a connection that has no upstream yet.

@@ -17,7 +17,8 @@ extension Worker where E: ~Copyable {
         // Most connections end sooner, and so save the system calls that turn on keepalive.
         setTimer(.tcpKeepAlive, slot, .seconds(10))
         notifyDepartureOfResponse(client)
-        client.pointee.isTunnelEnding = migration.isDeparting && isMovingAway(slot)
+        prepareTunnelForFailover(request)
+        if departIfDue(slot) { return }
         receiveForTunnel(from: slot, request)
         continueTunnel(request.pointee.backendConnection, request)
     }

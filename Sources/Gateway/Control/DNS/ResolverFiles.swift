@@ -124,10 +124,10 @@ package struct HostsFile: Sendable {
         }
     }
 
-    /// Returns the addresses of a name. `localhost` always has one, so that it is never sent to a name server (RFC 6761
+    /// Returns the addresses of a name. `localhost` always has some, so that it is never sent to a name server (RFC 6761
     /// section 6.3).
     package subscript(name: String) -> [IPAddress] {
-        addresses[name] ?? (name == "localhost" ? [IPAddress(v4: 0x7f00_0001)] : [])
+        addresses[name] ?? (name == "localhost" ? [IPAddress(v4: 0x7f00_0001), IPAddress(high: 0, low: 1)] : [])
     }
 }
 

@@ -77,7 +77,7 @@ package struct DNSUpdate {
         covered.write(counted: mac)
         covered.write(id)
         covered.write(bytes: response.bytes[2..<10])
-        covered.write(UInt16(response.additionals.count - 1))
+        covered.write((UInt16(response.bytes[10]) << 8 | UInt16(response.bytes[11])) - 1)
         covered.write(bytes: response.bytes[12..<signature.start])
         let expected = try sign(covered.bytes, timers: signature.timers, other: signature.other)
         guard expected.count == signature.mac.count, CRYPTO_memcmp(expected, signature.mac, expected.count) == 0 else {

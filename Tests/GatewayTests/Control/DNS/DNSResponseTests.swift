@@ -156,7 +156,7 @@ private func response(_ zone: Zone, to question: DNSQuestion, byTCP: Bool = fals
         #expect(file["db"].map(\.description) == ["10.0.0.7", "10.0.0.8"])
         #expect(file["db.internal"].map(\.description) == ["10.0.0.7"])
         #expect(file["y"] == [] && file["old"] == [])
-        #expect(HostsFile()["localhost"].map(\.description) == ["127.0.0.1"])
+        #expect(HostsFile()["localhost"].map(\.description) == ["127.0.0.1", "::1"])
         let usual = HostsFile(parsing: Array("127.0.0.1 localhost\n::1 localhost\n127.0.0.1 localhost".utf8))
         #expect(usual["localhost"].map(\.description) == ["127.0.0.1", "::1"])
     }

@@ -136,6 +136,7 @@ soak: setup-build
 interop: setup-interop build
 	Tests/Interop/install-identity-tools .build/identity
 	Tests/apart Tests/Interop/run $(PRODUCT)
+	Tests/Interop/run-dns $(PRODUCT) .build/consul
 	Tests/Examples/install-kubernetes .build/kubernetes
 	Tests/apart Tests/Examples/run $(PRODUCT) --real .build/kubernetes
 	Tests/Moves/run $(PRODUCT) --streams --count 30

@@ -50,9 +50,11 @@ class Gate:
 
 
 class Authority:
-    def __init__(self, folder: Path, http: int, tls: int, address: str, lifetime: int) -> None:
+    def __init__(self, folder: Path, http: int, tls: int, address: str, lifetime: int, name_server: str = "") -> None:
+        """Pebble asks `name_server`, or else one of its own that gives every name `address`."""
         self.folder = folder
         self.port, self.management, self.dns, self.names = free_ports(4)
+        self.name_server = name_server or f"127.0.0.1:{self.dns}"
         self.make_certificate()
         config = {
             "listenAddress": f"127.0.0.1:{self.port}",
@@ -85,7 +87,7 @@ class Authority:
             "PEBBLE_WFE_NONCEREJECT": str(refused_nonces),
             "PEBBLE_AUTHZREUSE": "0",
         }
-        command = ["pebble", "-config", str(self.folder / "pebble.json"), "-dnsserver", f"127.0.0.1:{self.dns}"]
+        command = ["pebble", "-config", str(self.folder / "pebble.json"), "-dnsserver", self.name_server]
         self.pebble = spawn(command, self.log, environment)
         wait_for("Pebble", lambda: accepts(self.port))
 

@@ -18,11 +18,11 @@ def address(node: int) -> str:
 
 
 class Gateway(Cluster):
-    def __init__(self, binary: str, folder: Path, http: int, https: int, *, tls: bool = True) -> None:
+    def __init__(self, binary: str, folder: Path, http: int, https: int, *, tls: bool = True, **settings: object) -> None:
         super().__init__(binary, folder)
         self.http, self.https = http, https
         listen = [{"http": f"{address(n)}:{http}", "https": f"{address(n)}:{https}"} for n in NODES]
-        self.configure(listen, tls=tls, workers=1, timing="cautious", virtualAddress=None)
+        self.configure(listen, tls=tls, workers=1, timing="cautious", virtualAddress=None, **settings)
 
     def write_gateway_file(self, acme: dict[str, Any], *, has_http: bool = True) -> None:
         listeners: list[dict[str, Any]] = [{"name": "https", "port": self.https, "tls": {"acme": acme}}]

@@ -1,11 +1,12 @@
 import Posix
 
 /// Fuzzes the records of a DNS response, whose record counts are the first three input bytes. The input is also parsed
-/// as resolv.conf and as a hosts file. Every result must be a usable query target or address.
+/// as each of the resolver's files. Every result must be a usable query target or address.
 func fuzzDNS(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let bytes = Array(UnsafeBufferPointer(start: data, count: size))
     check(!ResolvConf(parsing: bytes).servers.isEmpty, "resolv.conf yields no name server")
     _ = HostsFile(parsing: bytes)
+    _ = NameServiceSwitch(parsing: bytes)
     guard size >= 3 else { return 0 }
     for kind in DNSQuestion.RecordType.allCases {
         let question = DNSQuestion("_http._tcp.app.internal", kind)!

@@ -28,6 +28,7 @@ ns3 A 127.0.0.53
 _acme-challenge TXT foreign
 _acme-challenge.shop CNAME challenges
 _acme-challenge.app NS ns3
+*.wild CNAME web.elsewhere.test.
 """
 FOREIGN = [(f"_acme-challenge.{ZONE}.", "foreign")]
 LIFETIME = 86400
@@ -87,10 +88,11 @@ def survive_leader(binary: str, folder: Path, *, is_authoritative: bool) -> None
         check("a wrong key is explained in the status", holds=True)
         command = [binary, "secrets", "set", "tsig", "--config", "gw1.json5"]
         subprocess.run(command, cwd=folder, input=KEY.encode(), capture_output=True, check=True)
-        lab.apply([f"*.shop.{ZONE}"], dns | {"key": "${secret:tsig}"})
+        lab.apply([f"*.shop.{ZONE}", f"*.wild.{ZONE}"], dns | {"key": "${secret:tsig}"})
+        cluster.shared(f"www.wild.{ZONE}", *NODES)
         cluster.shared(f"www.shop.{ZONE}", *NODES)
-        wait_for("the removal of the record", lambda: primary.texts(ZONE) == FOREIGN, TIMEOUT)
-        check("a CNAME is followed, with the key as a secret", holds=True)
+        wait_for("the removal of the records", lambda: primary.texts(ZONE) == FOREIGN, TIMEOUT)
+        check("a CNAME is followed unless it comes from a wildcard, with the key as a secret", holds=True)
 
 
 def use_hook(binary: str, folder: Path) -> None:

@@ -19,6 +19,15 @@ extension NodeConfiguration {
     /// `warnings`.
     package func warnings(about gateway: GatewayConfiguration) -> [String] {
         backendWarnings(for: gateway) + bufferingWarnings(for: gateway) + gateway.publishedKeyWarnings
+            + dnsHookWarnings(for: gateway)
+    }
+
+    private func dnsHookWarnings(for gateway: GatewayConfiguration) -> [String] {
+        guard dnsHook == nil, !isWitness, gateway.listeners.contains(where: { $0.tls?.acme?.dns?.provider == .hook })
+        else { return [] }
+        return [
+            "acme.dns: \(node.name) has no dnsHook, so no certificate is ordered while it leads; set it in every node file"
+        ]
     }
 
     private func bufferingWarnings(for gateway: GatewayConfiguration) -> [String] {

@@ -31,6 +31,14 @@ import Testing
         #expect("\(server)" == "ns1.example.org.:53" && key.name == "acme" && key.secret.value == "c2VjcmV0")
     }
 
+    @Test(arguments: ["", "dnsHook: { path: 'hook' }"]) func warnsAboutANodeWithoutTheHook(key: String) throws {
+        let text = "{ cluster: 'c', node: { id: 1, name: 'gw1', raft: 'a:1' }, dataDirectory: 'd', \(key) }"
+        let node = try NodeConfiguration.read(Array(text.utf8), file: "/etc/gwnode/node.json5")
+        #expect(node.dnsHook?.path == (key.isEmpty ? nil : "/etc/gwnode/hook"))
+        let warnings = node.warnings(about: try load("'hook'").value)
+        #expect(warnings.contains { $0.contains("gw1 has no dnsHook") } == key.isEmpty)
+    }
+
     @Test(arguments: [
         ("'route53'", "hook"),
         ("{ server: '192.0.2.53' }", "needs server, keyName and key"),

@@ -32,7 +32,7 @@ package struct DNSChallengeClient: Sendable {
     /// Returns the name at which the CA will look for the record of a certificate's name, which may be a wildcard.
     package func recordName(for name: String) throws(DNSChallengeError) -> String {
         if settings.provider == .hook { _ = try configuredHook() }
-        return try inspector().canonicalName(of: "_acme-challenge.\(name.trimmingPrefix("*."))")
+        return try inspector().recordName(for: name.trimmingPrefix("*."))
     }
 
     package func add(_ record: DNSChallengeRecord) throws(DNSChallengeError) { try perform(.add, record) }

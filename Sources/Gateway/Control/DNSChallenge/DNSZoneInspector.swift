@@ -26,13 +26,17 @@ struct DNSZoneInspector {
     let lookUp: HostResolver.LookUp
     let ask: Ask
 
-    /// Follows the CNAME records at `name`, and returns the name at which they end.
-    func canonicalName(of name: String) throws(DNSChallengeError) -> String {
-        var current = name
-        for _ in 0...Limit.aliases {
-            let contents = try response(to: .asking(current, .alias)).contents(at: current)
-            let targets = contents.compactMap { if case .cname(let target) = $0 { target } else { nil } }
-            guard let target = targets.first else { return current }
+    /// Follows the CNAME records at the challenge name of `domain`, and returns the name at which they end.
+    ///
+    /// A CNAME record that any name beside it has too comes from a wildcard, and leads to the site's web server. It is
+    /// not followed, because a TXT record at the name itself takes precedence over it.
+    func recordName(for domain: Substring) throws(DNSChallengeError) -> String {
+        let name = "_acme-challenge.\(domain)"
+        guard var current = try alias(at: name), try alias(at: "_no-such-name.\(domain)") != current else {
+            return name
+        }
+        for _ in 0..<Limit.aliases {
+            guard let target = try alias(at: current) else { return current }
             current = target
         }
         throw DNSChallengeError("the CNAME records at \(name) form a loop, or a chain of more than \(Limit.aliases)")
@@ -40,12 +44,12 @@ struct DNSZoneInspector {
 
     /// Returns the name of the zone that contains `name`.
     func zone(of name: String) throws(DNSChallengeError) -> String {
-        let question = try DNSQuestion.asking(name, .startOfAuthority)
-        if let zone = responseOfPrimary(to: question)?.zone(of: name) { return zone }
-        guard let zone = try response(to: question).zone(of: name) else {
-            throw DNSChallengeError("no name server has an SOA record for the zone of \(name)")
+        for candidate in [name] + name.ancestors {
+            let question = try DNSQuestion.asking(candidate, .startOfAuthority)
+            let message = if let own = responseOfPrimary(to: question) { own } else { try response(to: question) }
+            if let zone = message.zone(of: candidate) { return zone }
         }
-        return zone
+        throw DNSChallengeError("no name server has an SOA record for the zone of \(name)")
     }
 
     /// Throws unless every checked server has the record. An address that does not respond is excused if another
@@ -83,6 +87,11 @@ struct DNSZoneInspector {
     private struct NameServer {
         let name: String
         let addresses: [SocketAddress]
+    }
+
+    private func alias(at name: String) throws(DNSChallengeError) -> String? {
+        let contents = try response(to: .asking(name, .alias)).contents(at: name)
+        return contents.lazy.compactMap { if case .cname(let target) = $0 { target } else { nil } }.first
     }
 
     private func response(to question: DNSQuestion) throws(DNSChallengeError) -> DNSMessage {
@@ -143,9 +152,8 @@ struct DNSZoneInspector {
     /// Asks the resolvers for the zone of the name's parent. They are asked about the name itself only if they know no
     /// such zone, as for the apex of a private zone.
     private func enclosingZone(of name: String) throws(DNSChallengeError) -> String {
-        let labels = name.split(separator: ".")
         var problem: DNSChallengeError?
-        for candidate in labels.indices.dropFirst().dropLast().map({ labels[$0...].joined(separator: ".") }) + [name] {
+        for candidate in name.ancestors + [name] {
             do throws(DNSChallengeError) {
                 let response = try firstResponse(to: .asking(candidate, .startOfAuthority), from: resolvers)
                 if let zone = response.zone(of: candidate), zone.contains(".") || response.code == .success {
@@ -179,5 +187,11 @@ extension DNSReader.Record.RecordData {
 }
 
 extension String {
+    /// The names above this one, nearest first, without the top-level domain.
+    fileprivate var ancestors: [String] {
+        let labels = split(separator: ".")
+        return labels.indices.dropFirst().dropLast().map { labels[$0...].joined(separator: ".") }
+    }
+
     fileprivate func isWithin(_ zone: String) -> Bool { self == zone || hasSuffix(".\(zone)") }
 }

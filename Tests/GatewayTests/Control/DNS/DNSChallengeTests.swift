@@ -96,11 +96,13 @@ private func failure(_ body: () throws -> Void) -> String {
         zone.records["_acme-challenge.shop.test"] = [.alias("step.test")]
         zone.records["step.test"] = [.alias(record.name)]
         zone.records["_acme-challenge.loop.test"] = [.alias("_acme-challenge.loop.test")]
+        for label in ["_acme-challenge", "_no-such-name"] { zone.records["\(label).wild.test"] = [.alias("web.test")] }
         zone.records[record.name] = [.text("b3RoZXI")]
         let (first, second) = (try NameServer(zone), try NameServer(zone))
         defer { for server in [first, second] { server.stop() } }
         let client = client(asking: [first.address, second.address])
         #expect(try client.recordName(for: "*.shop.test") == record.name)
+        #expect(try client.recordName(for: "*.wild.test") == "_acme-challenge.wild.test")
         #expect(try client.recordName(for: "new.test") == "_acme-challenge.new.test")
         #expect(failure { _ = try client.recordName(for: "loop.test") }.contains("form a loop"))
         for server in [first, second] {

@@ -1,6 +1,7 @@
 """Runs an example's gateway file on three nodes, with loopback addresses and free ports in place of its own."""
 
 import contextlib
+import json
 import re
 import socket
 import subprocess
@@ -53,13 +54,15 @@ class Example:
 
     def backends(self, node: int, upstream: str) -> dict[str, dict[str, Any]]:
         """Returns the node's view of the upstream's backends, by IP address."""
-        upstreams = self.cluster.status(node).get("upstreams", [])
+        upstreams = json.loads(self.cluster.get(node, "/v1/status?stale"))["upstreams"]
         found = [backend for entry in upstreams if entry["name"] == upstream for backend in entry["backends"]]
         return {backend["address"].partition(":")[0]: backend for backend in found}
 
     def wait_for_backend(self, upstream: str, server: str, **expected: object) -> None:
         def is_so(node: int) -> bool:
-            return expected.items() <= self.backends(node, upstream).get(server, {}).items()
+            with contextlib.suppress(OSError):
+                return expected.items() <= self.backends(node, upstream).get(server, {}).items()
+            return False
 
         wait_for(f"{server} of {upstream} with {expected}", lambda: all(map(is_so, self.cluster.nodes)))
 

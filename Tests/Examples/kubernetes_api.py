@@ -27,8 +27,8 @@ def run(binary: str, folder: Path) -> None:
             f"kube-apiserver --etcd-servers http://{store} --bind-address {host} --secure-port {port}"
             f" --tls-cert-file {certificate} --tls-private-key-file {key} --client-ca-file eva.crt"
             " --advertise-address 192.0.2.10 --endpoint-reconciler-type none --authorization-mode RBAC"
-            f" --service-account-issuer https://kubernetes --service-account-key-file {key}"
-            f" --service-account-signing-key-file {key} --service-cluster-ip-range 10.96.0.0/24"
+            f" --service-account-issuer https://kubernetes --service-account-key-file eva.key"
+            f" --service-account-signing-key-file eva.key --service-cluster-ip-range 10.96.0.0/24"
         )
         return spawn(command.split(), folder / f"apiserver-{host}.log")
 

@@ -68,7 +68,13 @@ class Patroni:
     def query(self, host: str, statement: str, port: int | None = None) -> str | None:
         return output_of("psql", "-XAt", "-h", host, "-p", port or self.port, "-U", "postgres", "-c", statement)
 
+    def reap_server(self, host: str) -> None:
+        """Patroni detaches PostgreSQL, so this process adopts it, and Patroni takes a zombie for a running server."""
+        pid = int((self.folder / host / "data/postmaster.pid").read_text().split()[0])
+        threading.Thread(target=os.waitpid, args=[pid, 0], daemon=True).start()
+
     def switch_over(self, old: str, new: str) -> subprocess.Popen[bytes]:
+        self.reap_server(old)
         command = f"patronictl -c {old}/patroni.yml switchover --candidate {new} --force"
         return spawn(command.split(), self.folder / "patronictl.log")
 
@@ -150,4 +156,6 @@ def run(binary: str, folder: Path) -> None:
             first_writes(patroni, first, 0)
             check_switchover(patroni, first, second)
             check_switchover(patroni, second, first)
+        for host in (first, second):
+            patroni.reap_server(host)
         stop(*servers)

@@ -5,6 +5,7 @@ A busy machine can fail any health check, so these wait for what must happen, an
 
 import contextlib
 import http.client
+import json
 import socket
 import ssl
 import threading
@@ -66,7 +67,7 @@ def patroni(binary: str, folder: Path) -> None:
     with example.running():
         sessions = [connect(first, address) for address in (VIRTUAL_ADDRESS, *NODE_ADDRESSES)]
         with connect(first, port=5433), connect(second, port=5433):
-            example.cluster.wait_for_status(0)
+            wait_for("a healthy cluster", lambda: not json.loads(example.cluster.get(1, "/v1/status?stale"))["problems"])
         code, _ = example.cluster.run("backend", "select", "primary", f"{second}:{example.ports[5432]}")
         check("Patroni: a replica is no problem, and cannot be selected", holds=code != 0)
 

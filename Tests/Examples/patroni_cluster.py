@@ -22,6 +22,11 @@ LIMIT_SECONDS = 2 * 1 + 1
 WRITE = "INSERT INTO writes VALUES (inet_server_addr(), current_setting('application_name'), clock_timestamp());"
 
 
+def programs() -> Path:
+    """Debian's commands on the PATH are Perl wrappers, whose start would count as downtime."""
+    return max(Path("/usr/lib/postgresql").glob("*/bin"))
+
+
 class Patroni:
     def __init__(self, folder: Path, store: str, port: int, api_port: int) -> None:
         self.folder, self.store, self.port, self.api_port = folder, store, port, api_port
@@ -44,7 +49,7 @@ class Patroni:
                 "listen": f"{host}:{self.port}",
                 "connect_address": f"{host}:{self.port}",
                 "data_dir": str(home / "data"),
-                "bin_dir": str(max(Path("/usr/lib/postgresql").glob("*/bin"))),
+                "bin_dir": str(programs()),
                 "pgpass": str(home / "pgpass"),
                 "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
                 "parameters": parameters,
@@ -66,7 +71,7 @@ class Patroni:
         return False
 
     def query(self, host: str, statement: str, port: int | None = None) -> str | None:
-        return output_of("psql", "-XAt", "-h", host, "-p", port or self.port, "-U", "postgres", "-c", statement)
+        return output_of(programs() / "psql", "-XAt", "-h", host, "-p", port or self.port, "-U", "postgres", "-c", statement)
 
     def reap_server(self, host: str) -> None:
         """Patroni detaches PostgreSQL, so this process adopts it, and Patroni takes a zombie for a running server."""
@@ -92,7 +97,7 @@ def writing(folder: Path, port: int) -> Iterator[None]:
     def write(entrance: str) -> None:
         database = f"host={entrance} port={port} user=postgres application_name={entrance}"
         while not done.wait(0.05):
-            output_of("pgbench", "-n", "-c", 2, "-R", 100, "-T", 3, "-f", "write.sql", database, folder=folder)
+            output_of(programs() / "pgbench", "-n", "-c", 2, "-R", 100, "-T", 3, "-f", "write.sql", database, folder=folder)
 
     threads = [threading.Thread(target=write, args=[entrance]) for entrance in ENTRANCES]
     for thread in threads:

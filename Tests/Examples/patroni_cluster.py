@@ -71,7 +71,9 @@ class Patroni:
         return False
 
     def query(self, host: str, statement: str, port: int | None = None) -> str | None:
-        return output_of(programs() / "psql", "-XAt", "-h", host, "-p", port or self.port, "-U", "postgres", "-c", statement)
+        return output_of(
+            programs() / "psql", "-XAt", "-h", host, "-p", port or self.port, "-U", "postgres", "-c", statement
+        )
 
     def reap_server(self, host: str) -> None:
         """Patroni detaches PostgreSQL, so this process adopts it, and Patroni takes a zombie for a running server."""
@@ -97,7 +99,9 @@ def writing(folder: Path, port: int) -> Iterator[None]:
     def write(entrance: str) -> None:
         database = f"host={entrance} port={port} user=postgres application_name={entrance}"
         while not done.wait(0.05):
-            output_of(programs() / "pgbench", "-n", "-c", 2, "-R", 100, "-T", 3, "-f", "write.sql", database, folder=folder)
+            output_of(
+                programs() / "pgbench", "-n", "-c", 2, "-R", 100, "-T", 3, "-f", "write.sql", database, folder=folder
+            )
 
     threads = [threading.Thread(target=write, args=[entrance]) for entrance in ENTRANCES]
     for thread in threads:

@@ -67,7 +67,9 @@ def patroni(binary: str, folder: Path) -> None:
     with example.running():
         sessions = [connect(first, address) for address in (VIRTUAL_ADDRESS, *NODE_ADDRESSES)]
         with connect(first, port=5433), connect(second, port=5433):
-            wait_for("a healthy cluster", lambda: not json.loads(example.cluster.get(1, "/v1/status?stale"))["problems"])
+            wait_for(
+                "a healthy cluster", lambda: not json.loads(example.cluster.get(1, "/v1/status?stale"))["problems"]
+            )
         code, _ = example.cluster.run("backend", "select", "primary", f"{second}:{example.ports[5432]}")
         check("Patroni: a replica is no problem, and cannot be selected", holds=code != 0)
 
@@ -83,6 +85,11 @@ def patroni(binary: str, folder: Path) -> None:
         wait_until_closed(connection)
         connect(first).close()
         print("ok: Patroni: an operator can select a backend")
+
+        example.cluster.kill(2, 3)
+        primaries = {second}
+        connect(second, NODE_ADDRESSES[0]).close()
+        print("ok: Patroni: a node without a quorum follows the only primary")
 
 
 def kubernetes(binary: str, folder: Path) -> None:

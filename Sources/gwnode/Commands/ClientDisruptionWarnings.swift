@@ -15,7 +15,7 @@ package enum ClientDisruptionWarnings {
             guard upstream.backends.contains(where: { $0.address == address && isUsable($0) }),
                 !upstream.backends.contains(where: { $0.address != address && isUsable($0) })
             else { return nil }
-            return "\(upstream.name) has no other active backend: its clients will get 503"
+            return "\(upstream.name) has no other active backend: its clients will get \(status.refusal(by: upstream))"
         }
     }
 

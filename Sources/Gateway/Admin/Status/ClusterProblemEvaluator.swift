@@ -201,7 +201,7 @@ package enum ClusterProblemEvaluator {
                 summary: reasons.isEmpty
                     ? "upstream \(upstream.name) has no backends\(name.map { ": \($0) has no address" } ?? "")"
                     : "upstream \(upstream.name) has no usable backend: \(list(reasons))",
-                effect: "clients get 503",
+                effect: "clients get \(status.refusal(by: upstream))",
                 command: idle.map { "gwnode backend enable \(upstream.name) \($0.address)" }
                     ?? name.map { DNSResolutionStatus.diagnosticCommand(for: DNSName(backend: $0)) }
                     ?? (reasons.isEmpty
@@ -217,7 +217,7 @@ package enum ClusterProblemEvaluator {
                     + (status.quorum
                         ? "the cluster is waiting for health checks"
                         : "without a quorum, a node chooses only if exactly one backend is healthy"),
-                effect: "its clients are refused", command: "gwnode backend list")
+                effect: "clients get \(status.refusal(by: upstream))", command: "gwnode backend list")
         }
     }
 

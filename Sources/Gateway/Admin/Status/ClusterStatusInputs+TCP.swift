@@ -52,3 +52,10 @@ extension ClusterStatusInputs {
         return documents.isEmpty ? nil : documents
     }
 }
+
+extension StatusDocument {
+    /// What the clients of an upstream get while it has no backend for them.
+    package func refusal(by upstream: Upstream) -> String {
+        tcpListeners?.contains { $0.upstreams.contains(upstream.name) } == true ? "a TCP reset" : "503"
+    }
+}

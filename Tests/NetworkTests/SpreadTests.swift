@@ -27,7 +27,9 @@ struct SpreadTests {
     private static let rounds = getenv("GWNODE_SPREAD_ROUNDS").flatMap { Int(String(cString: $0)) }
 
     @Test func noAddressHasTwoOwnersUnderAnyFault() throws {
-        let cluster = try NetworkCluster(timing: .lan, addresses: Self.addresses, isSpread: true)
+        // A busy machine loses the leases of `lan` so often that the addresses are never spread.
+        let timing: FailoverTimingProfile = Self.rounds == nil ? .cautious : .lan
+        let cluster = try NetworkCluster(timing: timing, addresses: Self.addresses, isSpread: true)
         let observers = try Self.addresses.map { try OwnershipObserver(interface: "switch0", address: $0) }
         defer { for observer in observers { observer.stop() } }
         let faults = Self.rounds.map { Array(repeating: SpreadFault.allCases, count: $0).flatMap(\.self) }

@@ -50,7 +50,9 @@ class Gate:
 
 
 class Authority:
-    def __init__(self, folder: Path, http: int, tls: int, address: str, lifetime: int, name_server: str = "") -> None:
+    def __init__(  # noqa: PLR0913
+        self, folder: Path, http: int, tls: int, address: str, lifetime: int, *, name_server: str = ""
+    ) -> None:
         """Pebble asks `name_server`, or else one of its own that gives every name `address`."""
         self.folder = folder
         self.port, self.management, self.dns, self.names = free_ports(4)

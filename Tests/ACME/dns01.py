@@ -43,7 +43,10 @@ class Lab(contextlib.ExitStack):
         self.authority = Authority(folder, http, https, address(1), LIFETIME, name_server=asked.address)
         self.callback(self.authority.close)
         self.cluster = self.enter_context(Gateway(binary, folder, http, https, **settings))
-        self.acme = {"directory": f"https://127.0.0.1:{self.authority.port}/dir", "authority": str(folder / "pebble.crt")}
+        self.acme = {
+            "directory": f"https://127.0.0.1:{self.authority.port}/dir",
+            "authority": str(folder / "pebble.crt"),
+        }
 
     def write_gateway_file(self, names: list[str], dns: object) -> None:
         self.cluster.write_gateway_file(self.acme | {"names": names, "dns": dns}, has_http=False)

@@ -18,7 +18,9 @@ def address(node: int) -> str:
 
 
 class Gateway(Cluster):
-    def __init__(self, binary: str, folder: Path, http: int, https: int, *, tls: bool = True, **settings: object) -> None:
+    def __init__(
+        self, binary: str, folder: Path, http: int, https: int, *, tls: bool = True, **settings: object
+    ) -> None:
         super().__init__(binary, folder)
         self.http, self.https = http, https
         listen = [{"http": f"{address(n)}:{http}", "https": f"{address(n)}:{https}"} for n in NODES]

@@ -138,7 +138,9 @@ def node(
         cluster.configure([{"web": f"127.0.0.1:{port}"}], workers=1, virtualAddress=None, **settings)
         upstreams = [{"name": f"u{index}", "backends": [backend]} for index, backend in enumerate(backends)]
         routes = [{"path": "/", "upstream": "u0"}]
-        cluster.write("gateway.json5", {"listeners": [{"name": "web", "port": port}], "routes": routes, "upstreams": upstreams})
+        cluster.write(
+            "gateway.json5", {"listeners": [{"name": "web", "port": port}], "routes": routes, "upstreams": upstreams}
+        )
         cluster.start(1)
         yield cluster, port
 
@@ -213,10 +215,12 @@ def use_consul(binary: str, folder: Path, consul: str, count: int, name: str) ->
     ports = {"http": api, "dns": dns, "server": raft, "serf_lan": serf, "serf_wan": -1, "grpc": -1}
     services = [{"id": f"web{port}", "name": "web", "address": "127.0.0.1", "port": port} for port in instances]
     folder.mkdir()
-    (folder / "consul.json").write_text(json.dumps({"ports": ports, "services": services, "disable_update_check": True}))
+    (folder / "consul.json").write_text(
+        json.dumps({"ports": ports, "services": services, "disable_update_check": True})
+    )
     with (
         serving([consul, "agent", "-dev", "-config-file", "consul.json"], api, folder),
-        node(binary, folder / "node", [{"service": name}], {}, nameServers=[f"127.0.0.1:{dns}"]) as (cluster, port),
+        node(binary, folder / "node", [{"service": name}], {}, nameServers=[f"127.0.0.1:{dns}"]) as (_, port),
     ):
         wait_for("all instances", lambda: {ask(port) for _ in range(2 * count)} == set(map(str, instances)))
         counts = set()

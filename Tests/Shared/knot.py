@@ -28,8 +28,11 @@ class Knot:
         role = "master: other" if primary else "notify: other" if secondary else ""
         for name, records in self.zones.items():
             if records is not None:
-                (self.folder / f"{name.strip('.')}.zone").write_text(f"$TTL 1\n@ SOA ns1 ops 1 1 1 86400 1\n{records}\n")
-        (self.folder / "knot.conf").write_text(f"""
+                (self.folder / f"{name.strip('.')}.zone").write_text(
+                    f"$TTL 1\n@ SOA ns1 ops 1 1 1 86400 1\n{records}\n"
+                )
+        (self.folder / "knot.conf").write_text(
+            f"""
 server:
   rundir: {self.folder}
   listen: {self.host}@{self.port}
@@ -61,7 +64,9 @@ template:
     acl: [update, transfer]
     {role}
 zone:
-""" + "".join(f"  - domain: {name}\n" for name in self.zones))
+"""
+            + "".join(f"  - domain: {name}\n" for name in self.zones)
+        )
         log = self.folder.with_suffix(".log")
         self.processes.append(spawn(["knotd", "--config", str(self.folder / "knot.conf")], log, ENVIRONMENT))
         loaded = [name for name, records in self.zones.items() if records is not None]

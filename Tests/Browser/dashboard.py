@@ -21,13 +21,16 @@ class Dashboard:
 
     def sign_in(self, token: str) -> None:
         self.browser.open(self.address + "/")
-        if self.browser.run(BUTTON, "Sign out"):
-            self.sees("h1", "Sign in")
-        self.wait(lambda: self.browser.run("return document.activeElement.name") == "token", "no token is asked for")
+
+        def asks_for_token() -> bool:
+            self.try_to_press("Sign out")
+            return bool(self.browser.run("return document.activeElement.name") == "token")
+
+        self.wait(asks_for_token, "no token is asked for")
         self.browser.run("window.isOld = true")
         self.browser.type(token + ENTER)
         self.wait(lambda: self.browser.run("return !window.isOld && document.querySelector('h1') != null"), "no page")
-        # A test that does not expect a question fails at its next step.
+        # Every question is recorded and answered with yes.
         self.browser.run("window.questions = []; window.confirm = question => questions.push(question)")
 
     def go(self, page: str) -> None:
@@ -65,15 +68,18 @@ class Dashboard:
 
         self.wait(holds, f"{table} does not have only rows with {pattern}")
 
-    def press(self, label: str) -> None:
+    def try_to_press(self, label: str) -> bool:
         """Presses the button whose name starts with `label`, even if its row is moving."""
-        self.wait(lambda: self.browser.run(BUTTON, label), f"there is no button {label}")
+        return bool(self.browser.run(BUTTON, label))
+
+    def press(self, label: str) -> None:
+        self.wait(lambda: self.try_to_press(label), f"there is no button {label}")
 
     def change(self, act: Callable[[], None]) -> None:
         """Repeats `act` until the dashboard reports success, because the leader can change on a slow machine."""
 
         def succeeds() -> bool:
-            self.browser.run(BUTTON, "Dismiss")
+            self.try_to_press("Dismiss")
             self.wait(lambda: not self.texts(".message p"), "the message stays")
             # A success is shown only for a few seconds.
             self.browser.run(

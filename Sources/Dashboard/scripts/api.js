@@ -33,18 +33,21 @@ const documents = new Map();
 function useDocument(name, path, version, read = response => response.json()) {
     if (documents.get(name)?.path !== path) documents.set(name, { path });
     const entry = documents.get(name);
-    const wanted = `${state.connections} ${version}`;
-    const isDue = entry.version !== wanted || (entry.error && Date.now() > entry.failedAt + 5 * retryDelayMs);
+    const wanted = `${state.node?.startedAt} ${version}`;
+    const isDue = (entry.version !== wanted || entry.error) && Date.now() >= (entry.notBefore ?? 0);
     if (isDue && !entry.isLoading) {
+        const startedAt = Date.now();
         Object.assign(entry, { version: wanted, isLoading: true });
         request(path)
             .then(read)
             .then(
                 data => Object.assign(entry, { data, error: null }),
-                error => Object.assign(entry, { error: error.message, failedAt: Date.now() }),
+                error => Object.assign(entry, { error: error.message }),
             )
             .finally(() => {
                 entry.isLoading = false;
+                // A large document keeps the node's admin thread busy, so leave it time for other clients.
+                entry.notBefore = Date.now() + (Date.now() - startedAt) + (entry.error ? retryDelayMs : 0);
                 scheduleRender();
             });
     }

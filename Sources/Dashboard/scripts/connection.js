@@ -29,7 +29,6 @@ async function stayConnected() {
 }
 
 function markConnected() {
-    if (!state.isConnected) state.connections++;
     update(state, { isConnected: true, connectionError: null, lastMessageAt: Date.now() });
 }
 

@@ -17,6 +17,8 @@ function render() {
     patchChildren(document.body, shell());
     // An element loses the focus when its row moves.
     if (focused?.isConnected && focused !== document.activeElement) focused.focus({ preventScroll: true });
+    // Browsers honor this attribute only while the page loads.
+    if (document.activeElement === document.body) document.querySelector("[autofocus]")?.focus();
 }
 
 addEventListener("hashchange", () => {

@@ -14,8 +14,7 @@ const state = {
     isConnected: false,
     connectionError: null,
     lastMessageAt: null,
-    /** These two counters make documents reload after a reconnect and after the viewer's own changes. */
-    connections: 0,
+    /** Makes documents reload after the viewer's own changes. */
     ownChanges: 0,
 
     node: null,

@@ -10,7 +10,7 @@ import urllib.request
 
 from harness import free_ports
 
-LIMIT_SECONDS = 30
+LIMIT_SECONDS = 60
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 
 

@@ -1,6 +1,7 @@
 """Uses the dashboard in a browser, and waits for what it should show."""
 
 import re
+import time
 from collections.abc import Callable
 
 from browser import Browser
@@ -28,7 +29,8 @@ class Dashboard:
 
         self.wait(asks_for_token, "no token is asked for")
         self.browser.run("window.isOld = true")
-        self.browser.type(token + ENTER)
+        self.paste(token)
+        self.browser.type(ENTER)
         self.wait(lambda: self.browser.run("return !window.isOld && document.querySelector('h1') != null"), "no page")
         # Every question is recorded and answered with yes.
         self.browser.run("window.questions = []; window.confirm = question => questions.push(question)")
@@ -56,7 +58,7 @@ class Dashboard:
             raise
 
     def sees(self, selector: str, pattern: str) -> None:
-        self.wait(lambda: any(re.search(pattern, text) for text in self.texts(selector)), f"no {selector}: {pattern}")
+        self.wait(lambda: self.has(selector, pattern), f"no {selector}: {pattern}")
 
     def sees_row(self, table: str, pattern: str) -> None:
         self.sees(f"table[aria-label='{table}'] tbody tr", pattern)
@@ -75,29 +77,33 @@ class Dashboard:
     def press(self, label: str) -> None:
         self.wait(lambda: self.try_to_press(label), f"there is no button {label}")
 
-    def change(self, act: Callable[[], None]) -> None:
-        """Repeats `act` until the dashboard reports success, because the leader can change on a slow machine."""
-
-        def succeeds() -> bool:
-            self.try_to_press("Dismiss")
-            self.wait(lambda: not self.texts(".message p"), "the message stays")
-            # A success is shown only for a few seconds.
-            self.browser.run(
-                "window.outcome = null; const box = document.querySelector('.message');"
-                "new MutationObserver(() => outcome ??= box.firstChild?.className).observe(box, {childList: true})"
-            )
-            act()
-            self.wait(lambda: self.browser.run("return outcome"), "the change has no result")
-            return bool(self.browser.run("return outcome") == "good")
-
-        self.wait(succeeds, "the change fails")
-
     def submit(self, name: str, text: str) -> None:
         """Replaces the text of a field, and presses Enter."""
-        field = "const field = document.querySelector(`input[name=${arguments[0]}]`); field.focus(); field.select()"
-        self.wait(lambda: self.browser.run(field + "; return true", name), f"there is no field {name}")
-        self.browser.type(text + ENTER)
+        self.browser.run(f"const field = document.querySelector('input[name={name}]'); field.focus(); field.select()")
+        self.paste(text)
+        self.browser.type(ENTER)
+
+    def change(self, act: Callable[[], object], until: Callable[[], object]) -> None:
+        """Repeats `act` every few seconds, because a change fails if the leader changes on a slow machine."""
+        due = 0.0
+
+        def has_effect() -> object:
+            nonlocal due
+            if time.monotonic() > due:
+                due = time.monotonic() + 3
+                act()
+            return until()
+
+        self.wait(has_effect, "a change has no effect")
+
+    def has(self, selector: str, pattern: str) -> bool:
+        return any(re.search(pattern, text) for text in self.texts(selector))
 
     def search(self, text: str) -> None:
         self.browser.run("document.activeElement.blur()")
-        self.browser.type("/" + text)
+        self.browser.type("/")
+        self.paste(text)
+
+    def paste(self, text: str) -> None:
+        """Takes a fraction of the time of typing."""
+        self.browser.devtools("Input.insertText", text=text)

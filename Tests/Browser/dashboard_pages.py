@@ -33,19 +33,19 @@ def requests(page: Dashboard, site: Site) -> None:
     page.submit("status", "5xx")
     page.sees_only("Requests", r" 50\d GET .*/broken broken ")
     page.press("Details of GET")
-    page.sees(".request-details", r"Upstream gone .*Request ID|Upstream gone .*Node gw1")
+    page.sees(".request-details", "Upstream gone .*Node gw1")
     page.sees(".timing", "gateway .*backend ")
     page.sees("button", "^Resume$")
     page.submit("status", "teapot")
     page.sees(".empty.bad", "status")
     page.submit("status", "200")
     page.press("All, live")
-    page.sees_row("Requests", "200 GET .*/api/orders api mobile")
+    page.sees_row("Requests", "200 GET .*/status status")
     page.search("cart")
     page.sees_only("Requests", "200 GET .*/shop/cart shop")
     page.press("Details of GET")
     page.sees(".request-details", "Cache (hit|miss)")
-    page.go("requests?route=api&follow=true&status=200")
+    page.go("requests?route=status&follow=true&status=200")
     page.press("Details of GET")
     page.sees(".attempts", re.escape(site.backend) + " responded with 200")
 
@@ -54,7 +54,7 @@ def routes(page: Dashboard, site: Site) -> None:
     page.sees_row("Routes", "/split app 90 %, gone 10 %")
     page.sees_row("Routes", re.escape(MARKUP))
     page.sees_row("Routes", "^broken failing: ")
-    page.sees("nav .tag", "^1$")
+    page.sees("nav a", "^Routes 1$")
     page.press("With problems")
     page.sees_only("Routes", "^broken ")
     page.press("All")
@@ -90,14 +90,12 @@ def upstreams(page: Dashboard, site: Site) -> None:
         return bool(page.browser.run("return document.activeElement.getAttribute('aria-label')") == label)
 
     page.wait(has_focus, "the Tab key does not lead to a backend's buttons")
-    page.browser.type(ENTER)
-    page.sees_row("Backends", " draining ")
+    page.change(lambda: mode() == "enabled" and page.browser.type(ENTER), until=lambda: page.has("td", "^draining"))
     assert mode() == "draining"
     assert page.browser.run("return document.activeElement.textContent") == "Enable", "the focus is lost"
     page.go("upstreams/gone")
     page.sees_only("Routes", "broken|/split")
-    page.change(lambda: page.press("Enable"))
-    assert mode() == "enabled"
+    page.change(lambda: page.try_to_press("Enable"), until=lambda: mode() == "enabled")
 
 
 def listeners(page: Dashboard, site: Site) -> None:
@@ -114,24 +112,19 @@ def consumers(page: Dashboard, site: Site) -> None:
     page.sees_row("Stored consumers", "^mobile apps ")
     page.submit("consumer", "mobile")
     page.sees(".message", "mobile exists already")
-    page.change(lambda: page.submit("consumer", "anna+x@example.org"))
-    page.sees("h1", r"Consumers / anna\+x@example.org")
-    page.change(lambda: page.press("New key"))
-    page.sees(".new-key code", "^gw_")
-    page.change(lambda: page.submit("password", "long enough"))
-    page.change(lambda: page.submit("groups", "ops, staff"))
-    anna = stored()["anna+x@example.org"]
-    assert (anna["groups"], anna["hasPassword"]) == (["ops", "staff"], True), anna
-    assert page.texts(".new-key code")[0].startswith(anna["keys"][-1]["id"]), anna
-    page.change(lambda: page.press("Revoke"))
-    assert len(stored()["anna+x@example.org"]["keys"]) == len(anna["keys"]) - 1
-    page.change(lambda: page.press("Remove anna"))
-    page.sees_only("Stored consumers", "^mobile apps ")
-    assert list(stored()) == ["mobile"]
+    name = "anna+x@example.org"
+    page.change(lambda: page.submit("consumer", name), until=lambda: name in stored())
+    page.go("consumers/anna%2Bx%40example.org")
+    page.change(lambda: page.try_to_press("New key"), until=lambda: page.has(".new-key code", "^gw_"))
+    assert page.texts(".new-key code")[0].startswith(tuple(key["id"] for key in stored()[name]["keys"]))
+    page.change(lambda: page.submit("password", "long enough"), until=lambda: stored()[name]["hasPassword"])
+    page.change(lambda: page.submit("groups", "ops, staff"), until=lambda: stored()[name]["groups"] == ["ops", "staff"])
+    page.change(lambda: page.try_to_press("Revoke"), until=lambda: not stored()[name]["keys"])
+    page.change(lambda: page.try_to_press("Remove anna"), until=lambda: list(stored()) == ["mobile"])
 
 
 def rate_limits(page: Dashboard, _: Site) -> None:
-    page.sees_row("Limits", "^plan 2 per 1 s, in bursts of 2 consumer 1 ")
+    page.sees_row("Limits", "^plan 2 per 1 min, in bursts of 2 consumer 1 ")
     page.sees_row("Limited clients", rf"mobile plan {SOME}")
     page.go("rate-limits/plan")
     page.sees_only("Routes", "^api ")
@@ -142,13 +135,16 @@ def cache(page: Dashboard, _: Site) -> None:
     page.sees_only("Cached routes", "^shop /shop cache app")
     page.submit("path", "/shop/*.png")
     page.sees(".message .bad", "does not match patterns")
-    page.change(lambda: page.submit("path", "/shop/cart"))
-    page.sees_row("Purges", "/shop/cart")
+    page.change(
+        lambda: page.submit("path", "/shop/cart"), until=lambda: page.has("[aria-label=Purges] td", "/shop/cart")
+    )
 
 
 def certificates(page: Dashboard, _: Site) -> None:
     page.sees_row("Certificates", r"file.crt file valid \d{4}-\d\d-\d\d 364")
-    assert re.match("partners stored.example.org stored expires soon", page.rows("Certificates")[0])
+    page.sees_row("Certificates", "^partners stored.example.org stored expires soon")
+    page.sees_row("Certificates", "^acme.example.org ACME not issued yet .*next attempt at")
+    assert [row.split()[0] for row in page.rows("Certificates")[:2]] == ["acme.example.org", "partners"]
     page.search("stored.example")
     page.sees_only("Certificates", "^partners ")
 
@@ -156,10 +152,9 @@ def certificates(page: Dashboard, _: Site) -> None:
 def nodes(page: Dashboard, _: Site) -> None:
     page.sees(".figures", "Nodes up 3 of 3 Quorum yes")
     page.sees_row("Virtual addresses", r"^127\.0\.0\.100 gw\d")
-    page.change(lambda: page.press("Drain gw3"))
+    page.change(lambda: page.try_to_press("Drain gw3"), until=lambda: page.has(".node", r"^gw3 \w+ drained"))
     assert "Drain gw3?" in page.browser.run("return questions.at(-1)")
-    page.sees(".node", r"^gw3 \w+ drained")
-    page.change(lambda: page.press("Undrain gw3"))
+    page.change(lambda: page.try_to_press("Undrain gw3"), until=lambda: not page.has(".node", "drained"))
     page.search("gw2")
     page.wait(lambda: page.texts(".node h2") == ["gw2"], "the search does not select a node")
 

@@ -45,10 +45,11 @@ class Site:
         return {
             "virtualAddresses": ["127.0.0.100"],
             "listeners": [{"name": "web", "port": self.web}, {"name": "secure", "port": self.secure, "tls": tls}],
-            "rateLimits": [{"name": "plan", "requests": 2, "per": "1s", "by": "consumer"}],
+            "rateLimits": [{"name": "plan", "requests": 2, "per": "1m", "by": "consumer"}],
             "routes": [
                 {"name": "api", "path": "/api", "upstream": "app", "auth": ["key"], "rateLimits": ["plan"]},
                 {"name": "shop", "path": "/shop", "upstream": "app", "cache": {"lifetime": "1h"}},
+                {"name": "status", "path": "/status", "upstream": "app"},
                 {"name": "broken", "path": "/broken", "upstream": "gone"},
                 {"path": "/split", "split": [{"upstream": "app", "weight": 9}, {"upstream": "gone"}]},
                 {"path": "/markup", "match": {"headers": {"X-Markup": MARKUP}}, "respond": {"status": 204}},
@@ -66,6 +67,8 @@ class Site:
         pem = "".join((self.cluster.folder / name).read_text() for name in ("stored.crt", "stored.key"))
         self.call("PUT", "/v1/certificates/partners", {"pem": pem})
         settings = self.gateway_file()
+        acme = {"directory": f"https://{self.dead_backend}/", "names": ["acme.example.org"]}
+        settings["listeners"][1]["tls"]["acme"] = acme
         settings["listeners"].append({"name": "database", "port": self.tcp, "forwardTo": "app"})
         self.cluster.write("gateway.json5", settings)
         self.command("config", "apply", "gateway.json5", "--message", MARKUP)
@@ -100,9 +103,9 @@ class Site:
         return wait_for("a token", attempt)
 
     def send_traffic(self, is_over: threading.Event) -> None:
-        requests = [("/api/orders", KEY)] * 3 + [("/api/orders", ""), ("/shop/cart", ""), ("/broken", "")]
-        requests.append((f"/nowhere/{MARKUP}", ""))
-        while not is_over.wait(0.2):
+        requests = [("/api/orders", KEY), ("/api/orders", ""), ("/shop/cart", ""), ("/broken", "")]
+        requests += [("/status", ""), (f"/nowhere/{MARKUP}", "")]
+        while not is_over.wait(0.25):
             for path, key in requests:
                 headers = {"apikey": key} if key else {}
                 request = urllib.request.Request(f"http://127.0.0.1:{self.own[0]}{path}", headers=headers)

@@ -52,19 +52,19 @@ def check_accessibility(page: Dashboard, name: str) -> None:
 
 
 def check_many_routes(page: Dashboard, site: Site) -> None:
-    routes = [{"host": f"shop{number}.example.org", "path": "/cart", "upstream": "app"} for number in range(MANY_ROUTES)]
+    routes = [
+        {"host": f"shop{number}.example.org", "path": "/cart", "upstream": "app"} for number in range(MANY_ROUTES)
+    ]
     site.cluster.write("many.json5", {"routes": routes})
     site.command("config", "apply", "--part", "many", "many.json5")
     start = time.monotonic()
     page.go("routes")
-    page.sees(".pager", f"1.50 of {MANY_ROUTES + 5:,}")
+    page.sees(".pager", f"1.50 of {MANY_ROUTES + 6:,}")
     loaded = time.monotonic()
     assert len(page.rows("Routes")) == 50
     page.search("shop987.example.org/cart")
     page.sees_only("Routes", r"^many/shop987\.")
-    print(
-        f"{MANY_ROUTES} routes are shown after {loaded - start:.2f} s, and one is found in {time.monotonic() - loaded:.2f} s"
-    )
+    print(f"{MANY_ROUTES} routes: shown in {loaded - start:.2f} s, searched in {time.monotonic() - loaded:.2f} s")
     page.go("routes")
     page.press("Next page")
     page.sees(".pager", "51.100 of ")
@@ -73,7 +73,7 @@ def check_many_routes(page: Dashboard, site: Site) -> None:
     take_screenshots(page, "many-routes")
     site.cluster.write("many.json5", {"routes": routes[:2]})
     site.command("config", "apply", "--part", "many", "many.json5")
-    page.wait(lambda: len(page.rows("Routes")) == 7, "the list does not follow the configuration")
+    page.wait(lambda: len(page.rows("Routes")) == 8, "the list does not follow the configuration")
 
 
 def check_roles(page: Dashboard, site: Site) -> None:
@@ -117,21 +117,13 @@ def check_roles(page: Dashboard, site: Site) -> None:
 def check_failover(page: Dashboard, site: Site) -> None:
     """The page comes from gw1."""
     page.go("nodes")
-
-    def third_node_leads() -> bool:
-        if page.texts(".node.leader h2") == ["gw3"]:
-            return True
-        if page.try_to_press("Make gw3 the leader"):
-            time.sleep(0.5)
-        return False
-
-    page.wait(third_node_leads, "gw3 does not become the leader")
+    page.change(lambda: page.try_to_press("Make gw3"), until=lambda: page.has(".node.leader h2", "gw3"))
     page.go("overview")
     page.browser.run("window.isSamePage = true")
     site.cluster.kill(3)
     page.sees(".node.unreachable h2", "gw3")
     page.sees(".node.leader h2", "gw[12]")
-    page.sees(".problems", "gw3")
+    page.change(lambda: page.try_to_press("Show all"), until=lambda: page.has(".problems", "gw3"))
     take_screenshots(page, "node-down")
 
     site.cluster.kill(1)

@@ -24,6 +24,11 @@ async function request(path, { json, ...options } = {}) {
     );
 }
 
+/** The browser's own errors say no more than that the node does not answer. */
+const isFromNode = error => error.name === "Error";
+
+const errorText = error => (isFromNode(error) ? error.message : "The node does not answer.");
+
 const requestJSON = async (path, options) => (await request(path, options)).json();
 
 const documents = new Map();
@@ -42,7 +47,7 @@ function useDocument(name, path, version, read = response => response.json()) {
             .then(read)
             .then(
                 data => Object.assign(entry, { data, error: null }),
-                error => Object.assign(entry, { error: error.message }),
+                error => Object.assign(entry, { error: errorText(error) }),
             )
             .finally(() => {
                 entry.isLoading = false;
@@ -54,6 +59,9 @@ function useDocument(name, path, version, read = response => response.json()) {
     return entry;
 }
 
+/** The node gives up earlier, so this ends only a request to a node that hangs. */
+const changeTimeoutMs = 40_000;
+
 let isChanging = false;
 
 /** Sends a change and reports its result. Returns the response's document, or undefined if the change failed. A click
@@ -62,11 +70,12 @@ async function change(description, method, path, json) {
     if (isChanging) return;
     isChanging = true;
     try {
-        const result = await requestJSON(path, { method, json });
+        const result = await requestJSON(path, { method, json, signal: AbortSignal.timeout(changeTimeoutMs) });
         showMessage(`${description}: done`, "good");
         return result;
     } catch (error) {
-        showMessage(`${description}: ${error.message}`, "bad");
+        const reason = isFromNode(error) ? error.message : "the node did not answer; the change may still take effect";
+        showMessage(`${description}: ${reason}`, "bad");
     } finally {
         isChanging = false;
         state.ownChanges++;

@@ -17,8 +17,7 @@ async function stayConnected() {
             if (!hasRole("read")) return askForToken("This token may not see the dashboard.");
             await (state.access.parts ? pollRevision : readStream)(controller.signal, expectMore);
         } catch (error) {
-            // The browser's own errors say no more than that the node does not answer.
-            state.connectionError = error.name === "Error" ? error.message : null;
+            state.connectionError = isFromNode(error) ? error.message : null;
         } finally {
             clearTimeout(watchdog);
             controller.abort();

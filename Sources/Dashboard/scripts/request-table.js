@@ -10,9 +10,12 @@ function requestLine({ method, host, path, protocol }) {
     return method ? `${method} ${host ?? ""}${path ?? ""}` : protocol;
 }
 
-/** The opened row is kept in the table's state, so that callers can stop replacing the rows while it is read. */
+/** Whether a row is open or has the keyboard's focus, so that newer requests must not push it away. */
+const isReadingRequests = view => Boolean(view.opened || document.querySelector(".disclosure:focus-visible"));
+
 function requestTable(name, requests, empty, text) {
     const view = pageState(name);
+    if (!isReadingRequests(view) || !view.requests) view.requests = requests;
     const isOpen = request => view.opened === requestKey(request);
     const toggle = request =>
         h(
@@ -31,7 +34,7 @@ function requestTable(name, requests, empty, text) {
             : dash;
     return table({
         name,
-        items: requests,
+        items: view.requests,
         key: requestKey,
         empty,
         text,
@@ -109,12 +112,11 @@ const unansweredNodes = (nodes = []) =>
 /** The newest failed requests that match `filters`, which are parameters of `GET /v1/requests`. */
 function recentFailures(filters = {}) {
     const name = "Recent failed requests";
-    const view = pageState(name);
-    if (!view.opened && state.isConnected) view.version = Math.floor(Date.now() / 2000);
+    const version = Math.floor(state.lastMessageAt / 2000);
     const result = useDocument(
         name,
         `/v1/requests?${queryString({ ...filters, limit: 5, part: state.part })}`,
-        view.version,
+        version,
     );
     return card(
         name,

@@ -53,15 +53,7 @@ const bar = (start, length, tone) =>
         h("rect", { x: `${start}%`, width: `${length}%`, height: "100%" }),
     );
 
-/** A button that changes the cluster. It stays focusable while the node does not answer. */
-function actionButton(text, label, action) {
-    const onclick = () => state.isConnected && action();
-    return h(
-        "button",
-        { type: "button", "aria-label": label, "aria-disabled": !state.isConnected && "true", onclick },
-        text,
-    );
-}
+const actionButton = (text, label, onclick) => h("button", { type: "button", "aria-label": label, onclick }, text);
 
 /** Buttons of which one is pressed. `options` maps their texts to their values. */
 const choice = (label, options, chosen, choose) =>

@@ -46,7 +46,11 @@ const certificateNote = ({ problem, help, retriesAt, renewsAt, author, changedAt
 function certificateTable({ certificates, files = [] }) {
     const urgency = certificate => ["bad", "warn", "good"].indexOf(certificate.condition[1]);
     const items = [
-        ...(state.status.certificates ?? []).map(certificate => ({ ...certificate, source: "ACME" })),
+        ...(state.status.certificates ?? []).map(certificate => ({
+            ...certificate,
+            source: "ACME",
+            hosts: certificate.apex && [certificate.name, certificate.apex],
+        })),
         ...certificates.map(certificate => ({ ...certificate, source: "stored" })),
         ...files.map(file => ({ ...file, name: file.path, source: "file" })),
     ].map(certificate => ({ ...certificate, condition: certificateCondition(certificate) }));

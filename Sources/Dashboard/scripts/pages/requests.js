@@ -27,7 +27,7 @@ function requestsView() {
     const view = pageState(name);
     const filters = Object.fromEntries(requestFilters.map(([, name]) => [name, parameters[name]]));
     const follows = parameters.follow === "true";
-    const isPaused = Boolean(view.isPaused || view.opened || view.page > 0);
+    const isPaused = view.isPaused || isReadingRequests(view) || view.page > 0;
     const feed = useRequestFeed(view, queryString({ ...filters, follow: follows, part: state.part }), isPaused);
     const filter = values =>
         setParameters(Object.fromEntries(Object.entries(values).map(([name, value]) => [name, value.trim()])));
@@ -95,7 +95,7 @@ async function pollRequests(feed) {
         if (!feed.isPaused)
             Object.assign(feed, { data, cursor, unanswered, missed: feed.missed + missed, error: null });
     } catch (error) {
-        feed.error = error.message;
+        feed.error = errorText(error);
     }
     update(feed, { dueAt: Date.now() + (follows ? 500 : 2000) });
 }

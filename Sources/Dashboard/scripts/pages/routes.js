@@ -176,7 +176,7 @@ function explainCard() {
         });
         const result = await requestJSON(`/v1/explain?stale&${query}`).then(
             data => ({ data }),
-            error => ({ error: error.message }),
+            error => ({ error: errorText(error) }),
         );
         update(view, { result });
     }

@@ -143,7 +143,7 @@ function backendTable(upstreams) {
                 ...textColumn("State", backendState, backend => [
                     condition(backendState(backend), tone(backend)),
                     " ",
-                    h("span.faint", backend.reason),
+                    h("span.faint", `· ${backend.reason}`),
                 ]),
                 class: "long",
             },

@@ -52,7 +52,7 @@ package struct StoredCertificatesDocument: Codable, Sendable {
     /// The certificate and CA files that the responding node has loaded, sorted by path. Older versions omit this key.
     package var files: [File]?
 
-    /// - Parameter loaded: All certificates that the node has loaded, from files or not.
+    /// - Parameter loaded: The certificates that the node has loaded. Stored ones are called `certificate NAME`.
     init(_ state: ClusterState, loaded: [CertificateExpiry]) {
         let fromFiles = loaded.filter { !$0.file.hasPrefix("certificate ") }
         files = Dictionary(fromFiles.map { ($0.file, $0.seconds) }, uniquingKeysWith: min).sorted { $0.key < $1.key }

@@ -94,7 +94,7 @@ def upstreams(page: Dashboard, site: Site) -> None:
     assert mode() == "draining"
     assert page.browser.run("return document.activeElement.textContent") == "Enable", "the focus is lost"
     page.go("upstreams/gone")
-    page.sees_only("Routes", "broken|/split")
+    page.sees_only("Routes", "(broken|/split) .*gone down")
     page.change(lambda: page.try_to_press("Enable"), until=lambda: mode() == "enabled")
 
 

@@ -73,7 +73,7 @@ function receive(topic, data) {
         case "hour":
             return (state.hour = mergePoints(state.hour, data, maxHourPoints));
         case "status":
-            return Object.assign(state, { status: data, revision: data.revision });
+            return Object.assign(state, { status: data, revision: data.revision, downUpstreams: downUpstreams(data) });
         case "sample":
             return addSample(data);
         case "event":

@@ -20,6 +20,8 @@ const state = {
     node: null,
     status: null,
     revision: null,
+    /** The names of the upstreams without a usable backend. */
+    downUpstreams: new Set(),
     /** The latest samples of `GET /v1/live`, oldest first, and their mean. */
     samples: [],
     live: null,

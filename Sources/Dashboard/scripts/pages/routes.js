@@ -37,7 +37,10 @@ function routeCount() {
 
 const routeTraffic = route => state.live?.routes.get(route.name);
 
-const routeHasProblems = route => routeTraffic(route)?.errorsPerSecond > 0 || failureOf("route", route.name);
+const routeHasProblems = route =>
+    routeTraffic(route)?.errorsPerSecond > 0 ||
+    failureOf("route", route.name) ||
+    route.upstreams.some(name => state.downUpstreams.has(name));
 
 const routeRules = route => [
     ...route.auth.map(method => `auth: ${method}`),
@@ -72,6 +75,7 @@ function routeDestination({ action, upstreams, weights }) {
     return commaSeparated(
         upstreams.map((name, index) => [
             itemLink("upstreams", name),
+            state.downUpstreams.has(name) && [" ", tag("down", "bad")],
             weights && ` ${formatPercent(percentOf(weights[index], sum(weights, Number)))}`,
         ]),
     );

@@ -29,10 +29,13 @@ const isUsable = backend => backend.healthy && backend.mode === "enabled";
 /** With the algorithm `failover`, only the selected backend serves, and the others may fail their checks. */
 const isStandby = backend => backend.selected === false;
 
+const downUpstreams = ({ upstreams }) =>
+    new Set(upstreams.filter(({ backends }) => !backends.some(isUsable)).map(({ name }) => name));
+
 const upstreamHasProblems = ({ name, backends, routed }) =>
     failureOf("upstream", name) ||
     backends.some(backend => !backend.healthy && backend.mode === "enabled" && !isStandby(backend)) ||
-    (routed && !backends.some(isUsable));
+    (routed && state.downUpstreams.has(name));
 
 function upstreamCondition({ backends }) {
     const expected = backends.filter(backend => !isStandby(backend));

@@ -163,7 +163,8 @@ package enum ClusterStatusFormatter {
             let expiries = certificates.compactMap(\.expiresAt)
             let first = expiries.min().map { ", the first expires \($0.prefix(10))" } ?? ""
             lines += wrapped(
-                "certificates: \(expiries.count) of \(certificates.count) issued\(first); --json lists all", to: limit)
+                "certificates: \(expiries.count) of \(certificates.count) issued\(first); --format json lists all",
+                to: limit)
         }
         return lines.isEmpty ? [] : lines + [""]
     }

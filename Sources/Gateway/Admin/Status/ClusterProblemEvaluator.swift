@@ -166,8 +166,11 @@ package enum ClusterProblemEvaluator {
     @Sendable private static func managedCertificates(_ status: StatusDocument) -> [Finding] {
         let now = WallTime.now().description
         let findings = (status.certificates ?? []).compactMap { certificate -> Finding? in
-            guard let problem = certificate.problem else { return nil }
             let validUntil = certificate.expiresAt.flatMap { $0 > now ? $0 : nil }
+            let hasExpired = certificate.expiresAt != nil && validUntil == nil
+            guard let problem = certificate.problem ?? (hasExpired ? "the current one has expired" : nil) else {
+                return nil
+            }
             let effect =
                 validUntil.map { "the current certificate stays in use until \($0.prefix(10))" }
                 ?? "its HTTPS clients are refused"
@@ -180,7 +183,7 @@ package enum ClusterProblemEvaluator {
         let rest = Finding(
             subject: "ACME certificates", severity: findings[maxCertificateProblems].severity,
             summary: "no new certificate for \(counted(findings.count - maxCertificateProblems, "other name"))",
-            effect: "each has its own reason", command: "gwnode status --json")
+            effect: "each has its own reason", command: "gwnode status --format json")
         return findings.prefix(maxCertificateProblems) + [rest]
     }
 

@@ -35,17 +35,19 @@ extension ACMEIssuanceStateMachine {
             badNonceCount += 1
             return send(request)
         }
-        if kind == .rateLimited || kind == .serverInternal || kind == .badNonce || isFetchingNonce {
+        let isServerError = kind == .serverInternal && request != .accountUpdate
+        if kind == .rateLimited || kind == .badNonce || isServerError || isFetchingNonce {
             return retry(after: refusal, at: now)
         }
         if kind == .externalAccountRequired { return step = .failed(.needsExternalAccount) }
         if kind == .accountDoesNotExist, request != .newAccount { return step = .failed(.accountRefused(problem)) }
         switch request {
-        case .accountUpdate, .accountStatus:
-            if kind == .unauthorized { return step = .failed(.accountRefused(problem)) }
-            // The account still works, so a contact address that cannot be changed must not stop renewals.
-            if request == .accountUpdate, parameters.email != nil { contactProblem = problem }
+        case .accountUpdate:
+            // A server may forbid updates, so only a refused order shows that the account is unusable.
+            if parameters.email != nil { contactProblem = problem }
             continueWithValidAccount()
+        case .accountStatus:
+            if kind == .unauthorized { step = .failed(.accountRefused(problem)) } else { continueWithValidAccount() }
         case .newOrder where parameters.replaces != nil:
             // The certificate may belong to a former account, or an earlier order may have claimed to replace it.
             parameters.replaces = nil

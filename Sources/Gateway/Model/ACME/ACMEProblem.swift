@@ -54,9 +54,10 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
     }
 
     package var description: String {
+        // No punctuation directly follows a detail, because it may end with a link.
         let details = ([detail] + (subproblems ?? []).prefix(3).map(\.detail)).compactMap(\.self)
-        var text = details.isEmpty ? type ?? "HTTP status \(status ?? 0)" : details.joined(separator: "; ")
-        if let instance, instance.hasPrefix("http") { text += "; see \(instance)" }
+        var text = details.isEmpty ? type ?? "HTTP status \(status ?? 0)" : details.joined(separator: " - ")
+        if let instance, instance.hasPrefix("http") { text += " - see \(instance)" }
         // The text reaches logs and terminals, so it must not contain control characters.
         let printable = text.unicodeScalars.prefix(Self.maxScannedScalars).map {
             $0.value < 0x20 || 0x7f...0x9f ~= $0.value ? " " : Character($0)

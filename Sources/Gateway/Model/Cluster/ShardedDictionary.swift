@@ -42,8 +42,12 @@ extension ShardedDictionary {
     /// Returns the keys that were added, removed or given another value since `earlier`.
     package func changedKeys(since earlier: ShardedDictionary) -> [String] {
         if shards == earlier.shards { return [] }
-        return zip(shards, earlier.shards).filter { $0 != $1 }.flatMap { new, old in
-            new.keys.filter { new[$0] != old[$0] } + old.keys.filter { new[$0] == nil }
+        var (keys, index): ([String], Int) = ([], 0)
+        while index < shards.count {
+            let (new, old) = (shards[index], earlier.shards[index])
+            if new != old { keys += new.keys.filter { new[$0] != old[$0] } + old.keys.filter { new[$0] == nil } }
+            index += 1
         }
+        return keys
     }
 }

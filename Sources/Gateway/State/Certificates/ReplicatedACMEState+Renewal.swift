@@ -61,7 +61,11 @@ extension ReplicatedACMEState {
     package func obsoleteNames(besides configured: some Collection<String>, level: FeatureLevel, at now: WallTime)
         -> [String]
     {
-        let known = Set(entries.map(\.key) + failures.map(\.key) + orders.map(\.key))
+        // Usually all names are configured, and counting them is cheaper than collecting them.
+        func candidates<Value>(_ values: ShardedDictionary<Value>) -> [String] {
+            values.isEmpty || configured.count(where: { values[$0] != nil }) == values.count ? [] : values.map(\.key)
+        }
+        let known = Set(candidates(entries) + candidates(failures) + candidates(orders))
         let unused = known.subtracting(configured).map { (entries[$0]?.notAfterSeconds ?? .min, $0) }.sorted { $0 < $1 }
         let excess = unused.count + configured.count - Limit.names(at: level)
         return unused.prefix(max(excess, unused.count { $0.0 <= now.secondsSince1970 })).map(\.1)

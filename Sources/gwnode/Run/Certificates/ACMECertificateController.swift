@@ -84,7 +84,7 @@ final class ACMECertificateController {
             Log.info("acme: got a certificate for \(name)", [.event("certificate-issued"), .name(name)])
         case .failed(let name, let failure):
             Log.error(
-                "acme: no certificate for \(name): \(failure); \(failure.hint)",
+                "acme: no certificate for \(name): \(failure) (\(failure.hint))",
                 [.event("certificate-failed"), .name(name), .reason("\(failure)")])
         case .warning(let text): Log.warning("acme: \(text)")
         }

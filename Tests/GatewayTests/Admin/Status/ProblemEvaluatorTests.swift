@@ -4,6 +4,7 @@ import Model
 import Posix
 import Raft
 import State
+import TLS
 import Testing
 
 @testable import GatewayTestKit
@@ -35,6 +36,27 @@ import Testing
     }
 
     @Test func healthyClusterHasNoProblems() { #expect(Self.healthy.currentProblems().all == []) }
+
+    @Test func failedAndExpiredACMECertificatesAreProblems() {
+        var sources = Self.healthy
+        let (time, names) = (WallTime(millisecondsSince1970: 0), (0..<13).map { "n\($0).test" })
+        sources.configuration?.listeners[0].tls = ListenerTLS(
+            TLSServerSettings(certificates: []), acme: ACMESettings(directory: "https://ca.test/", names: names))
+        let expired = IssuedACMECertificate(
+            directory: "https://ca.test/", chain: [], key: SealedSecret(keyID: 1, bytes: []), notBeforeSeconds: 0,
+            notAfterSeconds: 1)
+        let failure = ACMEFailureRecord(
+            count: 1, reason: "no", help: "fix it", at: time, retryAt: time, revision: .none)
+        let changes: [ACMEStateChange.Change] = names.dropFirst().map { .failed(name: $0, failure, endsOrder: true) }
+        for change in changes + [.issued(name: names[0], expired)] {
+            _ = sources.state.apply(.changeCertificates(ACMEStateChange(change, term: Term(1), at: time)))
+        }
+        let summaries = Set(
+            sources.currentProblems().all.map { $0.summary.replacing("no new certificate for ", with: "") })
+        #expect(
+            summaries.count == 11
+                && summaries.isSuperset(of: ["n0.test: the current one has expired", "n1.test: no", "3 other names"]))
+    }
 
     @Test func aNodeBelowTheFeatureLevelIsAProblem() {
         var sources = Self.healthy

@@ -22,7 +22,9 @@ import Testing
     func stuckNamesAreReportedAndHoldUpNoOther(level: FeatureLevel) throws {
         let cluster = cluster(level, "error.test", "silent.test", "good.test")
         cluster.server.misbehavior = { request in
-            guard request.resource == "authorization", request.name != "good.test" else { return nil }
+            guard ["authorization", "challenge"].contains(request.resource), request.name != "good.test" else {
+                return nil
+            }
             let error = request.name == "error.test" ? Server.problem("connection", "unreachable") : nil
             return Server.reply(200, Server.authorization(request.orderNumber, 0, "pending", error: error))
         }

@@ -31,6 +31,9 @@ package struct ClusterAdminClient: Sendable {
         ClusterAdminClient(addresses: [endpoint], token: token, exchange: exchange)
     }
 
+    /// A client for each of the nodes.
+    var nodes: [ClusterAdminClient] { addresses.map(targeting) }
+
     /// Returns the status from the first node that has a quorum, or else from the first node that responds.
     package func status(
         _ consistency: AdminServices.Consistency = .linearizable

@@ -11,7 +11,8 @@ enum RequestsCommand {
     static func run(_ client: ClusterAdminClient, _ format: OutputFormat, _ query: RequestQuery) throws(CommandError)
         -> ExitCode
     {
-        var previous = try fetch(client, query.parameters)
+        var nodes = client.nodes
+ var previous = try fetch(query.parameters, from: &nodes)
         show(previous, format, after: nil)
         guard query.follows else {
             if previous.requests.isEmpty {
@@ -28,7 +29,7 @@ enum RequestsCommand {
             usleep(pollIntervalMicroseconds)
             parameters["after"] = previous.cursor
             do throws(CommandError) {
-                let document = try fetch(client, parameters)
+                let document = try fetch(parameters, from: &nodes)
                 show(document, format, after: previous)
                 (previous, isReachable) = (document, true)
             } catch {
@@ -40,17 +41,25 @@ enum RequestsCommand {
         }
     }
 
-    private static func fetch(_ client: ClusterAdminClient, _ parameters: [String: String]) throws(CommandError)
-        -> RequestsDocument
+    /// Asks the first node that can answer, and moves it to the front, so that a follower waits only once for one that
+    /// hangs.
+    private static func fetch(_ parameters: [String: String], from nodes: inout [ClusterAdminClient])
+        throws(CommandError) -> RequestsDocument
     {
         let query = parameters.sorted { $0.key < $1.key }.map { "\($0.key)=\(PercentEncoding.encode($0.value))" }
-        let request = AdminClientRequest.get("/v1/requests", query)
-        do throws(CommandError) {
-            return try client.send(expecting: RequestsDocument.self, request)
-        } catch {
-            guard error.lines.contains(where: { $0.contains("no such path") }) else { throw error }
+        var failure = CommandError(.failure, "this command needs a newer version of gwnode on the node; upgrade it first")
+        for index in nodes.indices {
+            do throws(CommandError) {
+                let document = try nodes[index].send(expecting: RequestsDocument.self, .get("/v1/requests", query))
+                nodes.swapAt(0, index)
+                return document
+            } catch {
+                if error.lines.contains(where: { $0.contains("no such path") }) { continue }
+                guard error.code == .unreachable || error.code == .noQuorum else { throw error }
+                failure = error
+            }
         }
-        return try client.excludingOldNodes(for: "record of requests").send(expecting: RequestsDocument.self, request)
+        throw failure
     }
 
     private static func show(_ document: RequestsDocument, _ format: OutputFormat, after previous: RequestsDocument?) {

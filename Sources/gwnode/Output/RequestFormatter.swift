@@ -31,18 +31,25 @@ package enum RequestFormatter {
         return names.compactMap { name, value in value.map { "\(name) \($0)" } }.joined(separator: ", ")
     }
 
+    /// Returns a line for each attempt, or for each series of attempts with the same result.
     private static func attempts(_ request: RequestDocument) -> [String] {
-        var lines = request.attempts.map { attempt in
+        var series: [(attempt: RequestDocument.Attempt, count: Int, seconds: Double)] = []
+        for var attempt in request.attempts {
+            let seconds = attempt.seconds
+            (attempt.start, attempt.seconds) = (0, 0)
+            if series.last?.attempt != attempt { series.append((attempt, 0, 0)) }
+            series[series.count - 1].count += 1
+            series[series.count - 1].seconds += seconds
+        }
+        let lines = series.map { attempt, count, seconds in
             let result = [attempt.result, attempt.status.map(String.init)].compactMap(\.self).joined(separator: " ")
             let connection = attempt.reused && attempt.result == "closed-without-response" ? " (idle connection)" : ""
             let detail = attempt.detail.map { ": " + $0 } ?? ""
-            let kind = attempt.hedged ? "hedged attempt" : "attempt"
-            return "\(kind) at \(attempt.backend)\(connection): \(result), \(duration(attempt.seconds))\(detail)"
+            let kind = attempt.hedged ? "hedged attempt" : count > 1 ? "\(count) attempts" : "attempt"
+            return "\(kind) at \(attempt.backend)\(connection): \(result), \(duration(seconds))\(detail)"
         }
-        if request.attemptCount > lines.count, !lines.isEmpty {
-            lines.insert("\(request.attemptCount - lines.count) more attempts", at: lines.count - 1)
-        }
-        return lines
+        let unlisted = request.attemptCount - request.attempts.count
+        return unlisted > 0 ? lines + ["attempts that are not listed: \(unlisted)"] : lines
     }
 
     private static func phases(_ timing: RequestDocument.Timing) -> String? {

@@ -10,12 +10,12 @@ import gwnode
         (request.reason, request.detail) = ("connect-failed", "the backend cannot be reached")
         var attempt = RequestDocument.Attempt(backend: "10.0.0.7:443", result: "not-secured")
         (attempt.detail, attempt.seconds) = ("its certificate expired", 0.0123)
-        (request.attempts, request.attemptCount, request.timing.connect) = ([attempt], 1, 0.0123)
+        (request.attempts, request.attemptCount, request.timing.connect) = ([attempt, attempt], 2, 0.0123)
         let expected = """
             T 502 GET a.test/\\u{1b}[2J 1.5 s
                 connect-failed: the backend cannot be reached
                 route shop, client 10.0.0.1, node gw1
-                attempt at 10.0.0.7:443: not-secured, 12.3 ms: its certificate expired
+                2 attempts at 10.0.0.7:443: not-secured, 24.6 ms: its certificate expired
                 time: connect 12.3 ms
 
             """

@@ -12,7 +12,7 @@ enum RequestsCommand {
         -> ExitCode
     {
         var nodes = client.nodes
- var previous = try fetch(query.parameters, from: &nodes)
+        var previous = try fetch(query.parameters, from: &nodes)
         show(previous, format, after: nil)
         guard query.follows else {
             if previous.requests.isEmpty {
@@ -47,7 +47,8 @@ enum RequestsCommand {
         throws(CommandError) -> RequestsDocument
     {
         let query = parameters.sorted { $0.key < $1.key }.map { "\($0.key)=\(PercentEncoding.encode($0.value))" }
-        var failure = CommandError(.failure, "this command needs a newer version of gwnode on the node; upgrade it first")
+        var failure = CommandError(
+            .failure, "this command needs a newer version of gwnode on the node; upgrade it first")
         for index in nodes.indices {
             do throws(CommandError) {
                 let document = try nodes[index].send(expecting: RequestsDocument.self, .get("/v1/requests", query))

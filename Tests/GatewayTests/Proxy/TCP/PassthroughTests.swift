@@ -96,6 +96,17 @@ import Testing
         #expect(gateway.base.pool.statistics.handshakes == 0)
     }
 
+    @Test func recordsConnectionsLikeRequests() throws {
+        let gateway = try TCPGateway(try configuration([.exact("a.test")]))
+        let start = try gateway.base.follow()
+        _ = try pattern(for: TestClientHello.bytes("a.test"), gateway)
+        #expect(gateway.hasEnded(.closed) && gateway.resets(after: TestClientHello.bytes("b.test")))
+        let served = try gateway.base.records(1, ["upstream": "a.test"], after: start)[0]
+        #expect(served.protocol == "TCP" && served.route == "tcp" && served.attempts.map(\.result) == ["connected"])
+        let refused = try gateway.base.records(1)[0]
+        #expect(refused.host == "b.test" && refused.reason == "unknown-server-name")
+    }
+
     @Test(arguments: [AccessLogFormat.combined, .json]) func logsEachConnection(format: AccessLogFormat) throws {
         let log = try TestLog(format)
         let configuration = try configuration([.exact("a.test")])

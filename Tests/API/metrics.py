@@ -7,6 +7,7 @@ import urllib.request
 
 # Told only where there are any.
 RARE = {
+    "gwnode_backend_selected",
     "gwnode_certificate_expiration_timestamp_seconds",
     "gwnode_consumer_refused_total",
     "gwnode_consumer_responses_total",

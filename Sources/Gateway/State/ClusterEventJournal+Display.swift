@@ -5,7 +5,7 @@ extension ClusterEventJournal {
     /// The latest name of each node that the events introduce.
     package var nodeNames: [NodeID: String] {
         var names: [NodeID: String] = [:]
-        for entry in entries {
+        for entry in knownEntries {
             if case .memberDescribed(let node, let name, _) = entry.event { names[node] = name }
             if case .memberAdded(let node, let name, _) = entry.event { names[node] = name }
         }

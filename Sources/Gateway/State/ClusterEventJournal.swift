@@ -10,13 +10,31 @@ package struct ClusterEventJournal: Equatable, Sendable {
     /// election. This is off at feature level 1, where older versions always evict the oldest entry, because equal logs
     /// must produce equal states.
     var evictsByGroup = false
+    /// The rare events that frequent ones have pushed out at feature level 1. They are not part of the replicated state,
+    /// so a node knows only those since the snapshot that it started from.
+    private var displaced: [ClusterEventEntry] = []
 
     package init() {}
 
+    /// All events that this node can show, oldest first.
+    package var knownEntries: [ClusterEventEntry] { displaced + entries }
+
+    package static func == (left: Self, right: Self) -> Bool {
+        left.entries == right.entries && left.nextSequence == right.nextSequence
+            && left.evictsByGroup == right.evictsByGroup
+    }
+
     mutating func append(_ event: ClusterEvent, at time: WallTime) {
-        if entries.count == ClusterState.Limit.journal { entries.remove(at: evictionIndex) }
+        if entries.count == ClusterState.Limit.journal { evict() }
         entries.append(ClusterEventEntry(sequence: nextSequence, at: time, event: event))
         nextSequence += 1
+    }
+
+    private mutating func evict() {
+        let evicted = entries.remove(at: evictionIndex)
+        guard !evictsByGroup, evicted.event.group == .nodes || evicted.event.group == .configuration else { return }
+        if displaced.count == ClusterState.Limit.journal / 2 { displaced.removeFirst() }
+        displaced.append(evicted)
     }
 
     /// The index of the event to evict from the full journal: the oldest of the most numerous category if

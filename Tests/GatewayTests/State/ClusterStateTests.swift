@@ -96,7 +96,9 @@ private func configured() -> ClusterState {
         }
         #expect(state.journal.entries.count == ClusterState.Limit.journal)
         #expect(state.journal.entries.contains { $0.event.kind == "leader-elected" } == (level >= .second))
-        #expect(state.journal.entries.map(\.sequence) == state.journal.entries.map(\.sequence).sorted())
+        let known = state.journal.knownEntries
+        #expect(known.count { $0.event.kind == "leader-elected" } == 1, "the node itself keeps it at every level")
+        #expect(known.map(\.sequence) == known.map(\.sequence).sorted())
     }
 }
 

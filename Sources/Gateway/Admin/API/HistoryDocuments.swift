@@ -74,7 +74,7 @@ package struct EventsDocument: Codable, Sendable {
     /// - Parameter names: The names of the current members. Those of former ones come from the journal.
     package init(_ journal: ClusterEventJournal, after: UInt64, names: [NodeID: String]) {
         let names = journal.nodeNames.merging(names) { _, current in current }
-        events = journal.entries.filter { $0.sequence > after }.map { entry in
+        events = journal.knownEntries.filter { $0.sequence > after }.map { entry in
             Event(
                 sequence: entry.sequence, at: entry.at.description, kind: entry.event.kind,
                 text: entry.event.text { names[$0] ?? "node \($0)" }, subject: entry.event.repeatingSubject)

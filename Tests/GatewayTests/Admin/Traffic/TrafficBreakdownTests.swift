@@ -130,7 +130,7 @@ import Testing
 
     @Test func eventsNameNodesAndRepeatingSubjects() {
         let events = EventsDocument(Sample.sources().state.journal, after: 0, names: [:]).events
-        #expect(events.map(\.subject) == [nil, "backend app/10.0.0.2:80"])
+        #expect(events.map(\.subject) == [nil, "backend app 10.0.0.2:80"])
         #expect(ClusterEvent.memberDrained(NodeID(2), author: "ann").text { "gw\($0)" } == "gw2 drained by ann")
     }
 

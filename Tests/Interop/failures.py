@@ -70,7 +70,8 @@ def check_hanging_backend(cluster: Cluster, port: int) -> None:
             wait_for("an outage", lambda node=node: b"upstream shop" in cluster.get(node, "/v1/health"))
         code, status = cluster.run("status")
         print(status)
-        assert code == 1 and "client-gone" in status and "gwnode requests --upstream shop" in status
+        assert code == 1
+        assert all(text in status for text in ["client-gone", "gwnode requests --upstream shop"])
         assert b'gwnode_upstream_failing{upstream="shop",reason="client-gone"} 1' in cluster.get(1, "/metrics")
         failing = json.loads(cluster.get(2, "/v1/live"))["failing"]
         assert [(row["kind"], row["node"]) for row in failing] == [("upstream", "gw1"), ("route", "gw1")], failing

@@ -70,7 +70,8 @@ import Testing
         let gateway = try site.gateway()
         let client = try gateway.connect()
         let (head, get) = (try client.request("/a", method: "HEAD"), try client.request("/a"))
-        #expect(head.fields.filter { !$0.hasPrefix("Date") } == get.fields.filter { !$0.hasPrefix("Date") })
+        let isConstant = { (line: String) in !line.hasPrefix("Date") && !line.hasPrefix("X-Request-Id") }
+        #expect(head.fields.filter(isConstant) == get.fields.filter(isConstant))
         #expect(head["Content-Length"] == "3" && get.text == "abc")
         let refused = try client.request("/a", method: "DELETE")
         #expect(refused.status == 405 && refused["Allow"] == "GET, HEAD")

@@ -135,7 +135,8 @@ import Testing
             let client = try gateway.connect()
             try client.send(message.contains("\r\n\r\n") ? message : message + "\r\n\r\n")
             let response = try client.readMessage()
-            return [response.startLine, response.text] + response.fields.filter { !$0.hasPrefix("Date") }
+            let fields = response.fields.filter { !$0.hasPrefix("Date") && !$0.hasPrefix("X-Request-Id") }
+            return [response.startLine, response.text] + fields
         }
         if configuration.routes[0].behavior.mirror != nil { #expect(gateway.wait { received.count == 4 }) }
         _ = try gateway.connect().get("/last")

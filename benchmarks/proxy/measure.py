@@ -1,7 +1,7 @@
 """Loads one proxy after the other, in rounds."""
 import os, re, resource, socket, subprocess, sys, tempfile
 
-from scenarios import BESIDE, BULK, ONLY, SCENARIOS, SECURED, STREAMS
+from scenarios import BESIDE, BULK, ONLY, SCENARIOS, SECURED, STREAMS, TCP
 
 LOAD_PROCESSOR = "0"
 BACKEND_CONNECTIONS = 4096
@@ -74,11 +74,11 @@ def load(proxy, scenario, seconds, reader):
         "cpu": used / max(requests, 1) * 1e6, "rps": requests / seconds, "p99": p99, "generator": share / seconds}
 
 
-def idle_memory(proxy):
+def idle_memory(proxy, count=IDLE_CONNECTIONS):
     """Resident kilobytes with idle connections that have each had one answer."""
     connections = []
     try:
-        for _ in range(IDLE_CONNECTIONS):
+        for _ in range(count):
             connection = socket.create_connection(("127.0.0.1", proxy.port), 5)
             connection.sendall(b"GET / HTTP/1.1\r\nHost: bench\r\n\r\n")
             connection.recv(4096)
@@ -87,6 +87,12 @@ def idle_memory(proxy):
     finally:
         for connection in connections:
             connection.close()
+
+
+def idle_tunnel(proxy):
+    """The kilobytes by which the proxy grows with each idle TCP connection, which takes two descriptors."""
+    before, count = proxy.resident_kilobytes(), IDLE_CONNECTIONS // 2
+    return round((idle_memory(proxy, count) - before) / count, 2)
 
 
 def idle_streams(proxy):
@@ -125,6 +131,10 @@ def measure(proxies, scenarios, rounds, seconds, reader):
     loads = [name for name in SCENARIOS if name in scenarios]
     runs = {(proxy, scenario): [] for proxy in proxies for scenario in loads
             if scenario in ONLY.get(proxy.name, loads) and (proxy.secure_port or BESIDE.get(scenario, scenario) not in SECURED)}
+    # This comes before any load, because memory that a proxy frees after one would hide some of its growth.
+    for proxy in proxies:
+        if "idle_tcp" in scenarios and ONLY.get(proxy.name) == TCP:
+            runs[proxy, "idle_tcp"] = [{"rss": idle_tunnel(proxy)}]
     # Whoever comes first would find the backend and the processor cold.
     if loads:
         load(proxies[0], loads[0], 1, reader)

@@ -1,7 +1,7 @@
 """Figures beside each other, and beside their limits."""
 import json, statistics, sys
 
-from scenarios import FLOOR_SCENARIOS, RATIOS
+from scenarios import FLOOR_SCENARIOS, RATIOS, TCP, TCP_PEERS
 from server import HERE
 
 
@@ -41,6 +41,10 @@ def report(figures):
         scenario, peers = name.rsplit("_", 1)
         ratios[name] = ratio(figures, "gwnode", *measure)
         ratios[f"{scenario}_epoll_{peers}"] = ratio(figures, "gwnode-epoll", *measure)
+    for ours, engine in [("gwnode-tcp", ""), ("gwnode-epoll-tcp", "_epoll")]:
+        for scenario in TCP:
+            ratios[f"{scenario}{engine}_best"] = ratio(figures, ours, scenario, "cpu", TCP_PEERS)
+        ratios[f"idle_tcp{engine}_kilobytes"] = median.get((ours, "idle_tcp"), {}).get("rss")
     for peer in ["haproxy", "envoy"]:
         ratios[f"floor_grpc_{peer}"] = ratio(figures, "floor-calls", "grpc", "cpu", [peer])
     ratios["floor_body1m_best"] = ratio(figures, "floor-splice", *RATIOS["body1m_best"])

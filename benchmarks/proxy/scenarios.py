@@ -32,17 +32,23 @@ SCENARIOS = {
     "h2": (16, "/", {}),
     "h2_1m": (16, "/1m", {}),
     "grpc": (16, "/bench.Calls/One", {"Content-Type": "application/grpc", "TE": "trailers"}),
+    "tcp64": (64, "/", {}),
+    "tcp_newconn": (64, "/", {"Connection": "close"}),
+    "tcp1m": (16, "/1m", {}),
 }
+# The proxies forward these as TCP.
+TCP = ["tcp64", "tcp_newconn", "tcp1m"]
+TCP_PEERS = ["haproxy-tcp", "haproxy-tcp-pipes", "nginx-stream", "nginx-stream-256k"]
 # Over HTTP/2, by h2load: requests at once on each connection.
 STREAMS = {"h2": 32, "h2_1m": 4, "grpc": 32}
 # Files that the proxy serves itself.
 STATIC = ["static1k", "static100k"]
 # Memory, with connections that wait.
-IDLE = ["idle", "idle_h2"]
+IDLE = ["idle", "idle_h2", "idle_tcp"]
 # What others do meanwhile.
 BESIDE = {"rush": "handshake"}
 # Loaded by reader.c.
-BULK = ["body1m", "static100k"]
+BULK = ["body1m", "static100k", "tcp1m"]
 # What a program that only passes bytes on can do as well.
 FLOOR_SCENARIOS = ["cpu64", "browser64", "cpu512", "body10k", "file10k"]
 # Proxies that are there for these alone.
@@ -55,14 +61,17 @@ ONLY = {
     "floor-splice": ["body1m"],
     "floor-calls": ["grpc"],
     "keeper": [],
+    **dict.fromkeys(["gwnode-tcp", "gwnode-epoll-tcp", "haproxy-tcp", "nginx-stream"], TCP),
+    **dict.fromkeys(["haproxy-tcp-pipes", "nginx-stream-256k"], ["tcp1m"]),
+    **dict.fromkeys(["gwnode", "gwnode-epoll"], [name for name in SCENARIOS if name not in TCP]),
 }
 # They do not speak HTTP/1.1.
 STREAMS_ALONE = ["keeper", "floor-calls"]
 # Over TLS, which of the others nginx and HAProxy have. Nobody gives tickets, so that every handshake is a full one.
 SECURED = ["tls", "tls1m", "handshake", *STREAMS]
 # It has one call a connection to the backend, and fails some of so many.
-ONLY["nginx"] = [name for name in SCENARIOS if name != "grpc"]
-ONLY["haproxy"] = [name for name in SCENARIOS if name not in STATIC]
+ONLY["nginx"] = [name for name in ONLY["gwnode"] if name != "grpc"]
+ONLY["haproxy"] = [name for name in ONLY["gwnode"] if name not in STATIC]
 ONLY["envoy"] = ONLY["caddy"] = [name for name in ONLY["haproxy"] if name in STREAMS or name not in [*SECURED, *BESIDE]]
 # Threshold name: scenario, measure, peers of which the best counts. With `_epoll` before the peer: the epoll engine.
 RATIOS = {

@@ -93,6 +93,10 @@ enum ForeignConfigurationKeyHints {
         Entry("servername servernames hostname hostnames hosts domain domains", hint: "set host on a route"),
         Entry("prefix uri pathprefix pathbeg paths match", hint: "set the path prefix in a route's path"),
         Entry(
+            "upstream forward mode protocol tcp passthrough sslpreread proxypass target backend defaultbackend",
+            beside: "forwardTo", hint: "set forwardTo to forward TCP or pass TLS through; HTTP listeners use routes"),
+        Entry("stream tcp tcproutes layer4", beside: "upstreams", hint: "set forwardTo on a listener to forward TCP"),
+        Entry(
             "proxypass reverseproxy proxy service cluster target backend usebackend defaultbackend",
             hint: "set upstream on the route, and list the servers in the upstream's backends"),
         Entry("url", hint: "set upstream on the route, such as \"http://192.0.2.10:8080\""),

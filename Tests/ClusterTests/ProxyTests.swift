@@ -71,6 +71,27 @@ extension ClusterTests {
             #expect(fixture.files == ["output"])
         }
 
+        @Test func forwardsTCPAndCountsItsConnections() throws {
+            let fixture = try ProxyFixture(backends: 1)
+            try fixture.startBackend(0)
+            let proxy = try fixture.start(
+                ["proxy", "--tcp", "--listen", "\(fixture.listen)", "--to", "\(fixture.backends[0])"])
+            let dashboard = eventually { fixture.output.split(separator: "\n").first { $0.hasPrefix("Dashboard: ") } }
+            let line = try #require(dashboard, "\(fixture.output)")
+            let admin = try #require(SocketAddress(String(line.split(separator: "/")[1])))
+            func shows(_ text: String, at path: String) -> Bool {
+                eventually { (try? BlockingClient.get(admin, path))?.body.contains(text) == true ? true : nil } != nil
+            }
+            var client = try BlockingClient(fixture.listen)
+            #expect(try client.request("GET", "/").fields["x-backend"] == "b0")
+            #expect(shows("gwnode_tcp_connections{listener=\"tcp\"} 1\n", at: "/metrics"))
+            #expect(shows("\"connections\" : 1,", at: "/v1/status"))
+            #expect(shows("forwards TCP", at: "/v1/explain?url=tcp://localhost:\(fixture.listen.port)"))
+            proxy.signal(SIGINT)
+            #expect(proxy.wait() == .exited(status: 0), "\(fixture.output)")
+            withExtendedLifetime(client) {}
+        }
+
         @Test func backendMayStartAfterProxy() throws {
             let fixture = try ProxyFixture(backends: 1)
             _ = try fixture.start(["proxy", "--listen", "\(fixture.listen)", "--to", "\(fixture.backends[0])"])

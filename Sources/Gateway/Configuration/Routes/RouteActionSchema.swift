@@ -126,7 +126,8 @@ extension GatewayConfiguration {
     /// Returns the implicit single-backend upstreams for routes and listeners that give an address instead of an
     /// upstream name.
     static func upstreams(namedByAddressIn routes: [Route], _ listeners: [Listener] = []) -> [Upstream] {
-        let names = Set(routes.flatMap(\.upstreamsAndMirror) + listeners.flatMap { $0.forwarding?.upstreams ?? [] })
+        let forwarded = Set(listeners.flatMap { $0.forwarding?.upstreams ?? [] })
+        let names = forwarded.union(routes.flatMap(\.upstreamsAndMirror))
         return names.sorted().compactMap { name in
             if let socket = try? UnixSocketPath(address: name) {
                 return Upstream(name: name, backends: [Backend(socket: socket)])
@@ -138,7 +139,8 @@ extension GatewayConfiguration {
                 return Upstream(name: name, backends: [Backend(address: address)], tls: tls)
             }
             return Upstream(
-                name: name, backends: [], tls: tls, names: [BackendDNSName(host: hostPort.host, port: hostPort.port)])
+                name: name, algorithm: forwarded.contains(name) ? .leastConnections : .roundRobin, backends: [],
+                tls: tls, names: [BackendDNSName(host: hostPort.host, port: hostPort.port)])
         }
     }
 }

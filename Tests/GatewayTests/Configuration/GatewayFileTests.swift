@@ -227,7 +227,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
         (file(listeners: "{}"), "listeners: found an object; use an array of 1 to 16 elements"),
         (
             file(listeners: "[80]"),
-            "listeners[0]: found a number; use an object with name, port, tls, redirectTo, proxyProtocolFrom, http2"
+            "listeners[0]: found a number; use an object with name, port, tls, redirectTo, proxyProtocolFrom, http2, forwardTo, allow, deny"
         ),
         (
             file(listeners: "[{name: 'a', port: 80}, {name: 'b', port: 80}]"),

@@ -47,7 +47,7 @@ private func writtenDefaults(_ all: [(path: String, field: SchemaFieldShape)], a
         let health = writtenDefaults(gateway, at: "\(upstream).health<\(type)>").replacing(
             "type: \"tcp\"", with: "type: '\(type)'")
         let explicit = file(
-            writtenDefaults(gateway.filter { $0.path != ".upstreams" }, at: "") + ",",
+            writtenDefaults(gateway.filter { ![".upstreams", ".routes"].contains($0.path) }, at: "") + ",",
             writtenDefaults(gateway, at: ".routes[]"),
             "\(defaults), timeouts: {\(timeouts)}, ",
             writtenDefaults(gateway, at: "\(upstream).backends[]"), "health: {\(health)}")

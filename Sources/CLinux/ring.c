@@ -137,18 +137,16 @@ void clinux_ring_receive(clinux_ring *ring, int descriptor, uint64_t data) {
     entry->flags = IOSQE_BUFFER_SELECT;
 }
 
-void clinux_ring_send_now(clinux_ring *ring, int descriptor, const void *bytes, uint32_t count, bool close_follows,
-                          uint64_t data) {
+void clinux_ring_send_now(clinux_ring *ring, int descriptor, const void *bytes, uint32_t count, bool fin_follows,
+                          bool close_follows, uint64_t data) {
     struct io_uring_sqe *entry = next_entry(ring, IORING_OP_SEND, descriptor, data);
     entry->addr = (uintptr_t)bytes;
     entry->len = count;
     // MSG_WAITALL makes a short send count as a failure, so it posts a completion despite IOSQE_CQE_SKIP_SUCCESS.
     entry->msg_flags = MSG_NOSIGNAL | MSG_DONTWAIT | MSG_WAITALL;
     entry->flags = IOSQE_CQE_SKIP_SUCCESS;
-    if (close_follows) {
-        entry->msg_flags |= MSG_MORE;
-        entry->flags |= IOSQE_IO_LINK;
-    }
+    if (fin_follows) entry->msg_flags |= MSG_MORE;
+    if (close_follows) entry->flags |= IOSQE_IO_LINK;
 }
 
 void clinux_ring_send(clinux_ring *ring, int descriptor, const void *bytes, uint32_t count, uint64_t data) {

@@ -244,7 +244,7 @@ static void run_ring(int listener) {
                 size_t length = completion.result;
                 const char *message = next((const char *)clinux_ring_received(&ring, &completion), &length);
                 if (peers[descriptor] != 0)
-                    clinux_ring_send_now(&ring, peers[descriptor], message, length, false, SEND);
+                    clinux_ring_send_now(&ring, peers[descriptor], message, length, false, false, SEND);
                 // Entries are carried out as they are handed over, and only then does the kernel fill buffers again.
                 clinux_ring_release(&ring, &completion);
             } else if (completion.result != -ENOBUFS) {

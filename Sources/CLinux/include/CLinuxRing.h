@@ -61,11 +61,11 @@ static inline bool clinux_ring_is_submitted(const clinux_ring *ring) { return ri
 
 /// Prepares a multishot receive into provided buffers, which posts one completion per receive.
 void clinux_ring_receive(clinux_ring *ring, int descriptor, uint64_t data);
-/// Prepares a non-blocking send that posts a completion only if it fails or is short. With `close_follows`, the next
-/// entry must close the descriptor: the last segment is held back for that close (MSG_MORE), and the close is cancelled
-/// if the send fails or is short.
-void clinux_ring_send_now(clinux_ring *ring, int descriptor, const void *bytes, uint32_t count, bool close_follows,
-                          uint64_t data);
+/// Prepares a non-blocking send that posts a completion only if it fails or is short. With `fin_follows`, the last
+/// segment is held back for the FIN (MSG_MORE). With `close_follows`, the next entry must close the descriptor, and is
+/// cancelled if the send fails or is short.
+void clinux_ring_send_now(clinux_ring *ring, int descriptor, const void *bytes, uint32_t count, bool fin_follows,
+                          bool close_follows, uint64_t data);
 /// Prepares a send that waits until the socket accepts at least some of the bytes.
 void clinux_ring_send(clinux_ring *ring, int descriptor, const void *bytes, uint32_t count, uint64_t data);
 /// Prepares a one-shot poll that completes when one of the poll(2) `events` occurs.

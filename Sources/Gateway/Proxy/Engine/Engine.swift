@@ -153,6 +153,9 @@ package protocol Engine: ~Copyable {
     /// Hands the connection's batched sends to the kernel now instead of at the end of the event loop iteration, so
     /// that `unsentBytes` is exact.
     mutating func flushSends(_ slot: ConnectionSlot)
+    /// Like `flushSends`, but the kernel holds the last segment back for a FIN to share its packet. If no bytes remain
+    /// unsent, the caller must half-close or close the connection next.
+    mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot)
     /// The number of output bytes on the connection that the kernel is known not to have accepted yet. If there are
     /// any, `sent` will be reported.
     func unsentBytes(_ slot: ConnectionSlot) -> Int

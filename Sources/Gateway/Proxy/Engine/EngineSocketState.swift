@@ -37,6 +37,8 @@ struct EngineSocketState: BitwiseCopyable {
         static let closing = Flags(rawValue: 1 << 10)
         /// FIN is to be sent once the kernel has accepted all pending output.
         static let finPending = Flags(rawValue: 1 << 17)
+        /// The batched send that is being flushed is the last one before a FIN.
+        static let finFollows = Flags(rawValue: 1 << 28)
         /// The socket is to be closed as soon as the kernel has accepted all output.
         static let closesWhenSent = Flags(rawValue: 1 << 18)
         /// The socket is to be removed from the I/O engine, without being closed, as soon as no kernel operation is in

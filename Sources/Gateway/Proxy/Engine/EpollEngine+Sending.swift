@@ -46,19 +46,19 @@ extension EpollEngine {
                 enqueue(entry.index, channel)
                 continue
             }
-            let closes = channel.pointee.flags.contains(.closesWhenSent)
-            if let results, !closes {
+            let finFollows = !channel.pointee.flags.isDisjoint(with: [.closesWhenSent, .finFollows])
+            if let results, !finFollows {
                 handleBatchedSendResult(entry.bytes, Int(results[resultIndex]), ConnectionSlot(entry.index), channel)
                 resultIndex += 1
             } else {
-                let sent = write(entry.bytes, to: channel.pointee.descriptor, finFollows: closes)
+                let sent = write(entry.bytes, to: channel.pointee.descriptor, finFollows: finFollows)
                 handleBatchedSendResult(entry.bytes, sent, ConnectionSlot(entry.index), channel)
             }
         }
         batch.reset()
     }
 
-    /// Submits the batched socket sends with a single io_submit(2). Sends that close their connection are left out,
+    /// Submits the batched socket sends with a single io_submit(2). Sends that a FIN follows are left out,
     /// because they need MSG_MORE, which only send(2) can pass.
     ///
     /// - Returns: The result of each submitted send, in order, or nil if io_submit is unavailable.
@@ -67,7 +67,7 @@ extension EpollEngine {
         for position in 0..<batch.count {
             let entry = batch[position]
             let channel = channels + Int(entry.index)
-            if !channel.pointee.flags.isDisjoint(with: [.closesWhenSent, .tainted]) { continue }
+            if !channel.pointee.flags.isDisjoint(with: [.closesWhenSent, .finFollows, .tainted]) { continue }
             clinux_send_batch_add(aioContext, channel.pointee.descriptor, entry.bytes.baseAddress!, entry.bytes.count)
         }
         return clinux_send_batch_submit(aioContext)
@@ -144,6 +144,12 @@ extension EpollEngine {
 
     @inline(__always)
     package func unsentBytes(_ slot: ConnectionSlot) -> Int { channels[Int(slot.index)].unsentBytes }
+
+    package mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot) {
+        channels[Int(slot.index)].flags.insert(.finFollows)
+        flushSends(slot)
+        channels[Int(slot.index)].flags.remove(.finFollows)
+    }
 
     @inline(__always)
     package func hasRoomToSend(_ slot: ConnectionSlot) -> Bool { channels[Int(slot.index)].backlog.isEmpty }

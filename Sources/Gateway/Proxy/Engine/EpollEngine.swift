@@ -257,7 +257,7 @@ package struct EpollEngine: ~Copyable, Engine {
             case .copy: break
             case .failed(let code): return failReceive(slot, channel, code: code)
             case .started(let id, let count):
-                budget.spend(bytes: count)
+                budget.spend(splicedBytes: count)
                 return advanceSplice(id)
             }
         }

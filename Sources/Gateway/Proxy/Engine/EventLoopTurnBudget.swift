@@ -21,4 +21,7 @@ struct EventLoopTurnBudget {
 
     @inline(__always)
     mutating func spend(bytes: Int) { copiedBytes += bytes }
+
+    /// Splicing takes about a quarter of the time of copying.
+    mutating func spend(splicedBytes: Int) { copiedBytes += splicedBytes / 4 }
 }

@@ -246,8 +246,9 @@ extension IOUringEngine {
             case .copy: break
             case .failed(let code): return handleReceiveWithoutData(code, slot.index, channel)
             case .started(let id, let count):
-                budget.spend(bytes: count)
-                if count < SpliceTable.pipeCapacity { channel.pointee.flags.remove(.readable) }
+                budget.spend(splicedBytes: count)
+                // A pipe is full before it has its capacity in bytes, because packets do not fill their pages.
+                if count < SpliceTable.pipeCapacity / 2 { channel.pointee.flags.remove(.readable) }
                 if let completion = advanceSplice(id) { return completion }
                 watchForPeerClose(slot)
                 return nil

@@ -41,7 +41,8 @@ extension IOUringEngine {
             let closes = channel.pointee.flags.contains(.closesWhenSent)
             if closes { cancelAll(entry.index, channel) }
             clinux_ring_send_now(
-                ring, channel.pointee.descriptor, entry.bytes.baseAddress!, UInt32(entry.bytes.count), closes,
+                ring, channel.pointee.descriptor, entry.bytes.baseAddress!, UInt32(entry.bytes.count),
+                closes || channel.pointee.flags.contains(.finFollows), closes,
                 IOUringTag(.batchedSend, entry.index, batch.number).raw)
             if closes {
                 // This close is linked to the send, so the kernel performs it only if all bytes were sent.
@@ -158,6 +159,12 @@ extension IOUringEngine {
     @inline(__always)
     package mutating func flushSends(_ slot: ConnectionSlot) {
         if channels[Int(slot.index)].batchNumber == batch.number { submit() }
+    }
+
+    package mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot) {
+        channels[Int(slot.index)].flags.insert(.finFollows)
+        flushSends(slot)
+        channels[Int(slot.index)].flags.remove(.finFollows)
     }
 
     @inline(__always)

@@ -121,6 +121,7 @@ extension HTTP2Layer where Base: ~Copyable {
     mutating func detach(_ slot: ConnectionSlot) { base.detach(slot) }
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { base.takeDetached(slot) }
     func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket? { base.bufferedSocket(slot) }
+    mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot) { base.flushSendsBeforeFIN(slot) }
     mutating func markShared(_ slot: ConnectionSlot) { base.markShared(slot) }
     var isDrained: Bool { base.isDrained }
     mutating func stop() { base.stop() }

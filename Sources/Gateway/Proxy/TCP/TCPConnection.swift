@@ -11,6 +11,22 @@ struct TCPConnection {
     /// Whether an EOF from that side is waiting until the other side's socket has taken all earlier bytes.
     var isClientEOFDeferred = false
     var isBackendEOFDeferred = false
+    var fromClient = BulkDetector()
+    var fromBackend = BulkDetector()
+}
+
+/// Decides whether one direction of a tunnel is spliced. A transfer often has a short head or tail, and switching to
+/// copies for those would also copy the start of the next transfer.
+struct BulkDetector {
+    private var splicesLeft: UInt8 = 0
+
+    @inline(__always)
+    mutating func splicesNext(afterBulk isBulk: Bool) -> Bool {
+        if isBulk { splicesLeft = 3 }
+        guard splicesLeft > 0 else { return false }
+        splicesLeft -= 1
+        return true
+    }
 }
 
 /// The TCP connections of a worker, by client slot.

@@ -45,6 +45,8 @@ extension TLSLayer where Base: ~Copyable {
     @inline(__always)
     mutating func flushSends(_ slot: ConnectionSlot) { base.flushSends(slot) }
 
+    mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot) { base.flushSendsBeforeFIN(slot) }
+
     @inline(__always)
     func unsentBytes(_ slot: ConnectionSlot) -> Int { base.unsentBytes(slot) }
 

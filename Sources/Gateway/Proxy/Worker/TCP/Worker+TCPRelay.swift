@@ -30,7 +30,11 @@ extension Worker where E: ~Copyable {
         if slot == client ? connection.pointee.isClientEOFDeferred : connection.pointee.isBackendEOFDeferred {
             return passEOF(from: slot, request)
         }
-        guard isBulk else { return engine.receive(slot, limit: ReceiveBufferLayout.unreadCapacity) }
+        let splices =
+            slot == client
+            ? connection.pointee.fromClient.splicesNext(afterBulk: isBulk)
+            : connection.pointee.fromBackend.splicesNext(afterBulk: isBulk)
+        guard splices else { return engine.receive(slot, limit: ReceiveBufferLayout.unreadCapacity) }
         engine.relay(slot, to: slot == client ? request.pointee.backendConnection : client)
     }
 
@@ -56,7 +60,7 @@ extension Worker where E: ~Copyable {
     mutating func passEOF(from slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) {
         let client = request.pointee.client
         let target = slot == client ? request.pointee.backendConnection : client
-        engine.flushSends(target)
+        engine.flushSendsBeforeFIN(target)
         let mustWait = engine.unsentBytes(target) > 0
         if slot == client {
             tcpConnections[client].pointee.isClientEOFDeferred = mustWait

@@ -35,7 +35,11 @@ package struct DNSChallengeClient: Sendable {
         return try inspector().recordName(for: name.trimmingPrefix("*."))
     }
 
-    package func add(_ record: DNSChallengeRecord) throws(DNSChallengeError) { try perform(.add, record) }
+    package func add(_ record: DNSChallengeRecord) throws(DNSChallengeError) {
+        do throws(DNSChallengeError) { try perform(.add, record) } catch {
+            throw DNSChallengeError("cannot add the TXT record at \(record.name): \(error)")
+        }
+    }
 
     package func remove(_ record: DNSChallengeRecord) throws(DNSChallengeError) { try perform(.remove, record) }
 
@@ -49,13 +53,9 @@ package struct DNSChallengeClient: Sendable {
         guard Base64.url.decode(record.value.utf8) != nil, 1...255 ~= record.value.utf8.count else {
             throw DNSChallengeError("the value for \(record.name) is not that of a challenge")
         }
-        do throws(DNSChallengeError) {
-            switch settings.provider {
-            case .hook: try runHook(operation, record)
-            case .update(let server, let key): try update(operation, record, on: server, key: key)
-            }
-        } catch {
-            throw DNSChallengeError("cannot \(operation) the TXT record at \(record.name): \(error)")
+        switch settings.provider {
+        case .hook: try runHook(operation, record)
+        case .update(let server, let key): try update(operation, record, on: server, key: key)
         }
     }
 

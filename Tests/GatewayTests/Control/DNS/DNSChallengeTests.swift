@@ -116,7 +116,7 @@ private func failure(_ body: () throws -> Void) -> String {
 
     @Test func reportsFailuresOfTheHook() throws {
         try client().add(record)
-        #expect(failure { try client(hook: "/bin/false").remove(record) }.hasPrefix("cannot remove the TXT record at"))
+        #expect(failure { try client(hook: "/bin/false").remove(record) }.hasPrefix("dnsHook /bin/false: "))
         #expect(failure { try client(hook: "/nonexistent").add(record) }.contains("dnsHook /nonexistent"))
         #expect(failure { _ = try client(hook: nil).recordName(for: "shop.test") }.contains("set dnsHook"))
         let unsafe = DNSChallengeRecord(name: "a;b.test", value: record.value)

@@ -88,7 +88,7 @@ private func problems(in text: String) -> [String] {
                 == [
                     "accessLog.path: missing; use a path of 1 to 1024 bytes",
                     "accessLog.format: \"xml\" is unknown; "
-                        + "use one of \"common\", \"combined\", \"json\"",
+                        + "use one of \"common\", \"combined\", \"extended\", \"json\"",
                 ])
         #expect(problems(in: file(rest: "accessLog: {to: 'stderr', path: 'x'}")).count == 1)
     }

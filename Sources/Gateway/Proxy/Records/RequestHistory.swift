@@ -40,7 +40,7 @@ struct RequestHistory {
     @inline(__always)
     mutating func capture(
         _ parsed: ParsedRequest, idField: RequestIDField, in buffer: UnsafeMutableRawBufferPointer,
-        _ pool: inout BufferPool
+        scratch: UnsafeMutableRawBufferPointer, _ pool: inout BufferPool
     ) {
         (method, host, path) = (parsed.head.methodName, parsed.head.host, parsed.head.path)
         query = parsed.head.hasQuery ? parsed.head.query : .empty
@@ -49,27 +49,24 @@ struct RequestHistory {
         // Host is usually the first field, so one short copy covers all four.
         output.write(0..<max(method.end, host.end, path.end, query.end), of: parsed.bytes)
         writeID(of: parsed, idField, to: &output)
-        if output.count == nil { captureSeparately(parsed, idField, buffer, &pool) }
+        if output.count == nil { captureSeparately(parsed, idField, buffer, scratch, &pool) }
     }
 
     @inline(never)
     private mutating func captureSeparately(
         _ parsed: ParsedRequest, _ idField: RequestIDField, _ buffer: UnsafeMutableRawBufferPointer,
-        _ pool: inout BufferPool
+        _ scratch: UnsafeMutableRawBufferPointer, _ pool: inout BufferPool
     ) {
-        withUnsafeTemporaryAllocation(of: InlineArray<2048, UInt8>.self, capacity: 1) { space in
-            let space = UnsafeMutableRawBufferPointer(space)
-            var output = HeadWriter(space)
-            method = output.copy(method, of: parsed.bytes, limit: 32)
-            host = output.copy(host, of: parsed.bytes, limit: 256)
-            path = output.copy(path, of: parsed.bytes, limit: 1024)
-            query = output.copy(query, of: parsed.bytes, limit: 512)
-            writeID(of: parsed, idField, to: &output)
-            let bytes = UnsafeRawBufferPointer(rebasing: space[..<output.end])
-            guard bytes.count > buffer.count else { return buffer.copyMemory(from: bytes) }
-            longText = pool.acquire(copying: bytes)
-            text = longText.bytes.baseAddress
-        }
+        var output = HeadWriter(scratch)
+        method = output.copy(method, of: parsed.bytes, limit: 32)
+        host = output.copy(host, of: parsed.bytes, limit: 256)
+        path = output.copy(path, of: parsed.bytes, limit: 1024)
+        query = output.copy(query, of: parsed.bytes, limit: 512)
+        writeID(of: parsed, idField, to: &output)
+        let bytes = UnsafeRawBufferPointer(rebasing: scratch[..<output.end])
+        guard bytes.count > buffer.count else { return buffer.copyMemory(from: bytes) }
+        longText = pool.acquire(copying: bytes)
+        text = longText.bytes.baseAddress
     }
 
     @inline(__always)

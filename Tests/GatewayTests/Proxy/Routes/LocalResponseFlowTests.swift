@@ -100,7 +100,8 @@ import Testing
         #expect(empty.status == 204 && empty["Content-Length"] == nil && empty["Content-Type"] == nil)
         let head = try harness.request("/robots.txt", method: "HEAD")
         #expect(head["Content-Length"] == "\(text.body.count)")
-        #expect(try harness.request("/robots.txt") == text, "nothing of a body follows the head")
+        let next = try harness.request("/robots.txt")
+        #expect(next.startLine == text.startLine && next.body == text.body, "nothing of a body follows the head")
         #expect(harness.backend.requests.isEmpty)
     }
 

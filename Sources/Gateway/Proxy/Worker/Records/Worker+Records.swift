@@ -23,7 +23,7 @@ extension Worker where E: ~Copyable {
     mutating func startHistory(_ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>) {
         request.pointee.history.capture(
             parsed, idField: tables.current.pointee.tracing.field, in: recorder.textBuffer(of: request.pointee.slot),
-            &buffers)
+            scratch: scratch.lines, &buffers)
         request.pointee.history.returnsID = tables.current.pointee.tracing.returnsRequestID
     }
 

@@ -8,10 +8,15 @@ package struct BackendModeDocument: Codable, Sendable {
 }
 
 /// The body of `PUT /v1/upstreams/{upstream}/selected-backend` and of its response.
-package struct SelectedBackendDocument: Codable, Sendable {
+package struct SelectedBackendDocument: Codable, Sendable, JSONSchemaAnnotated {
     package var address: String
 
     package init(address: String) { self.address = address }
+
+    static var properties: [String: [String: JSONValue]] {
+        let pattern = "^(\(AddressPattern.ipAndPort)|\(AddressPattern.unixSocket))$"
+        return ["address": ["pattern": .string(pattern), "examples": ["10.0.0.1:5432"]]]
+    }
 }
 
 /// The body of `PUT /v1/upstreams/{upstream}/backends/{address}`.

@@ -222,7 +222,7 @@ public enum Socket {
         guard result == 0 else { throw SystemError("attach a socket filter") }
     }
 
-    static func dropIncomingPackets(_ descriptor: Int32) throws(SystemError) {
+    public static func dropIncomingPackets(_ descriptor: Int32) throws(SystemError) {
         try attachFilter(descriptor, [sock_filter(code: UInt16(BPF_RET | BPF_K), jt: 0, jf: 0, k: 0)])
     }
 

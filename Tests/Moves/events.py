@@ -32,8 +32,9 @@ class Event(enum.Enum):
         return self in (Event.CRASH, Event.CUT, Event.PAUSE_GATEWAY, Event.PAUSE_ALL)
 
 
-def cause(event, n, cluster):
+def cause(event, n, cluster):  # noqa: C901, PLR0911
     """Returns what mends it."""
+
     def nothing():
         pass
 

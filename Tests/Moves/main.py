@@ -63,8 +63,8 @@ class StreamTally:
             is_idle = rests and stream.owner.pattern is streams.IDLE
             self.all[event, is_idle] += 1
             self.kept[event, is_idle] += not stream.was_reset
-            # A half-closed tunnel may end in a reset just as its second FIN arrives.
-            is_complete = all(end.received == end.peer.sent and end.has_closed for end in (stream.client, stream.backend))
+            # The last bytes of a tunnel that both ends have closed get only half a second.
+            is_complete = stream.client.has_closed and stream.backend.has_closed
             if stream.was_reset and not is_complete and (is_idle or event.is_planned):
                 self.losses.append(f"{said}: {stream} should have survived")
 

@@ -146,7 +146,6 @@ class Client:
         self.streams, self.pattern, self.entrance = streams, pattern, entrance
         self.space, self.address, self.port = space, address, None
         self.stream = None
-        
 
     def __str__(self):
         return f"{self.pattern.name}, {self.entrance}, {self.space}, {self.address}, port {self.port}"
@@ -351,8 +350,11 @@ class Streams:
             return end.received >= sent and not end.peer.is_reset
 
         def is_quiet(client):
-            return client.stream and not any(e.is_waiting or e.is_reset for e in (client.stream.client, client.stream.backend))
+            return client.stream and not any(
+                e.is_waiting or e.is_reset for e in (client.stream.client, client.stream.backend)
+            )
 
-        return lambda: all(has_arrived(*mark) for mark in marks) and all(
-            is_quiet(client) for client in self.clients if client.pattern is IDLE
+        return lambda: (
+            all(has_arrived(*mark) for mark in marks)
+            and all(is_quiet(client) for client in self.clients if client.pattern is IDLE)
         )

@@ -240,7 +240,8 @@ public final class TCPRepairSocket {
 
     // MARK: Restore
 
-    private static func acceptIncomingPackets(_ raw: Int32) throws(SystemError) {
+    /// Undoes `Socket.dropIncomingPackets`, if it was called.
+    public static func acceptIncomingPackets(_ raw: Int32) throws(SystemError) {
         do throws(SystemError) { try Socket.set(raw, SOL_SOCKET, SO_DETACH_FILTER, 0) } catch {
             // ENOENT is expected: only a restored socket has a packet filter to detach, not one that was captured on
             // this machine.

@@ -68,7 +68,7 @@ struct ConnectionRebuilderState: ~Copyable {
         connections.markOrphaned(from: node)
         // A busy tunnel's ends keep sending, and no election precedes the takeover of a borrower's addresses.
         let tunnels = connections.tunnels
-        resetFilter?.suppressResets(Set(tunnels.lazy.map(\.local.ip)))
+        if !tunnels.isEmpty { resetFilter?.suppressResets(connections.addresses) }
         ports.reserve(for: tunnels, at: .now())
     }
 

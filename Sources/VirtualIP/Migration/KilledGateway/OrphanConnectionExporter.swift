@@ -77,6 +77,8 @@ final class OrphanConnectionExporter: Sendable {
             if nextHolder == nil, let localServer, localServer.pollForRequest() {
                 return passToRestartedGateway(captured, list.ended, through: localServer)
             }
+            // Only the newest request is answered. Repeated ones would otherwise pile up while a long list is sent.
+            var request: (offset: Int, chunks: UInt32, sender: SocketAddress)?
             while let (datagram, sender) = socket.receive() {
                 guard let message = OrphanConnectionMessage(datagram, key: { $0 == node ? key : nil }),
                     message.term == term
@@ -88,9 +90,7 @@ final class OrphanConnectionExporter: Sendable {
                     guard holderTerm >= (wasBorrowed ? term : term.next), nextHolder == nil || nextHolder == holder
                     else { continue }
                     nextHolder = holder
-                    send(
-                        encodedList, from: Int(offset), chunks: min(count, OrphanConnectionMessage.chunksPerRequest),
-                        to: sender)
+                    request = (Int(offset), min(count, OrphanConnectionMessage.chunksPerRequest), sender)
                 case .acknowledgement(let holder):
                     guard holder == nextHolder else { continue }
                     onTaken()
@@ -98,6 +98,7 @@ final class OrphanConnectionExporter: Sendable {
                 case .chunk: continue
                 }
             }
+            if let request { send(encodedList, from: request.offset, chunks: request.chunks, to: request.sender) }
         }
         if !list.isEmpty { Log.warning("guard: no node took over the open connections in time") }
     }
@@ -138,7 +139,7 @@ private final class SocketsInRepairMode {
     let tunnels: [RepairedTunnel]
 
     init(_ descriptors: [Int32], _ tunnels: [RepairedTunnel]) {
-        self.tunnels = RepairedTunnel.limit(tunnels, toBytes: OrphanConnectionReassembler.maxBytes / 4)
+        self.tunnels = RepairedTunnel.limit(tunnels, toBytes: OrphanConnectionReassembler.maxBytes / 8)
         var bytes = 0
         for descriptor in descriptors {
             let owned = FileDescriptor(owning: descriptor)

@@ -26,7 +26,7 @@ struct TunnelProbation: ~Copyable {
         self.stats = stats
     }
 
-    deinit { for entry in entries { entry.tunnel.abandon() } }
+    deinit { for entry in entries { entry.tunnel.reset() } }
 
     var nextDeadline: Instant? { entries.isEmpty ? nil : .now() + Self.pollInterval }
 

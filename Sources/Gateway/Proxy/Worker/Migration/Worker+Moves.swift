@@ -53,6 +53,8 @@ extension Worker where E: ~Copyable {
         if departIfDue(slot) { return }
         let request = request(on: client)
         let isTunnel = request?.pointee.exchange.isTunnel == true
+        // A tunnel that could move, but has not, is delivering its last bytes.
+        if let request, isTunnel, followsDeparture(request) { return }
         let isOverdue = client.pointee.isAwaitedByMigration && client.pointee.lastRequestAt < overdueSince
         if isTunnel && client.pointee.isTCP || (isTunnel || isOverdue) && isBacklogged(slot) {
             if client.pointee.state != .http2 { departing.recordInterruptedRequest() }

@@ -40,6 +40,11 @@ extension Worker where E: ~Copyable {
         else { return false }
         detachingTunnels[slot.index] = DetachingTunnel(
             backendSlot: backendSlot, tunnel: MigratedTunnel(origin(of: request), client: client, backend: backend))
+        let isHalfClosed = request.pointee.exchange.clientEnded || request.pointee.exchange.backendEnded
+        if isHalfClosed, migration.departure?.isUpgrade == false {
+            // The second FIN would close a socket, which could then not be captured. Its sender retransmits it.
+            for end in [client, backend] { try? Socket.dropIncomingPackets(end.socket.descriptor) }
+        }
         releaseDepartingTunnel(request)
         withdrawFromStore(slot)
         (clients[slot].pointee.state, clients[slot].pointee.timer) = (.closed, .none)
@@ -104,8 +109,11 @@ extension Worker where E: ~Copyable {
             backendConnections.remove(backendSlot)
             return closeClient(slot, .reset)
         }
-        // The sockets may still be set as the previous process needed them.
-        for descriptor in tunnel.descriptors { Socket.finishOnClose(descriptor) }
+        // The sockets may still be set as their previous owner needed them.
+        for descriptor in tunnel.descriptors {
+            Socket.finishOnClose(descriptor)
+            try? TCPRepairSocket.acceptIncomingPackets(descriptor)
+        }
         counters.pointee.backendConnections.change(by: 1)
         registerTCPConnection(slot, on: state)
         let request = allocateTCPRequest(on: slot, target: target)

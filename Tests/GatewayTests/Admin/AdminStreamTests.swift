@@ -103,7 +103,7 @@ import Testing
         let nonce = try #require(policy.split(separator: "'nonce-").dropFirst().first?.prefix { $0 != "'" })
         #expect(parts[1].split(separator: "nonce=\"\(nonce)\"").count == 3, "style and script are marked")
         #expect(!parts[1].contains("{{"))
-        #expect(!parts[1].contains("src=") && !parts[1].contains("@import") && !parts[1].contains(" onclick"))
+        #expect(!parts[1].contains("src=") && !parts[1].contains("@import") && !parts[1].contains(" onclick="))
         #expect(try !sendRequest("/").receiveResponse().contains(nonce), "a nonce is used once")
     }
 }

@@ -103,7 +103,12 @@ package struct ConnectionRebuildRecordTable: Sendable {
         return taken
     }
 
-    var tunnels: [ConnectionRebuildRecord] { entries.values.compactMap { $0.record.tunnel == nil ? nil : $0.record } }
+    /// Returns the records of the tunnels that could be rebuilt, of one node or of all.
+    func tunnels(of node: NodeID? = nil) -> [ConnectionRebuildRecord] {
+        entries.compactMap { key, entry in
+            entry.record.tunnel != nil && !entry.isOrphaned && (node == nil || key.node == node) ? entry.record : nil
+        }
+    }
 
     package var addresses: Set<IPAddress> { Set(entries.values.lazy.map(\.record.local.ip)) }
 }

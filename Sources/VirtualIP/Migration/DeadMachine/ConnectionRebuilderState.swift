@@ -65,20 +65,21 @@ struct ConnectionRebuilderState: ~Copyable {
     mutating func didCancelMove(of addresses: Set<IPAddress>) { connections.removeRecords(for: addresses) }
 
     mutating func handleKilledGateway(on node: NodeID) {
+        let tunnels = connections.tunnels(of: node)
         connections.markOrphaned(from: node)
         // A busy tunnel's ends keep sending, and no election precedes the takeover of a borrower's addresses.
-        let tunnels = connections.tunnels
         if !tunnels.isEmpty { resetFilter?.suppressResets(connections.addresses) }
         ports.reserve(for: tunnels, at: .now())
     }
 
     mutating func didImport(_ flows: Set<ConnectionRebuildRecord.Flow>, ended: [ConnectionRebuildRecord.Flow]) {
+        if orphans.deadline != nil { resetFilter?.allowResets() }
         resetOrphans(orphans.resolve(resumed: flows, ended: ended.filter { ownership.held.contains($0.local.ip) }))
     }
 
     mutating func handleLeaderLoss() {
         resetFilter?.suppressResets(connections.addresses)
-        ports.reserve(for: connections.tunnels, at: .now())
+        ports.reserve(for: connections.tunnels(), at: .now())
     }
 
     /// Sets the virtual addresses that this node holds, and rebuilds the connections that a dead machine had on the
@@ -91,6 +92,9 @@ struct ConnectionRebuilderState: ~Copyable {
         ports.reserve(for: taken.records + taken.orphaned, at: .now())
         rebuild(taken.records)
         orphans.add(taken.orphaned, at: .now())
+        // Tunnels with full queues can take longer to fetch than the filter usually lasts.
+        let awaited = Set(taken.orphaned.lazy.filter { $0.tunnel != nil }.map(\.local.ip))
+        resetFilter?.suppressResets(awaited, for: UnresolvedOrphanConnections.timeout)
     }
 
     func stop() { resetFilter?.allowResets() }
@@ -139,9 +143,9 @@ extension OutgoingTCPResetFilter {
     /// machine's connections takes.
     private static let filterTimeout = Nanoseconds.milliseconds(1500)
 
-    fileprivate func suppressResets(_ addresses: Set<IPAddress>) {
+    fileprivate func suppressResets(_ addresses: Set<IPAddress>, for timeout: Nanoseconds? = nil) {
         if addresses.isEmpty { return }
-        do throws(SystemError) { try enable(Array(addresses), for: Self.filterTimeout) } catch {
+        do throws(SystemError) { try enable(Array(addresses), for: timeout ?? Self.filterTimeout) } catch {
             Log.warning("vip: \(error)")
         }
     }

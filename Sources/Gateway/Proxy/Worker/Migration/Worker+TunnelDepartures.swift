@@ -113,6 +113,8 @@ extension Worker where E: ~Copyable {
         for descriptor in tunnel.descriptors {
             Socket.finishOnClose(descriptor)
             try? TCPRepairSocket.acceptIncomingPackets(descriptor)
+            // An end may have been reset while the tunnel was on its way. The usual intervals replace these shortly.
+            Socket.enableKeepAlive(descriptor, idleSeconds: 2, intervalSeconds: 2, probes: 30)
         }
         counters.pointee.backendConnections.change(by: 1)
         registerTCPConnection(slot, on: state)

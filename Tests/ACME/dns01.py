@@ -42,7 +42,7 @@ class Lab(contextlib.ExitStack):
         http, https = free_ports(2)
         self.authority = Authority(folder, http, https, address(1), LIFETIME, name_server=asked.address)
         self.callback(self.authority.close)
-        self.cluster = self.enter_context(Gateway(binary, folder, http, https, **settings))
+        self.cluster = self.enter_context(Gateway(binary, folder, http, https, tls=True, **settings))
         self.acme = {
             "directory": f"https://127.0.0.1:{self.authority.port}/dir",
             "authority": str(folder / "pebble.crt"),

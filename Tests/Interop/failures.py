@@ -108,7 +108,7 @@ def main(binary: str, older: str | None = None) -> None:
         ports = free_ports(4)
         gateway = {
             "listeners": [{"name": "web", "port": ports[3]}],
-            "rateLimits": [{"name": "slow", "requests": 5, "per": "1s", "by": "consumer"}],
+            "rateLimits": [{"name": "slow", "requests": 5, "per": "1m", "by": "consumer"}],
             "routes": [
                 {"name": "shop", "path": "/shop", "upstream": "shop"},
                 {"name": "api", "path": "/api", "upstream": "api", "auth": ["key"], "rateLimits": ["slow"]},

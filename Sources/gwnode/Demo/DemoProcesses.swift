@@ -101,7 +101,8 @@ struct DemoProcesses {
         let deadline = Instant.now() + .seconds(5)
         while Instant.now() < deadline {
             _ = reapExited()
-            if children.allSatisfy(\.hasExited) { break }
+            // A process that has ended has no command line, even before its parent reaps it.
+            if children.allSatisfy(\.hasExited) && restarted.allSatisfy({ commandLine(of: $0).isEmpty }) { break }
             poll(nil, 0, 10)
         }
         for child in children where !child.hasExited {

@@ -89,7 +89,9 @@ extension Worker where E: ~Copyable {
             return handleEvent(.unavailable, request)
         }
         request.pointee.attempts.count = 1
-        startAttempt(at: fetch.node.backend, .standard, request)
+        var timeouts = UpstreamTimeouts.standard
+        timeouts.connect = max(timeouts.connect, options.timings.peerFirstResponse)
+        startAttempt(at: fetch.node.backend, timeouts, request)
     }
 
     /// Gives up a fetch from another node's cache that has timed out while connecting, but lets the connect continue

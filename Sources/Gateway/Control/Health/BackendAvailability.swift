@@ -14,10 +14,13 @@ package struct BackendAvailability: Equatable, Sendable {
         case clusterVerdict(HealthVerdict, nodes: Int, of: Int)
         /// The upstream uses one backend at a time, and this one is not selected.
         case standby
+        /// The backend has not had its first health check, and another one has passed.
+        case unchecked
 
         package var description: String {
             switch self {
             case .standby: "it is a standby"
+            case .unchecked: "it has not been checked yet"
             case .mode(let mode): "it is \(mode.rawValue)"
             case .localVerdict(let verdict): "down for this node: \(verdict.reason)"
             case .clusterVerdict(let verdict, let nodes, let all):
@@ -50,12 +53,21 @@ package struct BackendAvailability: Equatable, Sendable {
         _ configuration: GatewayConfiguration, _ records: [BackendKey: ReplicatedBackendState],
         local: [BackendKey: HealthVerdict], hasQuorum: Bool, selected: [String: BackendAddress] = [:]
     ) {
+        let forwarded = configuration.forwardedUpstreams
         for upstream in configuration.upstreams {
             let keys = upstream.backends.map { BackendKey(upstream: upstream.name, address: $0.address) }
             for key in keys {
                 avoidanceReasons[key] = Self.avoidanceReason(
                     to: records[key] ?? ReplicatedBackendState(), local: local[key] ?? .unknown,
                     heedsCluster: Self.heedsCluster(on: key, hasQuorum))
+            }
+            if forwarded.contains(upstream.name), upstream.algorithm != .failover,
+                let check = upstream.health, check.probe != .tcp || check.port != nil
+            {
+                avoidUnchecked(keys) { key in
+                    local[key]?.status == .up
+                        || Self.heedsCluster(on: key, hasQuorum) && records[key]?.agreedVerdict.status == .up
+                }
             }
             let healthy = keys.filter { avoidanceReasons[$0] == nil }
             guard upstream.algorithm == .failover else {
@@ -71,6 +83,14 @@ package struct BackendAvailability: Equatable, Sendable {
                 }
             }
         }
+    }
+
+    /// A TCP connection is not retried once a backend has accepted it. So a new backend, which may be a replica or
+    /// still starting, waits for its first check if another one can serve meanwhile.
+    private mutating func avoidUnchecked(_ keys: [BackendKey], hasPassed: (BackendKey) -> Bool) {
+        let candidates = keys.filter { avoidanceReasons[$0] == nil }
+        guard candidates.contains(where: hasPassed) else { return }
+        for key in candidates where !hasPassed(key) { avoidanceReasons[key] = .unchecked }
     }
 
     /// Whether the verdicts of other nodes count. They never do for a Unix socket, which is another server there.
@@ -123,6 +143,7 @@ package struct BackendAvailability: Equatable, Sendable {
             let isUnchanged =
                 (avoidanceReasons[key] == nil) == (previous.avoidanceReasons[key] == nil)
                 && usable.contains(key) == previous.usable.contains(key)
+                && (avoidanceReasons[key] == .unchecked) == (previous.avoidanceReasons[key] == .unchecked)
             return isConfigured && !isUnchanged ? (key, usability(of: key)) : nil
         }
     }
@@ -132,7 +153,7 @@ extension BackendAvailability.AvoidanceReason {
     /// Whether the backend is down because its health checks got no valid response.
     fileprivate var isUnresponsive: Bool {
         switch self {
-        case .mode, .standby: false
+        case .mode, .standby, .unchecked: false
         case .localVerdict(let verdict), .clusterVerdict(let verdict, _, _): !verdict.isDeclining
         }
     }

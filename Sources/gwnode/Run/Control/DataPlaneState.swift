@@ -194,7 +194,8 @@ final class DataPlaneState: Sendable {
                 configuration, records, availability, local: state.verdicts, hasQuorum: hasQuorum,
                 selected: state.failover.selected, at: .now())
             for change in availability.changes(since: state.availability) {
-                if state.availability.usability(of: change.backend) == .unavailable(.standby),
+                let before = state.availability.usability(of: change.backend)
+                if before == .unavailable(.standby) || before == .unavailable(.unchecked),
                     change.usability == .available
                 {
                     continue
@@ -226,7 +227,7 @@ final class DataPlaneState: Sendable {
             Log.warning(
                 "health: using \(backend) although it is \(reason): its upstream has no better backend",
                 [.event("backend-doubtful"), upstream, address, .reason("\(reason)")])
-        case .unavailable(.standby): break
+        case .unavailable(.standby), .unavailable(.unchecked): break
         case .unavailable(let reason):
             Log.warning(
                 "health: \(backend) gets no requests: \(reason)",

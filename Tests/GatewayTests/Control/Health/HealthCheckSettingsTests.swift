@@ -74,6 +74,24 @@ import Testing
         #expect(probe.result(of: filler + Array("+OK".utf8), isComplete: false) == .unexpectedReply(nil))
     }
 
+    @Test(arguments: [("{ expect: 'role:master' }", 1), ("{ port: 8008 }", 1), ("{}", 2)])
+    func newTCPBackendWaitsForACheckThatConnectingCannotReplace(health: String, expected: Int) throws {
+        let text = """
+            { listeners: [{ name: "db", port: 6379, forwardTo: "db" }],
+              upstreams: [{ name: "db", backends: ["10.0.0.1:6379", "10.0.0.2:6379"], health: \(health) }] }
+            """
+        let gateway = try GatewayConfiguration.read(Array(text.utf8), file: "test")
+        let keys = gateway.probeTargets().map(\.backend)
+        func usable(passed count: Int) -> Set<BackendKey> {
+            let verdicts = keys.prefix(count).map { ($0, HealthVerdict(.up, reason: "connected")) }
+            let local = Dictionary(uniqueKeysWithValues: verdicts)
+            return BackendAvailability(gateway, [:], local: local, hasQuorum: true).usable
+        }
+        #expect(usable(passed: 0) == Set(keys))
+        #expect(usable(passed: 1) == Set(keys.prefix(expected)))
+        #expect(usable(passed: 2) == Set(keys))
+    }
+
     @Test(arguments: [HealthProbeResult.grpcHealth(isServing: false), .unexpectedReply("-LOADING")])
     func backendThatDeclinesIsNoLastResort(result: HealthProbeResult) throws {
         let gateway = try load("").value

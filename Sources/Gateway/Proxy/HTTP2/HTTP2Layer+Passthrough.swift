@@ -156,6 +156,7 @@ extension HTTP2Layer where Base: ~Copyable {
     func isHandshaking(_ slot: ConnectionSlot) -> Bool { base.isHandshaking(slot) }
     func backendTLSError(_ slot: ConnectionSlot) -> OutboundTLSFailure? { base.backendTLSError(slot) }
     func wasTruncated(_ slot: ConnectionSlot) -> Bool { base.wasTruncated(slot) }
+    func markTunnel(_ slot: ConnectionSlot) { base.markTunnel(slot) }
     func takeSession(_ slot: ConnectionSlot) -> TLSClientSession? { base.takeSession(slot) }
 
     var handshakes: TLSHandshakeReporter {

@@ -11,6 +11,8 @@ struct TCPConnection {
     /// Whether an EOF from that side is waiting until the other side's socket has taken all earlier bytes.
     var isClientEOFDeferred = false
     var isBackendEOFDeferred = false
+    /// Whether the client reset the connection before the tunnel started. Its input is still forwarded.
+    var isClientReset = false
     var fromClient = BulkDetector()
     var fromBackend = BulkDetector()
 }

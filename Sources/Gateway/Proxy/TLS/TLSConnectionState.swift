@@ -45,6 +45,8 @@ struct TLSConnectionState {
     /// True if the first receive is to complete with the handshake, even without data, because the server may have to
     /// speak first.
     var reportsHandshake = false
+    /// True if the connection is forwarded as TCP, so that each direction ends by itself.
+    var isTunnel = false
     /// True if the connection ended without a close_notify from the peer.
     var wasTruncated = false
     /// The total number of bytes handed to the I/O engine for this TLS connection, including the handshake and any
@@ -56,6 +58,7 @@ struct TLSConnectionState {
     init(asServer server: TLSServerContext, peer: SocketAddress) {
         role = .server(.passRetained(server))
         reportsHandshake = !server.servesHTTP
+        isTunnel = !server.servesHTTP
         self.peer = peer
     }
 

@@ -112,6 +112,9 @@ extension TLSLayer where Base: ~Copyable {
     /// 9112 section 9.8).
     func wasTruncated(_ slot: ConnectionSlot) -> Bool { findChannel(slot)?.pointee.wasTruncated ?? false }
 
+    /// Lets the backend receive more data after it has half-closed without close_notify.
+    func markTunnel(_ slot: ConnectionSlot) { findChannel(slot)?.pointee.isTunnel = true }
+
     /// Returns a TLS session that a later connection to the same backend can resume, or nil if there is none yet.
     func takeSession(_ slot: ConnectionSlot) -> TLSClientSession? {
         guard let channel = findChannel(slot) else { return nil }

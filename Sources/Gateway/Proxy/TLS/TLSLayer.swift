@@ -167,11 +167,16 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
             }
             channel.pointee.wasTruncated = channel.pointee.state == .open
             endReceiving(channel)
+            // Many programs half-close without close_notify, and still expect a reply.
+            if case .receivedEOF = completion, channel.pointee.isTunnel, channel.pointee.wasTruncated {
+                channel.pointee.state = .peerClosed
+            }
             return completion
         case .reset(let slot):
             guard let channel = channels[Int(slot.index)] else { return completion }
-            // Keep a backend's channel readable, so that data sent before the reset is delivered before the failure.
-            if !channel.pointee.isBackend { endReceiving(channel) }
+            // Backends and tunnels stay readable, so that data sent before the reset is delivered before the failure.
+            let isTunnel = channel.pointee.isTunnel && !channel.pointee.isClientHandshakePending
+            if !channel.pointee.isBackend, !isTunnel { endReceiving(channel) }
             return completion
         case .connected(let slot):
             guard let channel = channels[Int(slot.index)] else { return completion }

@@ -250,14 +250,14 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         case .reset(let slot):
             // A reset of an HTTP/1 backend is ignored here. Its remaining data is read first, and the receive after
             // that reports the error.
-            if clients.contains(slot) { handleClientLost(slot) } else { handleBackendReset(slot) }
+            if clients.contains(slot) { handleClientReset(slot) } else { handleBackendReset(slot) }
         case .peerClosed(let slot):
             if clients.contains(slot) { handleClientHalfClose(slot) }
         case .reuseFailed(let slot): handleReuseFailed(slot)
         case .sent(let slot):
             if clients.contains(slot) { handleClientSent(slot) } else { handleBackendSent(slot) }
         case .sendFailed(let slot, _):
-            if clients.contains(slot) { handleClientLost(slot) } else { handleBackendSendFailed(slot) }
+            if clients.contains(slot) { handleClientReset(slot) } else { handleBackendSendFailed(slot) }
         case .spliced(let slot): handleSpliceCompleted(slot)
         case .relayed(let slot, let count): handleRelayed(slot, count)
         case .connected(let slot): handleBackendConnected(slot)

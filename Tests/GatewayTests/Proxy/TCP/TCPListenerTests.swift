@@ -55,6 +55,61 @@ import Testing
         #expect(try second.exchange("b") == "b")
     }
 
+    @Test(arguments: EngineHarness.engines, [false, true])
+    func whatAClientSentBeforeAnEarlyResetReachesTheBackend(engine: IOEngineKind, usesTLS: Bool) throws {
+        let pki = try TestPKI()
+        let backend = try TestBackend { socket, backend in
+            while try socket.readLine() != "last" { try socket.send("ok\n") }
+            do { _ = try socket.readToEnd() } catch TestSocket.TransferError.reset { backend.release() }
+        }
+        var configuration = TCPGateway.configuration([backend.address])
+        configuration.upstreams[0].limits.requestsPerBackend = 1
+        configuration.upstreams[0].limits.queue = 1
+        configuration.upstreams[0].limits.queueTimeout = .seconds(600)
+        let server = try pki.server { $0.servesHTTP = false }
+        let gateway = try TCPGateway(configuration, engine: engine, tls: usesTLS ? server : nil)
+        func connect() throws -> TestSocket {
+            let client = try gateway.connect()
+            if usesTLS { try client.startTLS(TLSTestPeer(try pki.client())) }
+            return client
+        }
+        let first = try connect()
+        #expect(try first.exchange("a") == "ok")
+        do {
+            let second = try connect()
+            #expect(gateway.base.wait { gateway.base.stats.queued == 1 })
+            try second.send("last\n")
+            second.resetOnClose()
+        }
+        #expect(try first.exchange("b") == "ok")
+        first.shutdownWrite()
+        #expect(backend.waitForRelease())
+        #expect(gateway.hasEnded(.clientReset))
+    }
+
+    @Test(arguments: EngineHarness.engines, [false, true])
+    func aHalfCloseNeedsNoCloseNotify(engine: IOEngineKind, isFromClient: Bool) throws {
+        let pki = try TestPKI()
+        let backend = try TestBackend(tls: try pki.server()) { socket, backend in
+            if !isFromClient { socket.shutdownWriteWithoutCloseNotify() }
+            if try socket.readToEnd() == Array("request".utf8) { backend.release() }
+            if isFromClient { try socket.send("reply") }
+        }
+        var configuration = TCPGateway.configuration([backend.address])
+        let settings = TLSClientSettings(authority: pki.authorityFile)
+        configuration.upstreams[0].tls = settings
+        let gateway = try TCPGateway(
+            configuration, engine: engine, tls: try pki.server { $0.servesHTTP = false },
+            securities: UpstreamTLSClientTable([settings: .tls(try TLSClientContext(settings))]))
+        let client = try gateway.connect()
+        try client.startTLS(TLSTestPeer(try pki.client()))
+        if !isFromClient { #expect(try client.readToEnd() == []) }
+        try client.send("request")
+        client.shutdownWriteWithoutCloseNotify()
+        if isFromClient { #expect(try client.readToEnd() == Array("reply".utf8)) }
+        #expect(backend.waitForRelease())
+    }
+
     @Test func limitsTheConnectionsOfOneAddress() throws {
         var configuration = TCPGateway.configuration([try TestBackend.echoing().address])
         configuration.clients.limits.connectionsPerAddress = 1

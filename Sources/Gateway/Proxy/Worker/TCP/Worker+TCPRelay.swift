@@ -14,6 +14,7 @@ extension Worker where E: ~Copyable {
         if hasLostBackend(request) { return abortTunnel(request, .backendDown) }
         let (slot, client) = (request.pointee.client, clients[request.pointee.client])
         request.pointee.response.status = 101
+        engine.markTunnel(request.pointee.backendConnection)
         // Most connections end sooner, and so save the system calls that turn on keepalive.
         setTimer(.tcpKeepAlive, slot, .seconds(10))
         notifyDepartureOfResponse(client)
@@ -59,6 +60,8 @@ extension Worker where E: ~Copyable {
     /// sockets, which would discard the rest of a batched send that turned out to be short.
     mutating func passEOF(from slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) {
         let client = request.pointee.client
+        // After a send has taken the socket's error, a receive sees only an EOF.
+        if slot == client, tcpConnections[client].pointee.isClientReset { return handleEvent(.clientLost, request) }
         let target = slot == client ? request.pointee.backendConnection : client
         engine.flushSendsBeforeFIN(target)
         let mustWait = engine.unsentBytes(target) > 0
@@ -69,6 +72,14 @@ extension Worker where E: ~Copyable {
             if mustWait { clients[client].pointee.afterSend.insert(.resumeResponse) }
         }
         if !mustWait { handleEvent(slot == client ? .clientEOF : .backendEOF(.possiblyReceived), request) }
+    }
+
+    /// Handles a client's reset or a failed send to it. If its tunnel has not started, the backend first gets what the
+    /// client has sent. A client that closes with a TLS session ticket unread causes a reset without meaning to.
+    mutating func handleClientReset(_ slot: ConnectionSlot) {
+        guard clients[slot].pointee.isTCP, let request = request(on: clients[slot]), !request.pointee.exchange.isTunnel
+        else { return handleClientLost(slot) }
+        tcpConnections[slot].pointee.isClientReset = true
     }
 
     /// Makes the kernel notice within two minutes that a silent peer is gone. The probes also keep the connection in

@@ -51,6 +51,13 @@ public struct ListenerACMECertificates: Sendable {
     /// - Parameter name: A lowercase host name or wildcard.
     func certificate(of name: String) -> ServerCertificate? { names.contains(name) ? table.certificate(of: name) : nil }
 
+    /// Returns the certificate that covered a host before the listener changed from the host's own name to its wildcard,
+    /// or back. Without it, clients would be refused until the new one is issued.
+    func formerCertificate(of name: String, wildcard: String) -> ServerCertificate? {
+        guard names.contains(name) || names.contains(wildcard) else { return nil }
+        return table.certificate(of: name) ?? table.certificate(of: wildcard)
+    }
+
     /// The default for unknown server names.
     var first: ServerCertificate? {
         if table.isEmpty { return nil }

@@ -37,7 +37,9 @@ public struct SNICertificateMap: Sendable {
         if let index = exact[name] { return .listed(index: index) }
         if let certificate = acme.certificate(of: name) { return .acme(certificate) }
         guard let parent = Self.parent(of: name) else { return nil }
-        return wildcards[parent].map(Match.listed) ?? acme.certificate(of: "*." + parent).map(Match.acme)
+        if let index = wildcards[parent] { return .listed(index: index) }
+        let wildcard = "*." + parent
+        return (acme.certificate(of: wildcard) ?? acme.formerCertificate(of: name, wildcard: wildcard)).map(Match.acme)
     }
 
     static func normalized(_ name: String) -> String {

@@ -78,7 +78,7 @@ import Testing
         }
         let server = try TLSServerContext(
             TLSServerSettings(certificates: []), [], clientCAs: nil, name: "web", ticketKeys: pki.tickets,
-            acme: ListenerACMECertificates(table, names: ["a.test", "*.w.test", "w.test"]))
+            acme: ListenerACMECertificates(table, names: ["a.test", "*.w.test", "w.test", "x.b.test"]))
         var settingsMap = ListenerSettingsMap()
         settingsMap.set(ListenerSettings(tlsServer: server), port: 0)
         gateway.pool.setSettings(settingsMap)
@@ -87,9 +87,14 @@ import Testing
         try add("other.test")
         #expect(try served() == ["a.test"], "the other name belongs to another listener")
         #expect(try connect(gateway, pki.client()).get().text == "one", "the first name is the default")
+        try add("x.w.test")
+        #expect(try served() == ["a.test", "x.w.test"], "a host keeps its certificate until its wildcard has one")
         try add("*.w.test", "w.test")
-        table.setCertificate(nil, of: "a.test")
+        for name in ["a.test", "x.w.test"] { table.setCertificate(nil, of: name) }
         #expect(try served() == ["x.w.test", "w.test"])
+        try add("*.b.test")
+        #expect(handshakeError(gateway, try pki.client("x.b.test")) == nil, "the former wildcard serves a new host")
+        #expect(handshakeError(gateway, try pki.client("y.b.test")) != nil)
     }
 
     private func makeSettings(

@@ -9,17 +9,19 @@ struct ACMEDNSPublication {
         case findingName
         case recording(index: Int)
         case adding(index: Int)
-        case checking(index: Int, deadline: Instant)
+        case checking(index: Int, since: Instant)
         case settling
     }
 
     private static let checkInterval = Nanoseconds.seconds(2)
+    private static let warningDelay = Nanoseconds.seconds(30)
 
     private let name: String
     private let values: [String]
     private var records: [DNSChallengeRecord] = []
     private var stage = Stage.findingName
     private var pausedUntil = Instant.zero
+    private var hasWarned = false
 
     init(_ challenges: [ACMEChallenge], of name: String) {
         self.name = name
@@ -41,7 +43,7 @@ struct ACMEDNSPublication {
                 records = values.map { DNSChallengeRecord(name: owner, value: $0) }
                 stage = .recording(index: 0)
             case .recording(records.count):
-                stage = .checking(index: 0, deadline: inputs.now + settings.timeout)
+                stage = .checking(index: 0, since: inputs.now)
             case .recording(let index):
                 switch operations.record(.addDNSRecord(records[index], name: name), for: activity, inputs) {
                 case .pending: return false
@@ -55,14 +57,18 @@ struct ACMEDNSPublication {
                 if let reason = outcome.failure { throw .dnsFailed(reason) }
                 stage = .recording(index: index + 1)
             case .checking(records.count, _): (stage, pausedUntil) = (.settling, inputs.now + settings.wait)
-            case .checking(let index, let deadline):
+            case .checking(let index, let since):
                 let task = ACMETask.dns(.checkPropagation(records[index]), settings)
                 guard let outcome = operations.outcome(of: task, for: activity) else { return false }
                 if let reason = outcome.failure {
-                    guard inputs.now < deadline else { throw .dnsFailed(reason) }
+                    guard inputs.now < since + settings.timeout else { throw .dnsFailed(reason) }
+                    if !hasWarned, inputs.now >= since + Self.warningDelay {
+                        hasWarned = true
+                        operations.effects.append(.warning("still waiting for the TXT record of \(name): \(reason)"))
+                    }
                     pausedUntil = inputs.now + Self.checkInterval
                 } else {
-                    stage = .checking(index: index + 1, deadline: deadline)
+                    stage = .checking(index: index + 1, since: since)
                 }
             case .settling: return true
             }

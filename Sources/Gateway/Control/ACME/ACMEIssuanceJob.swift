@@ -47,15 +47,16 @@ struct ACMEIssuanceJob {
             sealedKey = try sealingKey.seal(key.pem, for: purpose)
         }
         // Reverse the order of the ACME challenge types after each failure, because another type may succeed.
-        let isReversed = earlierFailures % 2 == 1
-        let kinds = managed.settings.dns != nil ? [.dns] : isReversed ? challenges.reversed() : challenges
+        let isAlternate = earlierFailures % 2 == 1
+        let kinds = managed.settings.dns != nil ? [.dns] : isAlternate ? challenges.reversed() : challenges
         var parameters = ACMEIssuanceStateMachine.Parameters(
             identifiers: managed.identifiers, directory: directory, email: managed.settings.email, challenges: kinds,
             accountKey: accountKey.key, key: key)
         if let id = managed.settings.externalAccount?.id, let externalKey {
             parameters.externalAccount = .init(id: id, key: externalKey)
         }
-        if let previous = inputs.state.entries[managed.name], previous.directory == managed.directory {
+        // Every other attempt omits `replaces`, because a server's error need not reveal that this is its cause.
+        if !isAlternate, let previous = inputs.state.entries[managed.name], previous.directory == managed.directory {
             parameters.replaces = previous.renewalIdentifier
         }
         (parameters.profile, parameters.updatesAccount) = (managed.settings.profile, updatesAccount)

@@ -116,7 +116,9 @@ extension ACMEManager {
     private mutating func publish(
         _ challenges: [ACMEChallenge], _ job: inout ACMEIssuanceJob, _ inputs: ACMEInputs
     ) throws(ACMEError) -> Bool {
-        if let settings = job.managed.settings.dns {
+        if let original = job.managed.settings.dns {
+            // The wait for a record can be long, so corrected settings apply at once.
+            let settings = names[job.managed.name]?.settings.dns ?? original
             var publication = job.publication ?? ACMEDNSPublication(challenges, of: job.managed.name)
             defer { job.publication = publication }
             return try publication.advance(settings, &operations, inputs)

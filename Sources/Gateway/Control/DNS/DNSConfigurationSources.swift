@@ -37,6 +37,11 @@ package struct DNSConfigurationSources: Sendable {
         return (resolvConf, HostsFile(parsing: hosts ?? []))
     }
 
+    /// The explicit name servers, followed by the system's. The former may know only internal names, as Consul does.
+    package var allServers: [SocketAddress] {
+        servers + DNSConfigurationSources(resolverFile: resolverFile, hostsFile: hostsFile).read().resolvConf.servers
+    }
+
     /// Unless resolv.conf has search domains, the domain of the machine's own name is searched.
     private static var defaultDomainLine: [UInt8] {
         var name = [CChar](repeating: 0, count: 256)

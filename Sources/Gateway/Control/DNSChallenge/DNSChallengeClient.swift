@@ -120,7 +120,7 @@ package struct DNSChallengeClient: Sendable {
             primary = found.map { SocketAddress(ip: $0, port: server.port) }
         }
         return DNSZoneInspector(
-            resolvers: sources.read().resolvConf.servers, primary: primary, checkServers: settings.checkServers,
+            resolvers: sources.allServers, primary: primary, checkServers: settings.checkServers,
             lookUp: sources.lookUp, ask: Self.ask)
     }
 

@@ -56,7 +56,8 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
     package var description: String {
         // No punctuation directly follows a detail, because it may end with a link.
         let details = ([detail] + (subproblems ?? []).prefix(3).map(\.detail)).compactMap(\.self)
-        var text = details.isEmpty ? type ?? "HTTP status \(status ?? 0)" : details.joined(separator: " - ")
+        let summary = type ?? status.map { "HTTP status \($0)" } ?? "no reason given"
+        var text = details.isEmpty ? summary : details.joined(separator: " - ")
         if let instance, instance.hasPrefix("http") { text += " - see \(instance)" }
         // The text reaches logs and terminals, so it must not contain control characters.
         let printable = text.unicodeScalars.prefix(Self.maxScannedScalars).map {

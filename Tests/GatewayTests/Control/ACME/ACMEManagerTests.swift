@@ -167,6 +167,35 @@ import Testing
         #expect(cluster.server.count("renewal") < 10)
     }
 
+    @Test func renewsAtAServerThatFailsOnReplaces() throws {
+        let cluster = cluster(.third, "a.test")
+        cluster.server.window = ("2030-01-01T00:05:00Z", "2030-01-01T00:06:00Z")
+        cluster.server.misbehavior = {
+            $0.payload?.replaces == nil ? nil : Server.reply(500, Server.problem("serverInternal"))
+        }
+        try cluster.run(seconds: 700)
+        #expect(cluster.server.orders.count == 2 && cluster.failureCount == 1)
+    }
+
+    @Test func emptyErrorOfAChallengeGivesNoMadeUpReason() throws {
+        let cluster = cluster(.third, "a.test")
+        cluster.server.misbehavior = {
+            $0.resource == "authorization" ? Server.reply(200, Server.authorization(0, 0, "invalid", error: "{}")) : nil
+        }
+        try cluster.run(seconds: 10)
+        #expect(cluster.certificates.failures["a.test"]?.reason.hasSuffix("name: no reason given") == true)
+    }
+
+    @Test func slowRecordIsLoggedAndCorrectedSettingsApplyAtOnce() throws {
+        let cluster = cluster(.third, "a.test") { $0.dns = DNSChallengeSettings(.hook) }
+        cluster.dnsFailure = { if case .checkPropagation = $0 { "ns2 lacks it" } else { nil } }
+        try cluster.run(seconds: 100)
+        #expect(cluster.warnings == ["still waiting for the TXT record of a.test: ns2 lacks it"])
+        cluster.configure([Cluster.name("a.test") { $0.dns = DNSChallengeSettings(.hook, timeout: .seconds(60)) }])
+        try cluster.run(seconds: 20)
+        #expect(cluster.certificates.failures["a.test"]?.reason.hasSuffix("ns2 lacks it") == true)
+    }
+
     @Test func nextLeaderFinishesAWildcardAndRemovesItsRecords() throws {
         var wildcard = Cluster.name("*.a.test") { $0.dns = DNSChallengeSettings(.hook) }
         wildcard.includesApex = true

@@ -114,6 +114,12 @@ private func failure(_ body: () throws -> Void) -> String {
         #expect(failure { try client.checkPropagation(of: record) }.contains("REFUSED"))
     }
 
+    @Test func theSystemsNameServersFollowTheExplicitOnes() throws {
+        let consul = try #require(SocketAddress("127.0.0.1:8600"))
+        let sources = DNSConfigurationSources(servers: [consul], resolverFile: "/dev/null", hostsFile: "/dev/null")
+        #expect(sources.allServers.map(\.description) == ["127.0.0.1:8600", "127.0.0.1:53"])
+    }
+
     @Test func reportsFailuresOfTheHook() throws {
         try client().add(record)
         #expect(failure { try client(hook: "/bin/false").remove(record) }.hasPrefix("dnsHook /bin/false: "))

@@ -86,6 +86,29 @@ import Testing
         #expect(decisions(document).last == last)
     }
 
+    @Test(arguments: [
+        ("http://b.org/a/1", "\"host\" has this path, but needs the host a.org or *.a.org"),
+        ("http://a.org/b", "\"method\" has this path, but needs the match POST"),
+        ("http://a.org/c", "\"listener\" has this path, but needs the listener inner"),
+        ("http://b.org/d", "\"both\" has this path, but needs the listener inner, and the host a.org"),
+    ])
+    func namesTheRouteThatNearlyMatches(url: String, decision: String) throws {
+        let file = """
+            { listeners: [{ name: "http", port: 80 }, { name: "inner", port: 81 }],
+              upstreams: [{ name: "a", backends: ["10.0.0.1:80"] }],
+              routes: [{ name: "host", host: ["a.org", "*.a.org"], path: "/a", upstream: "a", auth: ["key"] },
+                { name: "other", host: "c.org", path: "/b", upstream: "a" },
+                { name: "method", host: "a.org", path: "/b", match: { methods: ["POST"] }, upstream: "a" },
+                { name: "listener", path: "/c", listeners: ["inner"], upstream: "a" },
+                { name: "both", host: "a.org", path: "/d", listeners: ["inner"], upstream: "a" }] }
+            """
+        let configuration = try GatewayConfiguration.read(Array(file.utf8), file: "g")
+        let request = RequestToExplain(method: "GET", url: url, headers: [], client: IPAddress(v4: 1))
+        let document = try ExplanationDocument(of: request, in: configuration) { _ in [] }
+        #expect(document.status == 404 && document.route == nil && document.part == nil)
+        #expect(decisions(document).last == "nearest: the route \(decision)")
+    }
+
     @Test(arguments: [("https://shop.org", 204), ("https://evil.org", 403)])
     func explainsPreflights(origin: String, status: Int) throws {
         let document = try explain(

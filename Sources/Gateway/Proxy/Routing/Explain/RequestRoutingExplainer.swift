@@ -33,6 +33,9 @@ struct RequestRoutingExplainer {
         let finder = StandaloneRouteMatcher(configuration.routes, rateLimits: configuration.rateLimits)
         guard let match = finder.find(request, listener: listener.name, client: client) else {
             record("route", "no route matches the request")
+            let nearest = RouteNearMiss.description(
+                of: request, listener: listener.name, client: client, among: configuration.routes)
+            if let nearest { record("nearest", nearest) }
             document.status = 404
             return
         }

@@ -90,7 +90,9 @@ struct RequestHistory {
     mutating func captureMalformed(_ source: UnsafeRawBufferPointer, in buffer: UnsafeMutableRawBufferPointer) {
         let name = source.prefix(16).prefix { UInt8(ascii: "A")...UInt8(ascii: "Z") ~= $0 }
         guard !name.isEmpty, source.dropFirst(name.count).starts(with: " /".utf8) else { return }
-        let target = source.dropFirst(name.count + 1).prefix { $0 > .space && $0 != .questionMark }
+        let target = source.dropFirst(name.count + 1).prefix {
+            $0 > .space && $0 != .questionMark && $0 != UInt8(ascii: "#")
+        }
         var output = HeadWriter(buffer)
         method = output.copy(HeadByteRange(offset: 0, count: name.count), of: source, limit: 16)
         path = output.copy(HeadByteRange(offset: name.count + 1, count: target.count), of: source, limit: 200)

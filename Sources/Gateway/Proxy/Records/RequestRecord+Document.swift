@@ -3,18 +3,14 @@ import Model
 import Posix
 
 extension RequestRecord {
-    /// A query parameter whose name contains one of these words probably holds a credential.
-    private static let credentialWords = [
-        "auth", "code", "cred", "jwt", "key", "pass", "secret", "sess", "sig", "token",
-    ]
-
     func document(on node: String, clock: WallClock, includesQuery: Bool) -> RequestDocument {
         var document = RequestDocument(
             time: clock.time(at: facts.endedAt).description, node: node, client: facts.client.description,
             protocol: protocolName)
-        (document.id, document.method, document.host, document.path) = (id.text, method.text, host.text, path.text)
+        (document.id, document.method, document.host) = (id.text, method.text, host.text)
+        document.path = path.text.map(CredentialMask.path)
         if facts.span != .none { document.traceId = String(capacity: 32) { $0.write(facts.span.trace) } }
-        if includesQuery { document.query = query.text.map(Self.withoutCredentials) }
+        if includesQuery { document.query = query.text.map(CredentialMask.query) }
         (document.status, document.failed) = (Int(facts.status), hasFailed)
         (document.reason, document.detail) = (reason?.description, explanation)
         (document.grpcStatus, document.cache) = (facts.grpcStatus?.name.description, facts.cache?.name.description)
@@ -58,15 +54,6 @@ extension RequestRecord {
         guard hasFailed, let failure = facts.failure else { return nil }
         guard let note = note.text else { return failure.reason.description }
         return failure == .rateLimited ? "over the rate limit \(note)" : note
-    }
-
-    private static func withoutCredentials(_ query: String) -> String {
-        let pairs = query.utf8.split(separator: UInt8(ascii: "&"), omittingEmptySubsequences: false).map { pair in
-            let name = String(decoding: pair.prefix { $0 != UInt8(ascii: "=") }, as: UTF8.self)
-            let isCredential = credentialWords.contains { name.lowercased().contains($0) }
-            return isCredential ? "\(name)=***" : String(decoding: pair, as: UTF8.self)
-        }
-        return pairs.joined(separator: "&")
     }
 }
 

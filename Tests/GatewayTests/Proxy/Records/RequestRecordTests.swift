@@ -101,6 +101,18 @@ extension TestGateway {
         #expect(records[3].path == "/bad" && !"\(records)".contains("hunter2"))
     }
 
+    @Test func masksCredentialsInEveryPartOfATarget() throws {
+        let harness = try RouteHarness(file: "{ path: '/shop', upstream: 'main' }")
+        let query = "%74oken=hunter2&a=1;pwd=hunter2&next=%2Fx%3Fkey%3Dhunter2&q=keyboard&&all"
+        _ = try harness.request("/keys;v=2/a;jsessionid=hunter2/b?\(query)")
+        let record = try harness.gateway.records(1, ["queries": "true"])[0]
+        #expect(record.path == "/keys;v=2/a;jsessionid=***/b")
+        #expect(record.query == "%74oken=***&a=***&next=***&q=keyboard&&all")
+        let malformed = try harness.gateway.connect()
+        try malformed.send("GET /back#access_token=hunter2 HTTP/1.1\r\nHost: a\r\n\r\n")
+        #expect(try harness.gateway.records(2)[1].path == "/back")
+    }
+
     @Test func keepsLongHeadsWithinBounds() throws {
         let harness = try RouteHarness(file: "{ path: '/shop', upstream: 'main' }")
         let long = String(repeating: "a", count: 3000)

@@ -41,6 +41,7 @@ enum OTLPEncoder {
         let facts = record.facts
         output.message(2) { span in
             span.writeIDs(facts.span.trace, facts.span.id, parent: facts.span.parent)
+            span.writeFlags(hasRemoteParent: facts.span.parent != 0)
             span.message(5) { text in
                 text.bytes += name
                 if !route.isEmpty { text.bytes += " \(String(decoding: route, as: UTF8.self))".utf8 }
@@ -56,6 +57,7 @@ enum OTLPEncoder {
         record.forEachAttempt { attempt in
             output.message(2) { span in
                 span.writeIDs(facts.span.trace, facts.span.id(ofAttempt: attempt.number), parent: facts.span.id)
+                span.writeFlags(hasRemoteParent: false)
                 span.write(5, text: name)
                 writeKindAndTimes(.client, attempt.startedAt, attempt.endedAt, clock, to: &span)
                 span.attribute("http.request.method", method)
@@ -74,7 +76,7 @@ enum OTLPEncoder {
 
     private static func writeServerAttributes(of record: RequestRecord, to span: inout ProtobufWriter) {
         let facts = record.facts
-        span.attribute("url.path", record.path)
+        span.attribute("url.path", CredentialMask.path(String(decoding: record.path, as: UTF8.self)))
         span.attribute("url.scheme", facts.isSecure ? "https" : "http")
         span.attribute("server.address", record.host)
         span.attribute("client.address", String(capacity: 48) { $0.write(facts.client) })
@@ -100,6 +102,8 @@ enum OTLPEncoder {
         span.attribute("gwnode.upstream", record.upstream)
         if attempt.hasFailed {
             span.writeError(attempt.result, String(decoding: record.detail(of: attempt), as: UTF8.self))
+        } else if attempt.number == record.facts.finalAttempt?.number, record.facts.failure == .responseCutShort {
+            span.writeError(record.reason?.description ?? "", record.explanation ?? "")
         } else if attempt.status >= 400 {
             span.writeError("\(attempt.status)", "")
         }
@@ -112,6 +116,9 @@ extension ProtobufWriter {
         withUnsafeBytes(of: span.bigEndian) { write(2, bytes: $0) }
         if parent != 0 { withUnsafeBytes(of: parent.bigEndian) { write(4, bytes: $0) } }
     }
+
+    /// Writes the `SpanFlags`: the span is sampled, and it is known whether its parent is in another process.
+    fileprivate mutating func writeFlags(hasRemoteParent: Bool) { write(16, fixed32: hasRemoteParent ? 0x301 : 0x101) }
 
     fileprivate mutating func writeError(_ type: String, _ description: String) {
         attribute("error.type", type)

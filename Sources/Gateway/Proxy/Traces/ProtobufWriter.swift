@@ -1,7 +1,8 @@
-/// Writes messages in the wire format of Protocol Buffers. Field numbers must be below 16.
+/// Writes messages in the wire format of Protocol Buffers.
 struct ProtobufWriter {
     private enum WireType: UInt8 {
         case varint, fixed64, lengthDelimited
+        case fixed32 = 5
     }
 
     var bytes: [UInt8] = []
@@ -13,6 +14,11 @@ struct ProtobufWriter {
 
     mutating func write(_ field: UInt8, fixed64 value: UInt64) {
         writeTag(field, .fixed64)
+        withUnsafeBytes(of: value.littleEndian) { bytes.append(contentsOf: $0) }
+    }
+
+    mutating func write(_ field: UInt8, fixed32 value: UInt32) {
+        writeTag(field, .fixed32)
         withUnsafeBytes(of: value.littleEndian) { bytes.append(contentsOf: $0) }
     }
 
@@ -41,7 +47,9 @@ struct ProtobufWriter {
         }
     }
 
-    private mutating func writeTag(_ field: UInt8, _ type: WireType) { bytes.append(field << 3 | type.rawValue) }
+    private mutating func writeTag(_ field: UInt8, _ type: WireType) {
+        Self.forEachByte(ofVarint: UInt64(field) << 3 | UInt64(type.rawValue)) { bytes.append($0) }
+    }
 
     @inline(__always)
     private static func forEachByte(ofVarint value: UInt64, _ body: (UInt8) -> Void) {

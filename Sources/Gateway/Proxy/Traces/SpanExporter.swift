@@ -146,10 +146,13 @@ package final class SpanExporter: Sendable {
     private func export(_ batch: SpanQueue.Batch, _ settings: TraceExportSettings, _ origin: Origin) -> SpanQueue.Result
     {
         let body = OTLPEncoder.request(with: batch.bytes, serviceName: settings.serviceName, origin: origin)
-        let (result, failure) = Self.post(body, settings, origin)
+        let (result, failure, rejected) = Self.post(body, settings, origin)
         state.withLock { if $0.settings == settings { $0.failure = failure } }
         switch result {
-        case .accepted: shared.exported.add(UInt64(batch.spanCount), ordering: .relaxed)
+        case .accepted:
+            let lost = min(rejected, UInt64(batch.spanCount))
+            shared.exported.add(UInt64(batch.spanCount) - lost, ordering: .relaxed)
+            shared.dropped.add(lost, ordering: .relaxed)
         case .refused: shared.dropped.add(UInt64(batch.spanCount), ordering: .relaxed)
         case .failed: break
         }
@@ -157,22 +160,27 @@ package final class SpanExporter: Sendable {
     }
 
     private static func post(_ body: [UInt8], _ settings: TraceExportSettings, _ origin: Origin)
-        -> (SpanQueue.Result, failure: String?)
+        -> (SpanQueue.Result, failure: String?, rejectedSpans: UInt64)
     {
-        guard let url = HTTPURL(settings.url) else { return (.refused, "its URL is invalid") }
+        guard let url = HTTPURL(settings.url) else { return (.refused, "its URL is invalid", 0) }
         var fields: [HTTPClientRequest.Field] = [("Content-Type", "application/x-protobuf")]
         for header in settings.headers {
             guard let value = header.value.value, value.utf8.allSatisfy({ 0x20...0x7e ~= $0 }) else {
-                return (.failed, "the secret for the header \(header.name) is missing or is not printable ASCII")
+                return (.failed, "the secret for the header \(header.name) is missing or is not printable ASCII", 0)
             }
             fields.append((header.name, value))
         }
         do throws(HTTPClientError) {
             let client = HTTPClient(limits: limits, lookUp: origin.lookUp)
-            let status = try client.send(HTTPClientRequest(.post, url, fields: fields, body: body)).status
-            if 200...299 ~= status { return (.accepted, nil) }
+            let response = try client.send(HTTPClientRequest(.post, url, fields: fields, body: body))
+            let status = response.status
+            if 200...299 ~= status {
+                guard let rejection = OTLPRejection(response: response.body) else { return (.accepted, nil, 0) }
+                let explanation = rejection.message.isEmpty ? "" : ": \(rejection.message)"
+                return (.accepted, "it rejects some spans\(explanation)", rejection.spanCount)
+            }
             // OTLP allows a retry only after these statuses.
-            return ([429, 502, 503, 504].contains(status) ? .failed : .refused, "it responds with status \(status)")
-        } catch { return (.failed, "\(error)") }
+            return ([429, 502, 503, 504].contains(status) ? .failed : .refused, "it responds with status \(status)", 0)
+        } catch { return (.failed, "\(error)", 0) }
     }
 }

@@ -24,7 +24,7 @@ private struct Protobuf {
                 fields.append((tag >> 3, Array("\(varint())".utf8)))
                 continue
             }
-            let count = tag & 7 == 1 ? 8 : varint()
+            let count = tag & 7 == 1 ? 8 : tag & 7 == 5 ? 4 : varint()
             fields.append((tag >> 3, Array(rest.prefix(count))))
             rest = rest.dropFirst(count)
         }
@@ -73,11 +73,13 @@ private struct Protobuf {
         let gateway = try gateway(
             TestGateway.configuration([closing.address, healthy.address]), exportingTo: collector)
         let fields = "traceparent: 00-\(Self.trace)-\(Self.caller)-00\r\ntracestate: a=b\r\n"
-        #expect(try gateway.connect().get("/x?secret=1", fields: fields).status == 200)
+        #expect(try gateway.connect().get("/x;jsessionid=secret?secret=1", fields: fields).status == 200)
         let spans = try spans(3, of: gateway, at: collector)
         #expect(spans.allSatisfy { $0.hex(1) == Self.trace } && Set(spans.map { $0.hex(2) }).count == 3)
         #expect(spans[0].hex(4) == Self.caller && spans[0].text(5) == "GET /" && spans[0].text(6) == "2")
-        #expect(spans[0].attribute("url.path") == "/x" && spans[0].attribute("http.response.status_code") == "200")
+        #expect(spans.map { $0.hex(16) } == ["01030000", "01010000", "01010000"])
+        #expect(spans[0].attribute("url.path") == "/x;jsessionid=***")
+        #expect(spans[0].attribute("http.response.status_code") == "200")
         for (span, backend) in zip(spans.dropFirst(), [closing, healthy]) {
             #expect(span.hex(4) == spans[0].hex(2) && span.attribute("server.port") == "\(backend.address.port)")
             #expect(backend.requests[0].all("traceparent") == ["00-\(Self.trace)-\(span.hex(2))-01"])
@@ -118,6 +120,43 @@ private struct Protobuf {
         for _ in 0..<20 { #expect(try client.get().status == 200) }
         collector.release()
         #expect(gateway.wait { gateway.pool.statistics.spansDropped > 0 && gateway.pool.spans.failure != nil })
+    }
+
+    @Test func truncatedResponseFailsTheAttemptAndRejectedSpansAreDropped() throws {
+        let collector = try TestBackend { socket, collector in
+            collector.record(try socket.readMessage())
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n\u{a}\u{7}\u{8}\u{1}\u{12}\u{3}old")
+        }
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nab")
+        }
+        let gateway = try gateway(TestGateway.configuration([backend.address]), exportingTo: collector)
+        let client = try gateway.connect()
+        try client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+        _ = try gateway.records(1)
+        gateway.pool.stop(drainingUntil: .now() + .seconds(60))
+        try gateway.poll { gateway.pool.statistics.spansDropped > 0 }
+        #expect(gateway.pool.statistics.spansDropped == 1 && gateway.pool.statistics.spansExported == 1)
+        #expect(gateway.pool.spans.failure == "it rejects some spans: old")
+        let spans = Protobuf(collector.requests[0].body)[1][0][2][0][2]
+        #expect(spans.map { $0.attribute("error.type") } == ["response-cut-short", "response-cut-short"])
+        withExtendedLifetime(client) {}
+    }
+
+    @Test func readsAnyResponseOfACollector() {
+        let valid: [UInt8] = [0x0a, 8, 0x08, 0xac, 0x02, 0x12, 3, 0x61, 0x1b, 0x62]
+        #expect(OTLPRejection(response: valid)?.spanCount == 300 && OTLPRejection(response: valid)?.message == "ab")
+        let harmless: [[UInt8]] = [[], [0x0a, 0], [0x0a, 3, 0x12, 1, 0x61], Array("{}".utf8), valid.dropLast()]
+        for response in harmless { #expect(OTLPRejection(response: response) == nil) }
+        var random = RandomSource(seed: 1)
+        for _ in 0..<2000 {
+            let mutated = valid.flatMap { byte -> [UInt8] in
+                guard random.below(6) == 0 else { return [byte] }
+                return Array(repeating: UInt8(truncatingIfNeeded: random.next()), count: Int(random.below(12)))
+            }
+            #expect(OTLPRejection(response: mutated)?.spanCount != 0)
+        }
     }
 
     @Test func queueBatchesRetriesAndStaysBounded() {

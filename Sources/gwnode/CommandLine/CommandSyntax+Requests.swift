@@ -3,7 +3,7 @@ import Model
 extension CommandName {
     private static let requestFilters: [OptionSyntax] = [
         .list("--status", "CODE", "Only this status or class, such as 429 or 5xx. Repeatable."),
-        .value("--route", "ROUTE", "Only this route: its name, its path, or its host and path."),
+        .value("--route", "ROUTE", "Only this route: its name, or else its host and path."),
         .value("--upstream", "NAME", "Only requests for this upstream."),
         .value("--consumer", "NAME", "Only requests of this consumer."),
         .value("--client", "IP", "Only requests from this address or network."),

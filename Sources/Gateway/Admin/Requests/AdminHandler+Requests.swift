@@ -34,7 +34,7 @@ extension OpenAPIOperation {
         let reasons = RequestFilter.reasons.map(JSONValue.string)
         let parameters: [Parameter] = [
             .query("status", "Status codes or classes, such as 429,5xx.", statuses),
-            .query("route", "A route's name, its path, or its host and path.", text),
+            .query("route", "A route's name, or else its host and path.", text),
             .query("upstream", "The name of an upstream.", text), .query("consumer", "The name of a consumer.", text),
             .query("client", "The client's address, or a network.", client),
             .query("reason", "The reason for a failure.", ["type": "string", "enum": .array(reasons)]),

@@ -87,7 +87,8 @@ public struct OutboundProxy: Sendable {
         // Only the head matters: a refusal ends the connection, and a success has no body, whatever its fields say.
         let status = try connection.receiveResponse(to: .head, bodyLimit: 0).status
         if 200..<300 ~= status { return }
-        let hint = status == 407 ? "; write HTTPS_PROXY as http://USER:PASSWORD@HOST:PORT" : ""
+        // Tinyproxy answers a wrong password with 401.
+        let hint = status == 407 || status == 401 ? "; write HTTPS_PROXY as http://USER:PASSWORD@HOST:PORT" : ""
         throw .proxy("it answered CONNECT \(server) with \(status)\(hint)")
     }
 }

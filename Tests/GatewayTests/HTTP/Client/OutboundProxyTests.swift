@@ -65,12 +65,12 @@ import Testing
         #expect(#expect(throws: HTTPClientError.self) { try client.send(other) }?.source == .server)
     }
 
-    @Test func refusalNamesTheProxy() throws {
-        let server = try TestBackend(responding: { _ in "HTTP/1.1 407 No\r\nContent-Length: 4\r\n\r\nstop" })
+    @Test(arguments: [401, 407]) func refusalNamesTheProxy(status: Int) throws {
+        let server = try TestBackend(responding: { _ in "HTTP/1.1 \(status) No\r\nContent-Length: 4\r\n\r\nstop" })
         let request = HTTPClientRequest(.get, try #require(HTTPURL("https://ca.test/")))
         let error = #expect(throws: HTTPClientError.self) { try client(via: server).send(request) }
         #expect(
-            error?.description == "cannot use the outbound proxy: it answered CONNECT ca.test:443 with 407; "
+            error?.description == "cannot use the outbound proxy: it answered CONNECT ca.test:443 with \(status); "
                 + "write HTTPS_PROXY as http://USER:PASSWORD@HOST:PORT")
     }
 }

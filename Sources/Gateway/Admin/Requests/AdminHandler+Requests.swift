@@ -21,16 +21,15 @@ extension AdminHandler {
 
 extension OpenAPIOperation {
     static var requests: OpenAPIOperation {
-        let text: JSONValue = ["type": "string", "minLength": 1, "maxLength": 64]
+        let text: JSONValue = ["type": "string", "minLength": 1, "maxLength": .integer(RequestFilter.maxValueBytes)]
         let flag: JSONValue = ["type": "string", "enum": ["", "true", "false"]]
-        let status = "([1-9][0-9]{2}|[1-5]xx)"
-        let statuses: JSONValue = ["type": "string", "pattern": .string("^\(status)(,\(status)){0,31}$")]
+        let status = "([1-9][0-9]{2}|[1-5][xX]{2})"
+        let statuses: JSONValue = ["type": "string", "pattern": .string("^\(status)(,\(status))*$")]
         let client: JSONValue = ["type": "string", "examples": ["203.0.113.9", "10.0.0.0/8"]]
         let limit: JSONValue = [
             "type": "integer", "minimum": 1, "maximum": .integer(RequestQuery.limitRange.upperBound),
         ]
-        let entry = "[0-9]{1,19}[.][0-9]{1,19}"
-        let cursor: JSONValue = ["type": "string", "pattern": .string("^(\(entry)(,\(entry)){0,63})?$")]
+        let cursor: JSONValue = ["type": "string", "examples": ["1.42,2.7"]]
         let reasons = RequestFilter.reasons.map(JSONValue.string)
         let parameters: [Parameter] = [
             .query("status", "Status codes or classes, such as 429,5xx.", statuses),

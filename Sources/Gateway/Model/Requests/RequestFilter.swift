@@ -9,7 +9,7 @@ package struct RequestFilter: Equatable, Sendable {
             RequestFailureReason.allCases.map(\.name) + TunnelEndReason.allCases.filter { $0 != .closed }.map(\.name)
         return Set(names.map(\.description)).sorted()
     }()
-    private static let maxValueBytes = 256
+    package static let maxValueBytes = 256
 
     package private(set) var statuses: [ClosedRange<UInt16>] = []
     /// The labels that the given route may have.

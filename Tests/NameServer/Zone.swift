@@ -22,6 +22,8 @@ package struct Zone: Sendable {
     package var ttlSeconds: UInt32 = 1
     /// If set, every query gets this RCODE and no answers.
     package var responseCode: UInt8?
+    /// The names for which the server responds with SERVFAIL.
+    package var failingNames: Set<String> = []
     /// Whether responses over UDP are truncated: they have the TC bit and no answers.
     package var truncates = false
     /// If set, each response has at most this many records, and successive responses rotate through all records.
@@ -55,7 +57,7 @@ package struct Zone: Sendable {
             count += 1
         }
         let isTruncated = truncates && !overTCP
-        let rcode = responseCode ?? (records[owner] == nil ? 3 : 0)
+        let rcode = responseCode ?? (failingNames.contains(owner) ? 2 : records[owner] == nil ? 3 : 0)
         if isTruncated || rcode != 0 { (answers, count) = ([], 0) }
         let flags: [UInt8] = [isTruncated ? 0x83 : 0x81, 0x80 | rcode]
         return query[..<2] + flags + Self.encodeUInt16(1) + Self.encodeUInt16(count) + Self.encodeUInt16(0)

@@ -40,6 +40,7 @@ package struct DNSCacheEntry: Sendable {
         var remaining = endpoints.filter { !present.contains($0.address) }
         switch completeness {
         case .partial: break
+        case .missingTarget(let reason): problem = reason
         case .definitive: remaining = []
         case .complete:
             for endpoint in remaining {

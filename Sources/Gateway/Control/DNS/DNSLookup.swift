@@ -24,6 +24,8 @@ package struct DNSLookup: Sendable {
     package enum Completeness: Sendable {
         /// Some DNS queries of the lookup failed, so the list of endpoints may be incomplete.
         case partial
+        /// The addresses of an SRV target are unknown, for the given reason.
+        case missingTarget(String)
         case complete
         /// The addresses come from this machine's hosts file, so the list is known to be exhaustive.
         case definitive
@@ -137,11 +139,16 @@ package struct DNSLookup: Sendable {
 
     private var serviceOutcome: Outcome {
         let first = services[0].priority
-        let maxWeight = Int(services.map(\.weight).max() ?? 0)
-        let scale = max(maxWeight, GatewayLimits.backendWeights.upperBound)
+        // Primaries and backups never share requests, so the weights of each are scaled separately.
+        func scale(ofBackups: Bool) -> Int {
+            let weights = services.filter { ($0.priority > first) == ofBackups }.map { Int($0.weight) }
+            return max(weights.max() ?? 0, GatewayLimits.backendWeights.upperBound)
+        }
+        let scales = (primaries: scale(ofBackups: false), backups: scale(ofBackups: true))
         var endpoints: [DNSEndpoint] = []
         var seen: Set<SocketAddress> = []
         for service in services where endpoints.count < DNSEndpoint.Limit.endpoints {
+            let scale = service.priority > first ? scales.backups : scales.primaries
             let weight = max(1, Int(service.weight) * GatewayLimits.backendWeights.upperBound / scale)
             let target = "\(service.target)."
             for ip in searches.first(where: { $0.name == target })?.addresses ?? [] {
@@ -151,8 +158,13 @@ package struct DNSLookup: Sendable {
             }
         }
         guard !endpoints.isEmpty else { return .failed("\(searches[0].name.dropLast()): \(searches[0].failureReason)") }
-        return .found(
-            endpoints, seconds: searches.reduce(ttl) { min($0, $1.ttl) },
-            searches.contains { $0.failure != nil } ? .partial : .complete)
+        return .found(endpoints, seconds: searches.reduce(ttl) { min($0, $1.ttl) }, serviceCompleteness)
+    }
+
+    private var serviceCompleteness: Completeness {
+        if let search = searches.first(where: { $0.failure != nil && $0.addresses.isEmpty }) {
+            return .missingTarget("\(search.name.dropLast()): \(search.failureReason)")
+        }
+        return searches.contains { $0.failure != nil } ? .partial : .complete
     }
 }

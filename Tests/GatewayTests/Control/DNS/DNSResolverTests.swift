@@ -166,8 +166,12 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
                 DNSEndpoint(SocketAddress("10.0.0.1:8080")!, weight: 1000),
                 DNSEndpoint(SocketAddress("10.0.0.2:8081")!, weight: 1),
                 DNSEndpoint(SocketAddress("10.0.0.3:8081")!, weight: 1),
-                DNSEndpoint(SocketAddress("10.0.0.9:8082")!, weight: 500, isBackup: true),
+                DNSEndpoint(SocketAddress("10.0.0.9:8082")!, weight: 1000, isBackup: true),
             ])
+        harness.zone.failingNames = ["a.internal"]
+        harness.run(.seconds(100))
+        #expect(harness.addresses(service).count == 4 && harness.problem(service)?.hasPrefix("a.internal: ") == true)
+        harness.zone.failingNames = []
         // An SRV target without an address does not remove the other targets.
         harness.zone.records["a.internal"] = nil
         harness.run(.seconds(10))

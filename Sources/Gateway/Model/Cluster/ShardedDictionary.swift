@@ -22,7 +22,14 @@ package struct ShardedDictionary<Value: Equatable & Sendable>: Equatable, Sendab
         }
     }
 
-    package func makeIterator() -> FlattenSequence<[[String: Value]]>.Iterator { shards.joined().makeIterator() }
+    package func makeIterator() -> FlattenSequence<[[String: Value]]>.Iterator {
+        (isEmpty ? [] : shards).joined().makeIterator()
+    }
+
+    /// Two empty dictionaries need not share their shards, and the control thread compares them at every tick.
+    package static func == (one: ShardedDictionary, other: ShardedDictionary) -> Bool {
+        one.count == other.count && (one.isEmpty || one.shards == other.shards)
+    }
 }
 
 package enum DictionaryShards {
@@ -41,7 +48,7 @@ package enum DictionaryShards {
 extension ShardedDictionary {
     /// Returns the keys that were added, removed or given another value since `earlier`.
     package func changedKeys(since earlier: ShardedDictionary) -> [String] {
-        if shards == earlier.shards { return [] }
+        if self == earlier { return [] }
         var (keys, index): ([String], Int) = ([], 0)
         while index < shards.count {
             let (new, old) = (shards[index], earlier.shards[index])

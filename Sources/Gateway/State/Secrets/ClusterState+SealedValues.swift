@@ -20,11 +20,13 @@ extension ClusterState {
     /// The ID of the cluster's encryption key. Below feature level 3, only the ACME accounts reveal it.
     package var encryptionKeyID: UInt64? { secrets.keyID ?? certificates.sealingKeyID }
 
+    private static let noCertificates = ReplicatedACMEState()
+
     /// The IDs of the current encryption key and of all others that a value is still sealed with.
     package var usedEncryptionKeyIDs: Set<UInt64> {
         // There may be thousands of ACME certificates, so they keep count themselves.
         var rest = self
-        rest.certificates = ReplicatedACMEState()
+        rest.certificates = Self.noCertificates
         return certificates.usedKeyIDs.union(
             rest.sealedValues.map(\.value.keyID) + [encryptionKeyID].compactMap(\.self))
     }

@@ -52,7 +52,10 @@ extension Worker where E: ~Copyable {
             return .empty
         }
         for index in 0..<head.fieldCount where fields[index].name.count == name.count {
-            guard fields[index].known != .dropped, source.equalsIgnoringCase(fields[index].name, name) else { continue }
+            // Content-Type is as long as X-Request-Id, and the first letter tells them apart without a call.
+            guard (source[fields[index].name.range.lowerBound] ^ name[0]) & ~0x20 == 0, fields[index].known != .dropped,
+                source.equalsIgnoringCase(fields[index].name, name)
+            else { continue }
             // A cached response has the ID of the request that fetched it.
             guard request.pointee.cacheStatus == .hit else { return .empty }
             fields.drop(index)

@@ -21,7 +21,7 @@ SECONDS ?= 600
 SETUP = $(addprefix setup-,build check test lint package interop)
 
 .PHONY: help deps $(SETUP) checkers build build-tests demo check test $(PARTS) lint fuzz sanitize soak \
-	interop write-mutants mutants format docs/configuration.md deb dist image install clean
+	interop write-mutants mutated-sources mutants format docs/configuration.md deb dist image install clean
 
 help:
 	@echo "make demo     a three-node cluster on this machine, with sample backends (BASE_PORT=8080)"
@@ -33,7 +33,7 @@ help:
 	@echo "make sanitize the in-process tests under AddressSanitizer and ThreadSanitizer"
 	@echo "make soak     simulated clusters, seed after seed (SEEDS=… SECONDS=600)"
 	@echo "make mutants  mutation tests: the simulators must find classic bugs in Raft and address spreading"
-	@echo "make interop  real backends: no spelling may bypass an access rule, and no HTTP/2 client may fail another"
+	@echo "make interop  long runs, and real counterparts: Tomcat, Patroni, Consul, Kubernetes and more"
 	@echo "make deps     the Debian packages for everything, benchmarks too; other targets install their own"
 	@echo "make dist     the release files: a Debian package and an archive, in .build/packages"
 	@echo "make deb      the Debian package alone"
@@ -70,7 +70,7 @@ build-tests: setup-check write-mutants
 # compute, so four parts run in parallel; the CPU-bound unit tests run under `nice`. Long parts start first, and the fault
 # injection starts when the unit tests are nearly done.
 test: setup-test
-	$(MAKE) -j 2 build-tests mutants checkers
+	$(MAKE) -j 2 build-tests mutated-sources checkers
 	$(MAKE) -j 4 --keep-going --output-sync=line --no-print-directory $(PARTS)
 
 # Nodes under test check their assertions and reach no real ACME server.
@@ -133,7 +133,7 @@ sanitize: setup-check
 soak: setup-build
 	$(SWIFT) run $(RELEASE) soak --seeds $(SEEDS) --seconds $(SECONDS)
 
-interop: setup-interop build
+interop: setup-interop build mutants
 	Tests/Interop/install-identity-tools .build/identity
 	Tests/apart Tests/Interop/run $(PRODUCT)
 	Tests/Interop/run-dns $(PRODUCT) .build/consul
@@ -145,10 +145,13 @@ interop: setup-interop build
 write-mutants: setup-build
 	$(BUILD) $(RELEASE) --product write-mutants
 
-# The old copy is removed first, because it may hold files that have been renamed since.
-mutants: write-mutants
+# This fails if a mutant no longer fits the code. The old copy is removed first, because it may hold files that have been
+# renamed since.
+mutated-sources: write-mutants
 	rm -rf .build-mutants/Sources
 	.build/release/write-mutants $(CURDIR) $(CURDIR)/.build-mutants
+
+mutants: mutated-sources
 	nice env $(BUILD) $(RELEASE) --package-path .build-mutants --product hunt
 	.build-mutants/.build/release/hunt list | nice xargs -n 1 -P $$(nproc) .build-mutants/.build/release/hunt
 

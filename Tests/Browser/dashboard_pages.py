@@ -100,7 +100,7 @@ def upstreams(page: Dashboard, site: Site) -> None:
 
 def listeners(page: Dashboard, site: Site) -> None:
     page.sees_row("Listeners", rf"^secure {site.secure} HTTP/1.1 HTTP/2 TLS 1.2\+ routes .*file.crt")
-    page.search("tcp")
+    page.search("tcp database")
     page.sees_only("Listeners", f"^database {site.tcp} TCP app")
 
 

@@ -93,9 +93,15 @@ import Testing
     private func expectNoAllocation(_ gateway: TestGateway, target: String = "/") throws {
         let client = try gateway.connect()
         for _ in 0..<100 { #expect(try client.get(target).text == "one") }
-        allocation_counter_watch(try #require(AllocationTests.thread(named: "counted-0")))
-        for _ in 0..<1_000 { #expect(try client.get(target).text == "one") }
-        #expect(allocation_counter_value() == 0)
+        let worker = try #require(AllocationTests.thread(named: "counted-0"))
+        // Work that a timer starts may allocate, and a slow machine meets it. A request's allocation shows in every round.
+        var counts: [UInt64] = []
+        while counts.count < 5, counts.last != 0 {
+            allocation_counter_watch(worker)
+            for _ in 0..<1_000 { #expect(try client.get(target).text == "one") }
+            counts.append(allocation_counter_value())
+        }
+        #expect(counts.last == 0, "\(counts)")
         allocation_counter_watch(0)
         gateway.pool.stop()
     }

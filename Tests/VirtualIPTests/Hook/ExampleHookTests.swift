@@ -25,8 +25,7 @@ import Testing
         try #require(mkdtemp(&template) != nil)
         let directory = template.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
         defer { _ = try? FileManager.default.removeItem(atPath: directory) }
-        try Self.aws.write(toFile: "\(directory)/aws", atomically: false, encoding: .utf8)
-        chmod("\(directory)/aws", 0o755)
+        try writeScript(Self.aws, to: "\(directory)/aws")
         let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../..")
             .standardizedFileURL
         let example = root.appending(path: "cluster-configs/exec/aws-elastic-ip").path

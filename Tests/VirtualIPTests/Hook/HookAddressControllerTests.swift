@@ -22,8 +22,7 @@ private final class HookFixture {
         directory = template.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
         let script = "#!/bin/sh\nDIR=\(directory)\necho \"$1 $2 $3\" >> $DIR/calls\n\(body)\n"
         let path = "\(directory)/hook"
-        try script.write(toFile: path, atomically: false, encoding: .utf8)
-        chmod(path, 0o755)
+        try writeScript(script, to: path)
         controller = try HookVirtualIPController(
             VirtualIPHookSettings(command: path, limits: .init(timeout: timeout, statusInterval: .milliseconds(100))),
             cluster: "web", node: NodeID(7), name: "gw7", onChange: {})

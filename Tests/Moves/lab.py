@@ -21,7 +21,9 @@ class Failed(Exception):
 class Lab(Machines):
     """Clients have machines of their own on a second switch. A rough link leads from there to the machines."""
 
-    def __init__(self, seed):
+    def __init__(self, seed, buffer_bytes=None):
+        """`buffer_bytes` limits each buffer of the machines' sockets."""
+        self.buffer_bytes = buffer_bytes
         super().__init__()
         # The backend's address is on one switch alone; nobody is to be told of another way to it.
         sh("sysctl", "-qw", "net.ipv4.conf.all.arp_ignore=1")
@@ -39,6 +41,9 @@ class Lab(Machines):
     def add(self, n):
         super().add(n)
         on(n, "ip", "address", "add", f"fd78::{n}/64", "dev", "eth0", "nodad")
+        if self.buffer_bytes:
+            on(n, "sysctl", "-qw", f"net.ipv4.tcp_rmem=4096 131072 {self.buffer_bytes}",
+               f"net.ipv4.tcp_wmem=4096 16384 {self.buffer_bytes}")
 
     def add_client(self, name, number, lacking):
         def inside(*words):

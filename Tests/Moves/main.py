@@ -56,6 +56,7 @@ class StreamTally:
 
     def __init__(self):
         self.kept, self.all, self.losses = collections.Counter(), collections.Counter(), []
+        self.full = collections.Counter()
 
     def note(self, event, before, rests, said):
         """`rests` is false if idle streams were made to send while their machine could still acknowledge bytes."""
@@ -69,10 +70,10 @@ class StreamTally:
                 self.losses.append(f"{said}: {stream} should have survived")
 
     def lines(self):
-        yield f"{'event':26} {'idle tunnels kept':>20} {'busy ones':>18}"
+        yield f"{'event':26} {'idle tunnels kept':>20} {'busy ones':>18}  with full buffers"
         for event in sorted({event for event, _ in self.all}, key=lambda event: event.value):
             idle, busy = (f"{self.kept[event, is_idle]} of {self.all[event, is_idle]}" for is_idle in (True, False))
-            yield f"{event.value:26} {idle:>20} {busy:>18}"
+            yield f"{event.value:26} {idle:>20} {busy:>18}  {self.full[event]:17}"
         yield from self.losses
 
 
@@ -81,7 +82,7 @@ class Run:
         self.options, self.directory = options, directory
         self.dice = random.Random(f"{options.seed} events")
         self.history, self.tally, self.said = History(), Tally(), "at the beginning"
-        self.lab = lab.Lab(f"{options.seed} link")
+        self.lab = lab.Lab(f"{options.seed} link", options.buffer_kb << 10 if options.streams else None)
         self.load = Load(
             self.history, options.seed, self.make_socket, lab.CLIENTS,
             lab.SPREAD_ADDRESSES if options.spread else lab.ADDRESSES, lab.PORT, lab.BACKEND)
@@ -126,6 +127,7 @@ class Run:
         before = [(client, client.connection) for client in self.load.clients
                   if client.connection and client.address in addresses]
         tunnels = self.streams.established(addresses) if self.streams else []
+        self.stream_tally.full[event] += sum(stream.is_full for stream in tunnels)
         if event.silences_the_machine:
             self.load.fall_silent(addresses)
         mend = cause(event, n, self.cluster)
@@ -246,6 +248,7 @@ def main():
     parser.add_argument("--timing", default="cautious")
     parser.add_argument("--spread", action="store_true", help="the addresses over the machines")
     parser.add_argument("--streams", action="store_true", help="also numbered byte streams through tunnels")
+    parser.add_argument("--buffer-kb", type=int, default=128, help="with --streams: of the nodes' sockets, at least 128")
     parser.add_argument("--only", type=Event, action="append", help=", ".join(event.value for event in Event))
     options = parser.parse_args()
     enter_lab(os.path.abspath(__file__))
@@ -266,7 +269,7 @@ def main():
         only = "".join(f" --only '{event.value}'" for event in options.only or [])
         print(f"FAILED: {failure}; again: Tests/Moves/run {options.binary} --seed {options.seed} --count {options.count} "
               f"--timing {options.timing}{' --spread' if options.spread else ''}"
-              f"{' --streams' if options.streams else ''}{only}")
+              f"{f' --streams --buffer-kb {options.buffer_kb}' if options.streams else ''}{only}")
         return 1
     shutil.rmtree(directory)
     print(f"seed {options.seed}: {options.count} moves and kills in {time.monotonic() - began:.0f} s, nothing lost, "

@@ -16,6 +16,9 @@ import ssl
 from load import SILENCE_SECONDS, UNKNOWN_SECONDS
 
 CELL_BYTES = 24
+# Both buffers of each end. With the kernel's own limits, megabytes would have to arrive after each event.
+END_BUFFER_BYTES = 32 << 10
+STALL_BYTES = 128 << 10
 # The other nodes know a tunnel of this age.
 KNOWN_SECONDS = 0.2
 BACKENDS = {4: ("10.78.0.254", 9004), 6: ("fd78::fe", 9006)}
@@ -50,7 +53,12 @@ def content(name, start, size):
     """The bytes of a stream from `start` on. They name the stream, its direction and their position."""
     first, skipped = divmod(start, CELL_BYTES)
     cells = range(first, -(-(start + size) // CELL_BYTES))
-    return "".join(f"{name}.{cell:015x}\n" for cell in cells).encode()[skipped : skipped + size]
+    return (f"{name}.%015x\n".encode() * len(cells) % tuple(cells))[skipped : skipped + size]
+
+
+def limit_buffers(connection):
+    for option in (socket.SO_SNDBUF, socket.SO_RCVBUF):
+        connection.setsockopt(socket.SOL_SOCKET, option, END_BUFFER_BYTES)
 
 
 def client_hello(name):
@@ -67,7 +75,7 @@ class Pattern:
     # The seconds between two sends of an end. If None, the client sends when the bell rings and the backend replies.
     pause: tuple | None
     sizes: tuple = (1, 100, 1000)
-    # The seconds for which an end stops reading after each MB, so that all buffers on the way fill up.
+    # The seconds for which an end stops reading after each STALL_BYTES, so that all buffers on the way fill up.
     stall: float = 0
     # The range of seconds after which each end half-closes.
     lifetime: tuple | None = None
@@ -89,7 +97,9 @@ class End:
     def __init__(self, name):
         self.name, self.peer = name, None
         self.sent = self.received = 0
-        self.has_closed = self.has_eof = self.is_reset = False
+        # A checkpoint waits for this many bytes, so the end does not stall before it has them.
+        self.due = 0
+        self.has_closed = self.has_eof = self.is_reset = self.is_sending = self.is_stalled = False
 
     def receive(self, data):
         """Returns what is wrong with the bytes, or with the EOF if there are none."""
@@ -131,6 +141,11 @@ class Stream:
     def was_reset(self):
         return self.client.is_reset or self.backend.is_reset
 
+    @property
+    def is_full(self):
+        """Whether a stalled reader has made its sender block."""
+        return any(end.is_stalled and end.peer.is_sending for end in (self.client, self.backend))
+
     def __str__(self):
         ends = "; ".join(
             f"{end.name} sent {end.sent}, got {end.received}{', was reset' * end.is_reset}"
@@ -154,6 +169,7 @@ class Client:
         load = self.streams.load
         while True:
             with load.lab_socket(self.space, self.address) as connection:
+                limit_buffers(connection)
                 try:
                     async with asyncio.timeout(5):
                         await self.open(connection)
@@ -213,6 +229,7 @@ class Streams:
             for family, address in BACKENDS.items():
                 listener = socket.create_server(address, family=socket.AF_INET if family == 4 else socket.AF_INET6)
                 listener.settimeout(0)
+                limit_buffers(listener)
                 tasks.create_task(self.accept(listener, tasks))
             for client in self.clients:
                 tasks.create_task(client.run())
@@ -266,7 +283,10 @@ class Streams:
     async def send(self, stream, end, connection):
         size = self.dice.choice(stream.owner.pattern.sizes)
         end.sent += size
-        await asyncio.get_running_loop().sock_sendall(connection, content(end.name, end.sent - size, size))
+        data = content(end.name, end.sent - size, size)
+        end.is_sending = True
+        await asyncio.get_running_loop().sock_sendall(connection, data)
+        end.is_sending = False
 
     async def write(self, stream, end, connection):
         pattern = stream.owner.pattern
@@ -301,8 +321,15 @@ class Streams:
             self.counts["bytes"] += len(data)
             if pattern is IDLE and end is stream.backend and not end.is_waiting:
                 await self.send(stream, end, connection)
-            if before >> 20 != end.received >> 20:
-                await asyncio.sleep(pattern.stall)
+            if before // STALL_BYTES != end.received // STALL_BYTES:
+                await self.stall(end, pattern.stall)
+
+    async def stall(self, end, seconds):
+        until = self.load.clock.now + seconds
+        end.is_stalled = True
+        while self.load.clock.now < until and end.received >= end.due and not end.peer.is_reset:  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
+        end.is_stalled = False
 
     def watch(self):
         now = self.load.clock.now
@@ -343,6 +370,8 @@ class Streams:
     def checkpoint(self):
         """Returns a function that says whether all that was sent by now has arrived, or was cut by resets."""
         marks = [(end, end.peer.sent, s) for s in list(self.open.values()) for end in (s.client, s.backend)]
+        for end, sent, _ in marks:
+            end.due = sent
 
         def has_arrived(end, sent, stream):
             if stream.number not in self.open or end.is_over:

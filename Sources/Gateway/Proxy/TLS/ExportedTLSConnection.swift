@@ -1,0 +1,24 @@
+import TLS
+
+/// What another worker needs, besides the socket and the listener, to continue a client's TLS connection.
+package struct ExportedTLSConnection: Sendable {
+    package var records: TLSRecordState
+    /// The start of a record whose end has not been received. It is shorter than `TLSRecordState.maxRecordSize`.
+    package var partialRecord: [UInt8]
+    /// Plaintext that the worker has put back, which the next receive delivers first.
+    package var unread: [UInt8]
+    /// The subject of the client's verified certificate, or nothing.
+    package var subject: [UInt8]
+    package var applicationProtocol: ApplicationProtocol?
+
+    package init(
+        records: TLSRecordState, partialRecord: [UInt8], unread: [UInt8], subject: [UInt8],
+        applicationProtocol: ApplicationProtocol?
+    ) {
+        self.records = records
+        self.partialRecord = partialRecord
+        self.unread = unread
+        self.subject = subject
+        self.applicationProtocol = applicationProtocol
+    }
+}

@@ -1,13 +1,14 @@
 import Model
 
-/// Turns a backend's probe results into a health verdict. The first result decides immediately. After that, the verdict
-/// changes after `rise` consecutive successes or `fall` consecutive failures. If a backend stays down for a different
-/// reason, the reason is updated after `fall` such results.
+/// Turns a backend's probe results into a health verdict. The first result decides immediately, unless it is a failure
+/// of a backend that was up. After that, the verdict changes after `rise` consecutive successes or `fall` consecutive
+/// failures. If a backend stays down for a different reason, the reason is updated after `fall` such results.
 package struct HealthEvaluator: Sendable {
     /// The current verdict with the reason from the probe result that caused it, or nil before the first result.
     package private(set) var verdict: HealthVerdict?
     private let rise: Int
     private let fall: Int
+    private let wasUp: Bool
     /// The number of consecutive probe results that contradict the current verdict.
     private var opposingStreak = 0
     /// The latest failure of a down backend, if it differs from the reason in the health verdict. It replaces that
@@ -15,7 +16,8 @@ package struct HealthEvaluator: Sendable {
     private var candidateReason: HealthProbeResult?
     private var candidateStreak = 0
 
-    package init(rise: Int, fall: Int) {
+    package init(rise: Int, fall: Int, wasUp: Bool = false) {
+        self.wasUp = wasUp
         self.rise = rise
         self.fall = fall
     }
@@ -30,7 +32,8 @@ package struct HealthEvaluator: Sendable {
         }
         candidateReason = nil
         opposingStreak += 1
-        if verdict != nil && opposingStreak < (isSuccess ? rise : fall) { return false }
+        let contradicts = verdict != nil || wasUp && !isSuccess
+        if contradicts && opposingStreak < (isSuccess ? rise : fall) { return false }
         opposingStreak = 0
         verdict = HealthVerdict(status, reason: result.description)
         return true

@@ -11,7 +11,7 @@ package struct HealthProbeID: Hashable, Sendable {
 /// A probe's result together with the backend's resulting health verdict.
 package struct EvaluatedProbeResult: Equatable, Sendable {
     package var backend: BackendKey
-    /// The backend's verdict, or nil as long as every result has been inconclusive.
+    /// The backend's verdict, or nil until a result has decided it.
     package var verdict: HealthVerdict?
     package var result: HealthProbeResult
     /// Whether the backend's verdict changed with this result.
@@ -96,7 +96,7 @@ package struct HealthProbeScheduler: Sendable {
     }
 
     private mutating func initialState(_ target: HealthProbeTarget, at now: Instant) -> TargetState {
-        let evaluator = HealthEvaluator(rise: target.check.rise, fall: target.check.fall)
+        let evaluator = HealthEvaluator(rise: target.check.rise, fall: target.check.fall, wasUp: target.wasUp)
         return TargetState(target: target, evaluator: evaluator, nextStart: firstStart(target, at: now))
     }
 

@@ -12,6 +12,9 @@ package struct HealthProbeTarget: Hashable, Sendable {
     package var security: BackendTLSMode
     package var version: BackendHTTPVersion
     package var socketPolicy: UnixSocketPolicy
+    /// Whether this node last reported the backend as up. One failed check after a restart or an upgrade must not close
+    /// its connections.
+    package var wasUp = false
 
     package init(
         backend: BackendKey, check: HealthCheck, proxyProtocol: ProxyHeaderVersion? = nil,
@@ -37,6 +40,7 @@ package struct HealthProbeTarget: Hashable, Sendable {
     var sharingKey: HealthProbeTarget {
         var target = self
         target.backend.upstream = ""
+        target.wasUp = false
         return target
     }
 }

@@ -258,7 +258,10 @@ final class DataPlaneController {
         withoutChallenges = configuration
         traceExport.adopt(configuration.traceExport)
         let tlsContexts = upstreamTLS.tlsContexts
-        let targets = node.isWitness ? [] : configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
+        var targets = node.isWitness ? [] : configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
+        for index in targets.indices {
+            targets[index].wasUp = view.state.backends[targets[index].backend]?.verdict(of: node.node.id)?.status == .up
+        }
         let checked = Set(targets.map(\.backend))
         dataPlane.withState { state in
             state.configuration = configuration.withChallengeRoutes(challengeRoutes.served)

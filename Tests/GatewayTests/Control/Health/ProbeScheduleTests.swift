@@ -44,6 +44,18 @@ private func started(_ actions: [HealthProbeScheduler.Action]) -> [(id: HealthPr
         }
     }
 
+    @Test(arguments: [false, true]) func backendThatWasUpNeedsFallFailuresAfterARestart(wasUp: Bool) {
+        var (schedule, checked) = (HealthProbeScheduler(seed: 1), target(1))
+        checked.wasUp = wasUp
+        _ = schedule.replaceTargets([checked], at: epoch)
+        let verdicts = (0..<checked.check.fall).map { _ in
+            let due = schedule.nextDeadline
+            let probe = started(schedule.turn(at: due))[0].id
+            return schedule.finish(probe, .timedOut(after: .seconds(1)), at: due)[0].verdict?.status
+        }
+        #expect(verdicts.firstIndex(of: .down) == (wasUp ? checked.check.fall - 1 : 0))
+    }
+
     @Test func skipsMissedProbes() {
         var schedule = HealthProbeScheduler(seed: 1)
         _ = schedule.replaceTargets([target(1)], at: epoch)

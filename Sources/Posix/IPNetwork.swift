@@ -18,6 +18,15 @@ public struct IPNetwork: Hashable, Sendable, CustomStringConvertible {
         self.prefixLength = prefixLength
     }
 
+    /// Parses CIDR notation, or one address.
+    public init?(parsing text: some StringProtocol) {
+        let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let address = IPAddress(String(parts[0])),
+            let length = parts.count == 2 ? Int(parts[1]) : address.isIPv4 ? 32 : 128
+        else { return nil }
+        self.init(address, prefixLength: length)
+    }
+
     /// Returns whether `other` is in this network. An IPv6 network never contains an IPv4 address.
     public func contains(_ other: IPAddress) -> Bool {
         other.high & highMask == address.high && other.low & lowMask == address.low && other.isIPv4 == address.isIPv4

@@ -43,13 +43,7 @@ public struct OutboundProxy: Sendable {
 
     private static func exemption(_ entry: Substring) -> Exemption {
         if entry == "*" { return .everything }
-        let parts = entry.split(separator: "/")
-        if let ip = parts.first.flatMap({ IPAddress(String($0.filter { $0 != "[" && $0 != "]" })) }),
-            let length = parts.count > 1 ? Int(parts[1]) : ip.isIPv4 ? 32 : 128,
-            let network = IPNetwork(ip, prefixLength: length)
-        {
-            return .network(network)
-        }
+        if let network = IPNetwork(parsing: entry.filter { $0 != "[" && $0 != "]" }) { return .network(network) }
         let name = String(entry.drop { $0 == "*" || $0 == "." })
         return HostPort(parsing: name).map { .domain($0.host, port: $0.port) } ?? .domain(name, port: nil)
     }

@@ -63,11 +63,9 @@ package struct RequestFilter: Equatable, Sendable {
     }
 
     private static func network(_ text: String) throws(RequestQueryError) -> IPNetwork {
-        let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
-        guard let address = IPAddress(String(parts[0])),
-            let length = parts.count == 2 ? Int(parts[1]) : address.isIPv4 ? 32 : 128,
-            let network = IPNetwork(address, prefixLength: length)
-        else { throw RequestQueryError("client", "use an address or a network, such as 203.0.113.9 or 10.0.0.0/8") }
+        guard let network = IPNetwork(parsing: text) else {
+            throw RequestQueryError("client", "use an address or a network, such as 203.0.113.9 or 10.0.0.0/8")
+        }
         return network
     }
 

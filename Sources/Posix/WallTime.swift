@@ -9,6 +9,8 @@ public struct WallTime: Comparable, Sendable, CustomStringConvertible {
 
     public init(secondsSince1970: Int) { millisecondsSince1970 = Int64(secondsSince1970) * 1000 }
 
+    public var secondsSince1970: Int64 { millisecondsSince1970 / 1000 }
+
     public static func now() -> WallTime {
         var value = timespec()
         clock_gettime(CLOCK_REALTIME, &value)

@@ -4,15 +4,7 @@ import Posix
 import State
 
 extension HTTPClientResponse {
-    /// Returns the delay that `Retry-After` asks for, as a number of seconds or as a date.
-    func retryAfter(at now: WallTime) -> Nanoseconds? {
-        func date(_ name: String) -> Int64? { self[name].flatMap { Array($0.utf8).withUnsafeBytes(HTTPDate.seconds) } }
-        // A date is compared with the server's own clock if possible, because the two clocks may differ.
-        let seconds =
-            self["Retry-After"].flatMap { Int64($0) }
-            ?? date("Retry-After").map { $0 - (date("Date") ?? now.secondsSince1970) }
-        return seconds.map { .seconds(UInt64(min(max($0, 1), Int64(ACMEBackoff.maximumRetryAfter.seconds)))) }
-    }
+    func retryAfter(at now: WallTime) -> Nanoseconds? { retryAfter(at: now, atMost: ACMEBackoff.maximumRetryAfter) }
 
     var problem: ACMEProblem {
         var problem = ACMEMessages.decode(ACMEProblem.self, body) ?? ACMEProblem()

@@ -1,3 +1,5 @@
+import Posix
+
 /// An HTTP request that the gateway itself sends to a web server.
 public struct HTTPClientRequest: Sendable {
     public typealias Field = (name: String, value: String)
@@ -50,5 +52,15 @@ public struct HTTPClientResponse: Sendable {
     public func values(_ name: String) -> [String] {
         let lowercasedName = name.lowercased()
         return fields.filter { $0.name.lowercased() == lowercasedName }.map(\.value)
+    }
+
+    /// Returns the delay that `Retry-After` asks for, as a number of seconds or as a date.
+    package func retryAfter(at now: WallTime, atMost limit: Nanoseconds) -> Nanoseconds? {
+        func date(_ name: String) -> Int64? { self[name].flatMap { Array($0.utf8).withUnsafeBytes(HTTPDate.seconds) } }
+        // A date is compared with the server's own clock if possible, because the two clocks may differ.
+        let seconds =
+            self["Retry-After"].flatMap { Int64($0) }
+            ?? date("Retry-After").map { $0 - (date("Date") ?? now.secondsSince1970) }
+        return seconds.map { .seconds(UInt64(min(max($0, 1), Int64(limit.seconds)))) }
     }
 }

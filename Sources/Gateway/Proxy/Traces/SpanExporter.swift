@@ -166,7 +166,7 @@ package final class SpanExporter: Sendable {
         var fields: [HTTPClientRequest.Field] = [("Content-Type", "application/x-protobuf")]
         for header in settings.headers {
             guard let value = header.value.value, value.utf8.allSatisfy({ 0x20...0x7e ~= $0 }) else {
-                return (.failed, "the secret for the header \(header.name) is missing or is not printable ASCII", 0)
+                return (.failed(), "the secret for the header \(header.name) is missing or is not printable ASCII", 0)
             }
             fields.append((header.name, value))
         }
@@ -180,7 +180,9 @@ package final class SpanExporter: Sendable {
                 return (.accepted, "it rejects some spans\(explanation)", rejection.spanCount)
             }
             // OTLP allows a retry only after these statuses.
-            return ([429, 502, 503, 504].contains(status) ? .failed : .refused, "it responds with status \(status)", 0)
-        } catch { return (.failed, "\(error)", 0) }
+            let failed = SpanQueue.Result.failed(
+                retryAfter: response.retryAfter(at: .now(), atMost: SpanQueue.maxRetryAfter))
+            return ([429, 502, 503, 504].contains(status) ? failed : .refused, "it responds with status \(status)", 0)
+        } catch { return (.failed(), "\(error)", 0) }
     }
 }

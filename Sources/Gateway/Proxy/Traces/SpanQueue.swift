@@ -8,16 +8,17 @@ package struct SpanQueue {
         package var spanCount = 0
     }
 
-    package enum Result {
+    package enum Result: Equatable {
         case accepted
         /// The collector will not accept these spans however often they are sent.
         case refused
-        case failed
+        case failed(retryAfter: Nanoseconds? = nil)
     }
 
     package static let batchSpans = 512
     package static let maxBatches = 16
     package static let interval = Nanoseconds.seconds(5)
+    static let maxRetryAfter = Nanoseconds.seconds(300)
     private static let backoffRange = Nanoseconds.seconds(1)...Nanoseconds.seconds(15)
 
     private var batches: [Batch] = []
@@ -52,9 +53,15 @@ package struct SpanQueue {
     }
 
     package mutating func finish(_ result: Result, at now: Instant) {
-        if result != .failed { batches.removeFirst() }
-        guard result != .accepted else { return backoff = Self.backoffRange.lowerBound }
-        retryAt = now + backoff
+        switch result {
+        case .accepted:
+            batches.removeFirst()
+            return backoff = Self.backoffRange.lowerBound
+        case .refused:
+            batches.removeFirst()
+            retryAt = now + backoff
+        case .failed(let retryAfter): retryAt = now + max(backoff, retryAfter ?? .zero)
+        }
         backoff = min(backoff * 2, Self.backoffRange.upperBound)
     }
 

@@ -49,6 +49,6 @@ extension ACMEOrderWindow: BinaryCodable {
 }
 
 extension WallTime {
-    package var secondsSince1970: Int64 { millisecondsSince1970 / 1000 }
+
     package var minutesSince1970: Int64 { millisecondsSince1970 / 60_000 }
 }

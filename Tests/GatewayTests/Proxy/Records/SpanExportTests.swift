@@ -164,13 +164,15 @@ private struct Protobuf {
         func add(_ count: Int) -> Bool { queue.append(spanCount: count) { $0.append(1) } }
         func due(after seconds: UInt64) -> Int? { queue.next(at: .zero + .seconds(seconds))?.spanCount }
         #expect(add(2) && due(after: 4) == nil && due(after: 5) == 2)
-        queue.finish(.failed, at: .zero + .seconds(5))
+        queue.finish(.failed(), at: .zero + .seconds(5))
         #expect(due(after: 5) == nil && due(after: 6) == 2)
         queue.finish(.accepted, at: .zero + .seconds(6))
         #expect(add(511) && due(after: 7) == nil && add(1) && due(after: 7) == 512)
         queue.finish(.refused, at: .zero + .seconds(7))
         #expect(due(after: 8) == nil)
         #expect((0..<100).count { _ in add(512) } == SpanQueue.maxBatches)
+        queue.finish(.failed(retryAfter: .seconds(60)), at: .zero + .seconds(8))
+        #expect(due(after: 67) == nil && due(after: 68) == 512)
     }
 
     @Test func readsTheSettings() throws {

@@ -14,7 +14,7 @@ extension ClusterEventJournal {
 }
 
 extension ClusterEvent {
-    /// What the event is about if it happens without an operator and may repeat without end, and nil otherwise.
+    /// The event's subject if it happens without an operator and may repeat without end, and nil otherwise.
     package var repeatingSubject: String? {
         switch self {
         case .backendHealthChanged(let backend, _): "backend \(backend)"

@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// What a node knows about one virtual address that it may have to hold alone, and how far it is in taking it.
+/// The state of one virtual address that a node may have to hold alone, and the progress of its claim.
 struct LoneAddressState: Sendable {
     private typealias Timing = LoneHolderTiming
 

@@ -52,7 +52,7 @@ extension LoneHolder {
         case routerQuery
     }
 
-    /// What this node has learned about a virtual address.
+    /// This node's observations of a virtual address.
     package enum Observation: Equatable, Sendable {
         /// A router on the address's interface has answered.
         case routerAnswer

@@ -1,7 +1,7 @@
 import CLinux
 import Posix
 
-/// What an ARP or neighbour discovery packet says about an address.
+/// The meaning of an ARP or neighbour discovery packet for an address.
 package enum NeighbourEvent: Equatable, Sendable {
     /// The sender has the address: it answered a query for it, or announced it.
     case claim(IPAddress)

@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Raft
 
-/// What a gateway process tells the other nodes on its machine, over an abstract Unix socket.
+/// A message from a gateway process to the other nodes on its machine, over an abstract Unix socket.
 private enum LoopbackPeerMessage: UInt8 {
     /// Passes an eventfd that the sender signals if it ends without its lease ending, as in an upgrade.
     case greeting = 1

@@ -62,7 +62,7 @@ struct JoinCommand {
     ) {
         var settings = try chooseSettings(for: key, with: token)
         let choosesAddress = settings.raft.ip.isLoopback && options.machine.raft == nil && options.replaces == nil
-        let patience = min(deadline, Instant.now() + Self.attemptTimeout)
+        let attemptDeadline = min(deadline, Instant.now() + Self.attemptTimeout)
         while true {
             let machine = JoinRequest.Machine(
                 name: settings.name, raft: settings.raft, admin: settings.remoteAdmin, replaces: options.replaces)
@@ -75,7 +75,7 @@ struct JoinCommand {
                 guard case .admitted(let grant) = response else { throw Self.unexpectedResponse }
                 return (settings, grant)
             } catch {
-                guard choosesAddress, Instant.now() < patience else { throw error }
+                guard choosesAddress, Instant.now() < attemptDeadline else { throw error }
                 if !wasAddressFree { _ = poll(nil, 0, Self.retryMilliseconds) }
                 settings = try chooseSettings(for: key, with: token)
                 if wasAddressFree, settings.raft == machine.raft, settings.name == machine.name { throw error }

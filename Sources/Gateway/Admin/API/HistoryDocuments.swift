@@ -62,7 +62,7 @@ package struct EventsDocument: Codable, Sendable {
         package var kind: String
         /// The human-readable description of the event.
         package var text: String
-        /// What the event is about, if events of its kind tend to repeat. Views fold events with the same subject.
+        /// The event's subject, if events of its kind tend to repeat. Views fold events with the same subject.
         package var subject: String?
     }
 

@@ -1,6 +1,6 @@
 import Model
 
-/// What a file that is not valid JSON5 looks like instead.
+/// The apparent format of a file that is not valid JSON5.
 enum ForeignFileFormat {
     case empty
     /// Keys and values without the braces around them, as in the manual's excerpts.
@@ -87,7 +87,7 @@ enum ForeignFileFormat {
 
         var lastCharacter: Character { text.last ?? " " }
 
-        /// What follows the first word, or nothing if the line does not start with one.
+        /// The text after the first word, or nothing if the line does not start with one.
         var afterKey: Substring {
             let key = text.prefix(while: Self.isKeyCharacter)
             return key.isEmpty ? "" : text[key.endIndex...].drop { $0 == " " }

@@ -96,7 +96,7 @@ extension JSON5Value {
     }
 }
 
-/// What the schemas remember while they read a part.
+/// The state that the schemas keep while they read a part.
 struct PartReadingState {
     let scope: PartScope
     /// The names that the part defines, by key path such as `upstreams[].name`.

@@ -1,6 +1,6 @@
 import Model
 
-/// What the schemas of routes remember while they read one file.
+/// The state that the schemas of routes keep while they read one file.
 struct RouteReadingState {
     struct Source: Hashable {
         var offset: Int

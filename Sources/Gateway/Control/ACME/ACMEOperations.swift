@@ -37,7 +37,7 @@ package enum ACMEEffect: Sendable {
     case warning(String)
 }
 
-/// What a node knows about the cluster and the time when it updates its `ACMEManager`.
+/// The cluster state and the time with which a node updates its `ACMEManager`.
 package struct ACMEInputs {
     package var state: ReplicatedACMEState
     package var level: FeatureLevel

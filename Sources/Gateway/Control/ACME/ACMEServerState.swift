@@ -2,7 +2,7 @@ import Model
 import Posix
 import State
 
-/// What the leader knows about one ACME server and the cluster's account there.
+/// The leader's state for one ACME server and the cluster's account there.
 struct ACMEServerState {
     /// The number of names in a row whose first new order must be refused before all names pause.
     private static let refusalsBeforePause = 3

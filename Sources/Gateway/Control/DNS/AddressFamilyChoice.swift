@@ -1,6 +1,6 @@
 import Posix
 
-/// What the health checks say about the addresses of a DNS name that has a failing backend.
+/// The health verdicts on the addresses of a DNS name that has a failing backend.
 package struct DNSNameHealth: Equatable, Sendable {
     /// Whether at least one address of the family passes its check.
     package var isIPv4Up: Bool

@@ -124,9 +124,9 @@ package struct DNSResolver: Sendable {
         while running.count < Self.maximumQueries, !queued.isEmpty {
             let (name, question) = queued.removeFirst()
             guard let entry = entries[name] else { continue }
-            let patience =
+            let totalTimeout =
                 entry.lookup?.isOptional(question) == true ? now - entry.startedAt + Self.secondFamilyGrace : nil
-            running.append((name, DNSTransaction(question, configuration, patience: patience, at: now)))
+            running.append((name, DNSTransaction(question, configuration, totalTimeout: totalTimeout, at: now)))
         }
         for index in running.indices {
             guard let next = running[index].transaction.send(as: lastID + 1, at: now) else { continue }

@@ -28,12 +28,12 @@ struct DNSTransaction: Sendable {
     private var provisional: DNSLookup.QueryResult?
     private var failure = DNSLookup.QueryResult.unanswered("no answer")
 
-    /// - Parameter patience: The time after which to give up early, or nil to use all attempts.
-    init(_ question: DNSQuestion, _ configuration: ResolvConf, patience: Nanoseconds?, at now: Instant) {
+    /// - Parameter totalTimeout: The time after which to give up early, or nil to use all attempts.
+    init(_ question: DNSQuestion, _ configuration: ResolvConf, totalTimeout: Nanoseconds?, at now: Instant) {
         self.question = question
         timeout = configuration.timeout
         startedAt = now
-        limit = patience.map { now + $0 } ?? .distantFuture
+        limit = totalTimeout.map { now + $0 } ?? .distantFuture
         unsent = (1...configuration.attempts).flatMap { attempt in
             // Some servers and firewalls drop queries with EDNS, so the last retry goes without it.
             let usesEDNS = attempt == 1 || attempt < configuration.attempts

@@ -1,6 +1,6 @@
 import HTTP
 
-/// What an order asks for besides the name. A certificate or order with other options is replaced.
+/// An order's options besides the name. A certificate or order with other options is replaced.
 package struct ACMEOrderOptions: Equatable, Sendable {
     /// Whether the certificate of a wildcard such as `*.example.org` also covers `example.org`.
     package var includesApex: Bool

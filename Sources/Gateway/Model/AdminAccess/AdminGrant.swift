@@ -1,4 +1,4 @@
-/// What a client of the admin API is for. The raw value is the keyword of `gwnode tokens create --role`.
+/// The role of a client of the admin API. The raw value is the keyword of `gwnode tokens create --role`.
 package enum AdminRole: String, CaseIterable, Codable, Sendable {
     case read, register, operate, configure, admin
 

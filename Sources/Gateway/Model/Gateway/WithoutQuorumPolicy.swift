@@ -1,4 +1,4 @@
-/// What happens to the virtual addresses while no majority of voters is reachable. The raw value is the keyword in the
+/// The policy for the virtual addresses while no majority of voters is reachable. The raw value is the keyword in the
 /// gateway file.
 package enum WithoutQuorumPolicy: String, Hashable, Sendable, CaseIterable {
     /// No node holds them, so there are never two holders.

@@ -1,7 +1,7 @@
 import HTTP
 import Posix
 
-/// What a finished request says about the health of its route and upstream.
+/// A finished request's effect on the health of its route and upstream.
 package enum RequestOutcome: Equatable, Sendable {
     case served
     case failed(RequestFailureCause)
@@ -9,7 +9,7 @@ package enum RequestOutcome: Equatable, Sendable {
     case inconclusive
 
     /// A client that leaves after waiting this long for a backend has given up, and not just changed its mind.
-    private static let patience = Nanoseconds.seconds(1)
+    private static let slowResponseThreshold = Nanoseconds.seconds(1)
     /// A response that has run for this long is a stream, and streams often end by a timeout or a disconnect.
     private static let streamDuration = Nanoseconds.seconds(10)
 
@@ -36,7 +36,7 @@ package enum RequestOutcome: Equatable, Sendable {
             self = isStream ? .inconclusive : .failed(.reason(reason))
         case .aborted where status != 0: self = reason == .addressMoved ? .inconclusive : Self.outcome(of: status)
         case .aborted:
-            let gaveUp = reason == .clientGone && awaitedUpstream && duration >= Self.patience
+            let gaveUp = reason == .clientGone && awaitedUpstream && duration >= Self.slowResponseThreshold
             self = gaveUp ? .failed(.reason(reason)) : .inconclusive
         }
     }

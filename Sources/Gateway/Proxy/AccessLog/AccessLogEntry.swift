@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// What the access log needs of a request besides its `RequestRecord`. The entry is followed in memory by a
+/// The data that the access log needs of a request besides its `RequestRecord`. The entry is followed in memory by a
 /// buffer of `textCapacity` bytes, which holds its strings in escaped form.
 struct AccessLogEntry {
     static let textCapacity = 2432

@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// What a path below a route's root named at one time. It is immutable, and all workers share it.
+/// The result of looking up a path below a route's root. It is immutable, and all workers share it.
 final class FileLookup: @unchecked Sendable {
     enum Outcome {
         case file, directory, missing, forbidden

@@ -1,7 +1,7 @@
 import HTTP
 import Model
 
-/// What the path of a request names on a route that serves files.
+/// The target of a request's path on a route that serves files.
 package enum FileTarget {
     /// The decoded path below the root, without a leading slash. If it is empty or ends with a slash, it names the index
     /// of a directory.

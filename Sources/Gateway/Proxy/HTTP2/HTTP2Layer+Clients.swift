@@ -1,7 +1,7 @@
 import HTTP
 
-/// What the worker needs to know about a client's stream beyond its input and output. The streams of a connection share
-/// one link, so a stream that waits for the others is not slow.
+/// The properties of a client's stream that the worker needs beyond its input and output. The streams of a connection
+/// share one link, so a stream that waits for the others is not slow.
 extension HTTP2Layer where Base: ~Copyable {
     /// Returns how many bytes the stream's connection has sent since the last call. The result is 0 if the client has
     /// stopped reading this stream in particular.

@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// What happened in one attempt at a backend.
+/// The record of one attempt at a backend.
 struct AttemptRecord {
     /// A failure that is the backend's fault.
     struct Failure {

@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// What a request notes along its way, in case it needs a `RequestRecord` at its end. Every request pays for this, so
+/// The events that a request collects, in case it needs a `RequestRecord` at its end. Every request pays for this, so
 /// one that succeeds at the first attempt only copies the start of its head and stores a few values.
 struct RequestHistory {
     static let textCapacity = 256

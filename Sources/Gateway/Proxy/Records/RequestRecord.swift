@@ -72,7 +72,7 @@ struct RequestRecord {
     var route = UnsafeRawBufferPointer.empty
     var upstream = UnsafeRawBufferPointer.empty
     var consumer = UnsafeRawBufferPointer.empty
-    /// What a policy that refused the request has to add to the reason.
+    /// The detail that a policy adds to the reason when it refuses the request.
     var note = UnsafeRawBufferPointer.empty
     /// The descriptions of the attempts' failures.
     var details = UnsafeRawBufferPointer.empty

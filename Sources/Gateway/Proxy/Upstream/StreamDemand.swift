@@ -1,7 +1,7 @@
 import HTTP
 
-/// What a request needs from an HTTP/2 connection to a backend, so that it neither harms nor waits for the requests of
-/// other clients.
+/// A request's requirements for an HTTP/2 connection to a backend, so that it neither harms nor waits for the requests
+/// of other clients.
 enum StreamDemand {
     case headOnly
     /// The request has a body, which needs room in the connection's flow-control window.

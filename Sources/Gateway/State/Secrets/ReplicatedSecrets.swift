@@ -77,7 +77,7 @@ package struct SecretChange: Equatable, Sendable {
     }
 }
 
-/// What happened to a secret, a stored certificate or the encryption key. The raw value is the name of the event.
+/// A change of a secret, a stored certificate or the encryption key. The raw value is the name of the event.
 package enum SecretEventKind: String, Sendable {
     case secretSet = "secret-set"
     case secretRemoved = "secret-removed"

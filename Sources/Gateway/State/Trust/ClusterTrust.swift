@@ -45,7 +45,7 @@ package struct ClusterTrust: Equatable, Sendable {
     }
 }
 
-/// What the cluster knows about a node's key, and how the node was admitted.
+/// A node's key, and how the node was admitted.
 package struct NodeCredential: Equatable, Sendable {
     package var key: PublicKeyHash
     /// The token with which the node joined, or nil if it was there before.

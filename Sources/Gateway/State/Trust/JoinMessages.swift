@@ -59,7 +59,7 @@ package struct JoinRequest: Equatable, Sendable {
     }
 }
 
-/// What a machine must know about the cluster to choose its addresses and write its node file.
+/// The cluster's settings that a machine needs to choose its addresses and write its node file.
 package struct ClusterOutline: Equatable, Sendable {
     package var name: String
     package var timing: FailoverTimingProfile
@@ -84,7 +84,8 @@ package struct ClusterOutline: Equatable, Sendable {
     }
 }
 
-/// What a new member needs to reach the others. It contains no secret: the node fetches the encryption key itself.
+/// The data that a new member needs to reach the others. It contains no secret: the node fetches the encryption key
+/// itself.
 package struct JoinGrant: Equatable, Sendable {
     package struct Peer: Equatable, Sendable {
         package var id: NodeID

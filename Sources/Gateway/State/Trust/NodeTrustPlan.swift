@@ -1,7 +1,7 @@
 import Raft
 import TLS
 
-/// What one node must trust and present in a given state of the cluster.
+/// The certificates that one node must trust and present in a given state of the cluster.
 package struct NodeTrustPlan: Equatable, Sendable {
     /// The certificates of the cluster's CAs, in PEM.
     package var authorities: [UInt8]

@@ -1,6 +1,6 @@
 import Posix
 
-/// What the main file allows one part to use. A part without a grant is trusted like the main file.
+/// The resources that the main file allows one part to use. A part without a grant is trusted like the main file.
 package struct PartGrant: Equatable, Sendable {
     package var name: String
     /// The hosts that the part's routes may name. `.any` allows only routes without a host.

@@ -4,7 +4,7 @@ import Posix
 /// The path of a backend's Unix socket. It is absolute and normalized, and needs no escaping in logs or JSON.
 package struct UnixSocketPath: Hashable, Sendable, CustomStringConvertible {
     package struct ParseError: Error, Equatable, Sendable {
-        /// What is wrong, as the rest of a sentence that begins with the address.
+        /// The problem, as the rest of a sentence that begins with the address.
         package let problem: String
         package let hint: String
     }

@@ -1,7 +1,7 @@
 import HTTP
 import Posix
 
-/// What the cache holds and knows for one key: the variants of the response, and the fetches that others can wait for.
+/// The cache's state for one key: the variants of the response, and the fetches that others can wait for.
 /// The lock of its shard protects the variables.
 final class CacheEntry: CacheItem, @unchecked Sendable {
     /// One of the ways in which the entry's responses are selected, with the number of responses that use it.

@@ -1,6 +1,6 @@
 import HTTP
 
-/// What decides how a GET or HEAD request may use the cache, judged by the request as the backend gets it.
+/// The traits that decide how a GET or HEAD request may use the cache, judged by the request as the backend gets it.
 struct CacheRequestTraits {
     /// Something that identifies the client.
     enum Credential {

@@ -1,7 +1,7 @@
 import HTTP
 import Posix
 
-/// What the fields of a response say about caching it. Dates are in seconds since 1970.
+/// The caching directives in the fields of a response. Dates are in seconds since 1970.
 struct ResponseCachingFields {
     private var general = CacheDirectives()
     private(set) var targeted = CacheDirectives()

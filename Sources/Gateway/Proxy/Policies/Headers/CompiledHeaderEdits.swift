@@ -10,7 +10,7 @@ struct CompiledHeaderEdits {
         var syntax: ValueSyntax
     }
 
-    /// What placeholders must not be able to change in a header's value.
+    /// The structure of a header's value, which placeholders must not be able to change.
     private enum ValueSyntax {
         case plain, setCookie, url
 

@@ -7,7 +7,7 @@ import Posix
 /// A quota is a bucket whose clock stands at the end of the quota's period, so that it does not refill before then.
 /// Each period has its own bucket.
 package struct GCRAParameters: Equatable, Sendable {
-    /// What a quota charges for a request. It is large, so that the nodes' clocks may differ by half as much without
+    /// The cost of one request in a quota. It is large, so that the nodes' clocks may differ by half as much without
     /// changing a count.
     private static let quotaInterval = Nanoseconds.seconds(1)
 

@@ -4,7 +4,7 @@ import Posix
 
 /// Translates the backend's URLs and cookie paths in a response back to those that clients use.
 struct ReverseRewrite {
-    /// What the translation of one response depends on.
+    /// The inputs for translating one response.
     struct Context {
         let variables: RequestVariables
         /// The backend that responded, or nil for a cached response.

@@ -12,7 +12,7 @@ struct RequestCaptures {
         var regex: UnsafePointer<CompiledRegex>?
     }
 
-    /// What precedes each value in a request's copy.
+    /// The header that precedes each value in a request's copy.
     private struct RecordHeader: BitwiseCopyable {
         var key: UInt64
         var count: Int

@@ -3,7 +3,7 @@ import Model
 
 /// The routes of one file, prepared for matching. A `Router` combines several.
 ///
-/// What only some routers need is compiled on first use. Workers read only the results, never this object.
+/// Matchers that only some routers need are compiled on first use. Workers read only the results, never this object.
 final class RouteFileMatchers {
     let routes: [Route]
     /// For each route plan, whether the gateway responds to CORS preflights itself.

@@ -17,7 +17,7 @@ struct RouteFileAccess {
     }
 }
 
-/// What a `PathAmbiguityCheck` needs to know about the routes of one file.
+/// The properties of one file's routes that a `PathAmbiguityCheck` needs.
 struct RouteFileInterpretations {
     private(set) var accessByPlan: [PathAmbiguityCheck.RouteAccess] = []
     /// The transformations that change the configured path of at least one route.

@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// What a response over HTTP/2 can express and one over HTTP/1.1 cannot: trailers of any name and size, and the failure
+/// The features of an HTTP/2 response that HTTP/1.1 lacks: trailers of any name and size, and the failure
 /// of one stream.
 extension Worker where E: ~Copyable {
     /// Decodes the next bytes of a response body in place.

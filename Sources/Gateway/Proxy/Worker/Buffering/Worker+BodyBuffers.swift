@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// What the buffering of requests and of responses have in common: waiting for the disk, failing and releasing.
+/// The steps that request and response buffering share: waiting for the disk, failing and releasing.
 extension Worker where E: ~Copyable {
 
     /// Whether the request's route buffers the given direction. A gRPC call is exempt, because either side may stream

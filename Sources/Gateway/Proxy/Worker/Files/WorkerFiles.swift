@@ -16,7 +16,7 @@ struct FileContext {
     var isLongResponse = false
 }
 
-/// What a disk thread has done for a request on a route that serves files. Nil means that it failed.
+/// The result of a disk thread's work for a request on a route that serves files. Nil means that it failed.
 enum FileJobResult: Sendable {
     case lookup(FileStore.Reply?)
     case part(FileBytes?)

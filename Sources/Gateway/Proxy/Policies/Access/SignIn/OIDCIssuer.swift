@@ -35,9 +35,9 @@ struct OIDCIssuer: Sendable {
 
 /// The reason why a sign-in has failed.
 struct SignInError: Error {
-    /// What the browser is told.
+    /// The message for the browser.
     let result: SignInResult
-    /// What the operator is told.
+    /// The message for the operator.
     let detail: String
     /// Whether other sign-ins will fail too. It is false for anything that a browser could have caused.
     var isProblem = false

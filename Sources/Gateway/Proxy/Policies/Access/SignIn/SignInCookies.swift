@@ -44,7 +44,7 @@ struct SignInCookies {
     }
 }
 
-/// What a worker needs to know about a route's OpenID Connect provider to find a request's session.
+/// The settings of a route's OpenID Connect provider that a worker needs to find a request's session.
 struct CompiledSignIn {
     enum Endpoint { case callback, signOut }
 

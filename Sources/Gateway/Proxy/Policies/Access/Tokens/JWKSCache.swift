@@ -20,7 +20,7 @@ struct JWKSCache {
 
     private var issuers: [JWKSCoordinator.Source: [JWTIssuer]] = [:]
     private var cached: [JWKSCoordinator.Source: CachedKeys] = [:]
-    /// What is wrong with each file or URL whose last read failed or had a defect.
+    /// The problem with each file or URL whose last read failed or had a defect.
     private var failureReasons: [JWKSCoordinator.Source: String] = [:]
 
     /// The files and URLs from which JWT issuers get their keys. Keys that are inline in the gateway's configuration

@@ -144,9 +144,9 @@ package enum Program {
                 let usesNodeFile = access.tokenPath == nil && environment.tokenPath == nil && access.certificate == nil
                 return try UpgradeCommand.run(
                     singleNodeClient(access), nodeFile: usesNodeFile ? access.configPath : nil)
-            case .drill(let access, let kind, let count, let isConfirmed, let format):
+            case .drill(let access, let kind, let count, let isConfirmed, let format, let clients):
                 return try FailoverDrillCommand.run(
-                    client(access), kind, count: count, isConfirmed: isConfirmed, format)
+                    client(access), kind, count: count, isConfirmed: isConfirmed, format, clients)
             case .makeAuthority(let directory, let days):
                 return try CertificateCommands.makeAuthority(in: directory, days: days)
             case .issueCertificates(let directory, let file, let node, let days, let renew):

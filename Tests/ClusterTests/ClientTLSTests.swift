@@ -54,6 +54,22 @@ extension ClusterTests {
             ).output
         }
 
+        /// Without kernel fencing, a killed gateway's connections end with it.
+        @Test func drillMeasuresHTTPSAndCountsOpenConnections() throws {
+            let (cluster, _) = try makeCluster()
+            defer { cluster.killStrayNodes() }
+            let unknown = try cluster.runWithRetries(["drill", "--listener", "other"])
+            #expect(unknown.output.contains("there is no listener other; use secure, "), "\(unknown.output)")
+            let expected =
+                /HTTPS, listener secure\n.*first answer.*\n  open connections: 0 of [12] survived, [12] closed/
+            var output = ""
+            // On a slow machine, the drill's requests can time out before the fault.
+            for _ in 1...10 where !output.contains(expected) {
+                output = try cluster.run(["drill", "--kind", "kill", "--count", "1", "--connections", "2"]).output
+            }
+            #expect(output.contains(expected), "\(output)")
+        }
+
         @Test(arguments: ["-tls1_2", "-tls1_3"])
         func sessionIsResumedAtTheNextHolder(version: String) throws {
             let (cluster, port) = try makeCluster()

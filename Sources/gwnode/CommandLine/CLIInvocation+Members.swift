@@ -48,6 +48,22 @@ extension CLIInvocation {
         guard let count = Int(text), 1...1000 ~= count else {
             throw UsageError("--count \(printable(text)) is not a number from 1 to 1000")
         }
-        return .drill(try access(parsed), kind, count: count, isConfirmed: parsed.has("--yes"), try format(parsed))
+        return .drill(
+            try access(parsed), kind, count: count, isConfirmed: parsed.has("--yes"), try format(parsed),
+            try drillClients(parsed))
+    }
+
+    private static func drillClients(_ parsed: ParsedArguments) throws(UsageError) -> DrillClientOptions {
+        var options = DrillClientOptions(listener: parsed.value("--listener"), host: parsed.value("--host"))
+        if let host = options.host, !isHostName(host[...]) {
+            throw UsageError("--host \(printable(host)) is not a host name, such as shop.example.org")
+        }
+        if let text = parsed.value("--connections") {
+            guard let count = Int(text), 0...200 ~= count else {
+                throw UsageError("--connections \(printable(text)) is not a number from 0 to 200")
+            }
+            options.connections = count
+        }
+        return options
     }
 }

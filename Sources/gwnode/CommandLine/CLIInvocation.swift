@@ -66,7 +66,7 @@ package enum CLIInvocation: Equatable, Sendable {
     case holdAddresses(AdminClientOptions)
     case releaseAddresses(AdminClientOptions)
     case upgrade(AdminClientOptions)
-    case drill(AdminClientOptions, DrillFaultKind, count: Int, isConfirmed: Bool, OutputFormat)
+    case drill(AdminClientOptions, DrillFaultKind, count: Int, isConfirmed: Bool, OutputFormat, DrillClientOptions)
     case makeAuthority(directory: String, days: Int)
     case issueCertificates(directory: String, nodeFile: String, only: UInt64?, days: Int, renew: Bool)
     case issueOperatorCertificate(directory: String, nodeFile: String, name: String, days: Int, renew: Bool)

@@ -71,6 +71,9 @@ extension CommandName {
         options: accessOptions + [
             .value("--kind", "KIND", "Fault to inject: kill, stop, cut or transfer. Default: transfer."),
             .value("--count", "N", "Number of rounds, 1 to 1000. Default: 5."),
+            .value("--listener", "NAME", "Listener to test. Default: the first for HTTP and the first for HTTPS."),
+            .value("--host", "NAME", "Name for the Host header and SNI. Default for HTTPS: one of the listener's."),
+            .value("--connections", "N", "Open connections per listener, 0 to 200. Default: 10."),
             .flag("--yes", "Do not ask for confirmation."), formatOption,
         ],
         summary: "Injects a fault into the leader and measures the failover.",
@@ -81,8 +84,9 @@ extension CommandName {
 
             Each round starts when the cluster is healthy. Times count from the fault: DETECTION until another node \
             notices, ELECTION until there is a new leader, ADDRESS until it holds the virtual addresses, FIRST ANSWER \
-            until clients are served again. LOST counts failed requests; a test client sends one every 5 ms. A dash \
-            means that no node observed the event.
+            until clients are served again. LOST counts failed requests; a test client sends one every 5 ms, or \
+            20 ms with HTTPS. SURVIVED counts the connections that were idle during the fault and served a request \
+            after it. A dash means that the event was not observed.
 
             The drill always reverts its fault, even after ^C. It exits with 0 if every round succeeded.
             """,

@@ -9,10 +9,11 @@ import State
 /// Implements `gwnode drill`, which injects faults into the leader and measures the failover.
 enum FailoverDrillCommand {
     static func run(
-        _ client: ClusterAdminClient, _ kind: DrillFaultKind, count: Int, isConfirmed: Bool, _ format: OutputFormat
+        _ client: ClusterAdminClient, _ kind: DrillFaultKind, count: Int, isConfirmed: Bool, _ format: OutputFormat,
+        _ options: DrillClientOptions
     ) throws(CommandError) -> ExitCode {
         let status = try client.status()
-        let service = try serviceAddress(client, status)
+        let listeners = try listeners(client, status, options)
         try checkPreconditions(kind, status)
         if kind.isFault, !isConfirmed, !isOnOneMachine(status) {
             try confirm(kind, count, status, mayAsk: format == .table)
@@ -26,7 +27,7 @@ enum FailoverDrillCommand {
                 "moves to and from this machine lose the drill's own requests, but not those of other clients; "
                     + "run the drill on another machine")
         }
-        let drill = FailoverDrill(client, kind, service: service, signalHandler)
+        let drill = FailoverDrill(client, kind, listeners: listeners, connections: options.connections, signalHandler)
         switch format {
         case .json:
             var document = FailoverDrillDocument(cluster: status.cluster, kind: kind.rawValue)
@@ -36,25 +37,28 @@ enum FailoverDrillCommand {
             document.error = error
             Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
             return document.error == nil ? .success : .failure
-        case .table: return printRounds(drill, count, kind, status, service)
+        case .table: return printRounds(drill, count, kind, status, listeners)
         }
     }
 
     private static func printRounds(
-        _ drill: FailoverDrill, _ count: Int, _ kind: DrillFaultKind, _ status: StatusDocument, _ service: SocketAddress
+        _ drill: FailoverDrill, _ count: Int, _ kind: DrillFaultKind, _ status: StatusDocument,
+        _ listeners: [DrillListener]
     ) -> ExitCode {
-        let target =
-            status.virtualAddresses.count == 1 ? "http://\(service)/" : "a virtual address on port \(service.port)"
+        let targets = listeners.map { listener in
+            let target =
+                status.virtualAddresses.count == 1 ? listener.url : "a virtual address on port \(listener.address.port)"
+            return "\(target) every \(Int(listener.requestInterval.milliseconds)) ms"
+        }.joined(separator: " and ")
         Terminal.write(
-            printable(
-                "\(kind.rawValue) of cluster \(status.cluster)'s leader; a test client requests \(target) every 5 ms")
+            printable("\(kind.rawValue) of cluster \(status.cluster)'s leader; a test client requests \(targets)")
                 + "\n")
         var report = FailoverDrillFormatter()
         Terminal.write(FailoverDrillFormatter.heading + "\n")
         let error = runRounds(drill, count) { number, round, from, to in
             report.add(round)
-            Terminal.write(
-                FailoverDrillFormatter.line(number, round, leaders: printable("\(from) -> \(to ?? "?")")) + "\n")
+            let leaders = printable("\(from) -> \(to ?? "?")")
+            for line in FailoverDrillFormatter.lines(number, round, leaders: leaders) { Terminal.write(line + "\n") }
         }
         for line in report.summary { Terminal.write(line + "\n") }
         return error == nil ? .success : .failure
@@ -82,11 +86,10 @@ enum FailoverDrillCommand {
         return nil
     }
 
-    /// Returns the address for test traffic: the first virtual address, with the port of the first plaintext HTTP
-    /// listener.
-    private static func serviceAddress(
-        _ client: ClusterAdminClient, _ status: StatusDocument
-    ) throws(CommandError) -> SocketAddress {
+    /// Returns the listeners to test, at the first virtual address.
+    private static func listeners(
+        _ client: ClusterAdminClient, _ status: StatusDocument, _ options: DrillClientOptions
+    ) throws(CommandError) -> [DrillListener] {
         guard let address = status.virtualAddresses.first.flatMap({ IPAddress($0.address) }) else {
             throw CommandError(.failure, "the cluster has no virtual address; add one to test failover")
         }
@@ -98,13 +101,7 @@ enum FailoverDrillCommand {
             throw CommandError(
                 .failure, "cannot read the configuration in force; do the nodes run another version of gwnode?")
         }
-        guard let listener = configuration.httpListeners.first(where: { $0.tls == nil }) else {
-            throw CommandError(
-                .failure,
-                "every listener uses TLS or forwards TCP, and the drill uses plain HTTP; add a listener with `redirectTo`"
-            )
-        }
-        return SocketAddress(ip: address, port: listener.port)
+        return try DrillListener.select(from: configuration, at: address, options)
     }
 
     /// Throws if this kind of failover drill cannot run on this machine or cluster. Call it before injecting any fault.

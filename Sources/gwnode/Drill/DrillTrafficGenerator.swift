@@ -8,28 +8,27 @@ import Synchronization
 /// Generates the test traffic of a failover drill. Every few milliseconds it opens a connection and requests `/`,
 /// without waiting for earlier responses.
 final class DrillTrafficGenerator: Sendable {
-    private static let interval = Nanoseconds.milliseconds(5)
     /// The time after which a request counts as lost. TCP retransmits a lost SYN after one second, and no client should
     /// have to wait for that.
     private static let requestTimeout = Nanoseconds.seconds(1)
 
     private struct PendingRequest {
-        var socket: HTTPClientSocket
+        var exchange: DrillExchange
         var startTime: Instant
-        var isSent = false
     }
 
     private struct Results {
         var completed: [FailoverDrillTimeline.Request] = []
         var oldestPendingStart: Instant?
+        var lastFailure: String?
     }
 
     private let results = Lock(Results())
     private let isStopping = Atomic(false)
     private let thread = Lock<Thread?>(nil)
 
-    init(_ address: SocketAddress) throws(SystemError) {
-        let started = try Thread(name: "drill-client") { [self] in run(address) }
+    init(_ listener: DrillListener) throws(SystemError) {
+        let started = try Thread(name: "drill-client") { [self] in run(listener) }
         thread.withLock { $0 = started }
     }
 
@@ -48,40 +47,39 @@ final class DrillTrafficGenerator: Sendable {
 
     var oldestPendingStart: Instant? { results.withLock { $0.oldestPendingStart } }
 
-    private func run(_ address: SocketAddress) {
-        let request = HTTPClientRequest.serialized(.get, "/", host: "\(address)", userAgent: "gwnode-drill")
+    /// Why a request last failed and what to try, or nil if none has reached the gateway and failed there.
+    var lastFailure: String? { results.withLock { $0.lastFailure } }
+
+    private func run(_ listener: DrillListener) {
+        let request = HTTPClientRequest.serialized(.get, "/", host: listener.authority, userAgent: "gwnode-drill")
         let fields = HeaderFieldTable()
         var pending: [PendingRequest] = []
         var due = Instant.now()
         while !isStopping.load(ordering: .acquiring) {
             let now = Instant.now()
             if now >= due {
-                due = max(due + Self.interval, now)
-                open(address, now, &pending)
+                due = max(due + listener.requestInterval, now)
+                if let socket = try? listener.connect() {
+                    pending.append(PendingRequest(exchange: DrillExchange(connecting: socket, request), startTime: now))
+                } else {
+                    record(now, succeeded: false)
+                }
             }
             Self.wait(for: pending, until: due)
-            advance(&pending, request, fields)
-        }
-    }
-
-    private func open(_ address: SocketAddress, _ now: Instant, _ pending: inout [PendingRequest]) {
-        do throws(HTTPClientError) {
-            pending.append(PendingRequest(socket: try HTTPClientSocket(to: address), startTime: now))
-        } catch {
-            record(now, succeeded: false)
+            advance(&pending, fields)
         }
     }
 
     private static func wait(for pending: [PendingRequest], until due: Instant) {
-        var polls = pending.map(\.socket.pollEntry)
+        var polls = pending.map(\.exchange.socket.pollEntry)
         let remaining = (due - Instant.now()).count
         _ = poll(&polls, nfds_t(polls.count), Int32((remaining + 999_999) / 1_000_000))
     }
 
-    private func advance(_ pending: inout [PendingRequest], _ request: [UInt8], _ fields: borrowing HeaderFieldTable) {
+    private func advance(_ pending: inout [PendingRequest], _ fields: borrowing HeaderFieldTable) {
         var stillPending: [PendingRequest] = []
         for var attempt in pending {
-            switch Self.advance(&attempt, request, fields) {
+            switch advance(&attempt.exchange, fields) {
             case let succeeded?: record(attempt.startTime, succeeded: succeeded)
             case nil where Instant.now() - attempt.startTime > Self.requestTimeout:
                 record(attempt.startTime, succeeded: false)
@@ -93,28 +91,22 @@ final class DrillTrafficGenerator: Sendable {
     }
 
     /// Advances one request without blocking. Returns whether it succeeded, or nil if it is still in flight.
-    private static func advance(
-        _ attempt: inout PendingRequest, _ request: [UInt8], _ fields: borrowing HeaderFieldTable
-    )
-        -> Bool?
-    {
-        var awaited = attempt.socket.pollEntry
-        guard poll(&awaited, 1, 0) > 0 else { return nil }
-        do throws(HTTPClientError) {
-            if !attempt.isSent, try attempt.socket.continueConnecting() {
-                attempt.isSent = true
-                try attempt.socket.send(request)
-            }
-            _ = try attempt.socket.receive()
-        } catch { return false }
+    private func advance(_ exchange: inout DrillExchange, _ fields: borrowing HeaderFieldTable) -> Bool? {
+        do throws(HTTPClientError) { try exchange.advance() } catch {
+            if case .tlsFailed = error { noteFailure("\(error); name one of its hosts with --host") }
+            return false
+        }
         do throws(HTTPError) {
-            guard let code = try ResponseParser.finalStatus(in: &attempt.socket.input, fields: fields) else {
-                return attempt.socket.isAtEOF ? false : nil
+            guard let code = try ResponseParser.finalStatus(in: &exchange.socket.input, fields: fields) else {
+                return exchange.socket.isAtEOF ? false : nil
             }
             // Any status below 500 shows that the gateway is serving.
+            if code >= 500 { noteFailure("requests get status \(code); see `gwnode requests`") }
             return code < 500
         } catch { return false }
     }
+
+    private func noteFailure(_ reason: String) { results.withLock { $0.lastFailure = reason } }
 
     private func record(_ startTime: Instant, succeeded: Bool) {
         let request = FailoverDrillTimeline.Request(startTime: startTime, endTime: Instant.now(), succeeded: succeeded)

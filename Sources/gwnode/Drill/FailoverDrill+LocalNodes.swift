@@ -16,10 +16,12 @@ extension FailoverDrill {
         return remote.count < 2 ? [] : remote
     }
 
-    /// Returns whether the node has an address of this machine other than a loopback one.
-    static func isOnThisMachine(_ node: StatusDocument.Node) -> Bool {
-        guard var netlink = try? NetlinkSocket(), let own = try? netlink.addresses().hostAddresses else { return false }
+    static func isOnThisMachine(_ node: StatusDocument.Node) -> Bool { !localAddresses(of: node).isEmpty }
+
+    /// Returns the node's addresses that this machine has, except loopback ones.
+    static func localAddresses(of node: StatusDocument.Node) -> [IPAddress] {
+        guard var netlink = try? NetlinkSocket(), let own = try? netlink.addresses().hostAddresses else { return [] }
         let addresses = (try? HostPort(parsing: node.raft)?.resolved()) ?? []
-        return addresses.contains { !$0.ip.isLoopback && own.contains($0.ip) }
+        return addresses.map(\.ip).filter { !$0.isLoopback && own.contains($0) }
     }
 }

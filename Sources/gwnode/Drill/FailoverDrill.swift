@@ -29,24 +29,28 @@ final class FailoverDrill {
     private static let healthTimeout = Nanoseconds.seconds(60)
     private static let takeoverTimeout = Nanoseconds.seconds(20)
     private static let responseTimeout = Nanoseconds.seconds(10)
+    /// How long connections are idle before the fault. The guard and the other nodes know them after 0.2 s.
+    private static let idlePeriodMilliseconds: Int32 = 400
 
     private let client: ClusterAdminClient
     private let kind: DrillFaultKind
-    /// The address to which the failover drill sends test requests. If the leader holds a virtual address, that
-    /// replaces the IP address here.
-    private let service: SocketAddress
+    /// The listeners to test. If the leader holds a virtual address, that replaces their IP address.
+    private var listeners: [DrillListener]
+    private let connectionCount: Int
+    private var isFirstRound = true
     private let signalHandler: DrillSignalHandler
     /// The node processes that the failover drill has killed and restarted. They are retained so that they can be
     /// reaped.
     private var restartedNodes: [ChildProcess] = []
 
     init(
-        _ client: ClusterAdminClient, _ kind: DrillFaultKind, service: SocketAddress,
+        _ client: ClusterAdminClient, _ kind: DrillFaultKind, listeners: [DrillListener], connections: Int,
         _ signalHandler: DrillSignalHandler
     ) {
         self.client = client
         self.kind = kind
-        self.service = service
+        self.listeners = listeners
+        connectionCount = connections
         self.signalHandler = signalHandler
     }
 
@@ -76,22 +80,20 @@ final class FailoverDrill {
         let plan = try prepare()
         let nodes = plan.status.nodes.filter { !kind.isFault || $0.id != plan.leader.id }
         let endpoints = nodes.compactMap { AdminAddress(parsing: $0.admin) }
+        var clients: [DrillClients] = []
+        defer { for listenerClients in clients { listenerClients.stop() } }
+        try startClients(plan, &clients)
         let poller: DrillStatusPoller
-        let probe: DrillTrafficGenerator
-        let service = SocketAddress(ip: plan.address ?? service.ip, port: service.port)
         do throws(SystemError) {
-            probe = try DrillTrafficGenerator(service)
             // The addresses of the other admin APIs may work only on their own machines.
             poller = try DrillStatusPoller(kind.isFault ? endpoints.map(client.targeting) : [client])
         } catch { throw .failed("\(error)") }
-        defer {
-            probe.stop()
-            poller.stop()
-        }
-        try waitForResponses(of: service, probe)
-        let timeline: FailoverDrillTimeline
+        defer { poller.stop() }
+        try signalHandler.wait(milliseconds: Self.idlePeriodMilliseconds)
+        for listenerClients in clients { listenerClients.removeClosedConnections() }
+        let result: FailoverDrillRoundResult
         do throws(FailoverDrillError) {
-            timeline = try watchTakeover(plan, probe, poller)
+            result = try watchTakeover(plan, clients, poller)
         } catch {
             revert(plan.fault)
             throw error
@@ -104,28 +106,33 @@ final class FailoverDrill {
             return status.term > plan.status.term && (kind != .kill || leader?.pid != plan.leader.pid)
         }
         let next = after.nodes.first { $0.id == after.leader }
-        return (timeline.result, plan.leader.name, next?.name)
+        return (result, plan.leader.name, next?.name)
     }
 
-    private func watchTakeover(_ plan: RoundPlan, _ probe: DrillTrafficGenerator, _ poller: DrillStatusPoller)
-        throws(FailoverDrillError)
-        -> FailoverDrillTimeline
+    private func watchTakeover(_ plan: RoundPlan, _ clients: [DrillClients], _ poller: DrillStatusPoller)
+        throws(FailoverDrillError) -> FailoverDrillRoundResult
     {
         let faultTime = try injectFault(plan)
-        var timeline = FailoverDrillTimeline(faultTime: faultTime, leader: plan.leader.id, term: plan.status.term)
+        var timelines = clients.map { _ in
+            FailoverDrillTimeline(faultTime: faultTime, leader: plan.leader.id, term: plan.status.term)
+        }
         while true {
-            // Read the start time of the oldest pending test request before collecting the completed ones, so that no
-            // older request can be missed in between.
-            let oldestOpen = probe.oldestPendingStart
-            for request in probe.takeCompleted() { timeline.record(request) }
-            for sample in poller.takeSamples() { timeline.record(sample) }
-            if case .stop = plan.fault, timeline.isTakenOver { revert(plan.fault) }
-            if timeline.isOver(at: Instant.now(), oldestPendingStart: oldestOpen) { return timeline }
+            for sample in poller.takeSamples() {
+                for index in timelines.indices { timelines[index].record(sample) }
+            }
+            if case .stop = plan.fault, timelines[0].isTakenOver { revert(plan.fault) }
+            let waiting = clients.indices.filter { !clients[$0].update(&timelines[$0]) }
+            guard let index = waiting.first else { break }
             if Instant.now() > faultTime + Self.takeoverTimeout {
-                throw .failed("no other node took over within \(Self.takeoverTimeout)")
+                throw .failed("no other node took over \(clients[index].listener.url) within \(Self.takeoverTimeout)")
             }
             try signalHandler.wait(milliseconds: 5)
         }
+        var result = timelines[0].result
+        for (listenerClients, timeline) in zip(clients, timelines) {
+            result.listeners.append(try listenerClients.result(timeline))
+        }
+        return result
     }
 
     /// Injects the planned fault into the leader and returns the instant from which the failover times are measured.
@@ -231,20 +238,23 @@ final class FailoverDrill {
         }
     }
 
-    private func waitForResponses(of service: SocketAddress, _ probe: DrillTrafficGenerator) throws(FailoverDrillError)
-    {
-        let deadline = Instant.now() + Self.responseTimeout
-        var consecutiveResponses = 0
-        while consecutiveResponses < 20 {
-            for request in probe.takeCompleted() {
-                consecutiveResponses = request.succeeded ? consecutiveResponses + 1 : 0
+    /// Starts the clients of each listener. A second listener that does not respond in the first round is left out.
+    private func startClients(_ plan: RoundPlan, _ clients: inout [DrillClients]) throws(FailoverDrillError) {
+        for var listener in listeners {
+            listener.address = SocketAddress(ip: plan.address ?? listener.address.ip, port: listener.address.port)
+            // On the holder, the kernel would connect from the virtual address, which is about to leave.
+            listener.source = Self.localAddresses(of: plan.leader).first { $0.isIPv4 == listener.address.ip.isIPv4 }
+            do throws(FailoverDrillError) {
+                clients.append(
+                    try DrillClients(
+                        listener, connections: connectionCount, timeout: Self.responseTimeout, signalHandler))
+            } catch {
+                guard case .failed(let reason) = error, isFirstRound, !clients.isEmpty else { throw error }
+                Terminal.writeNotice(printable("skipping listener \(listener.name): \(reason)"))
+                listeners.removeLast()
             }
-            if Instant.now() > deadline {
-                throw .failed(
-                    "http://\(service)/ does not respond; is this machine on the same network?")
-            }
-            try signalHandler.wait(milliseconds: 10)
         }
+        isFirstRound = false
     }
 
     private func waitUntilHealthy(_ condition: (StatusDocument) -> Bool) throws(FailoverDrillError) -> StatusDocument {

@@ -13,11 +13,26 @@ package struct FailoverDrillFormatter: Sendable {
 
     /// The header of the failover drill's results table. Each measured failover is printed as a row below it.
     package static let heading =
-        (["ROUND".padded(to: 6)] + headings.map { $0.leftPadded(to: columnWidth) } + ["  LEADER"]).joined()
+        row("ROUND", headings, survived: "SURVIVED") + "  LEADER"
     private static let columnWidth = 14
 
-    package static func line(_ number: Int, _ round: FailoverDrillRoundResult, leaders: String) -> String {
-        (["\(number)".padded(to: 6)] + cells(round).map { $0.leftPadded(to: columnWidth) } + ["  \(leaders)"]).joined()
+    /// Returns the rows of one round: one for the cluster and the first listener, and one for each further listener.
+    package static func lines(_ number: Int, _ round: FailoverDrillRoundResult, leaders: String) -> [String] {
+        let first = row("\(number)", cells(round), survived: survivedCell(round.listeners.first)) + "  \(leaders)"
+        let others = round.listeners.dropFirst().map { listener in
+            let cells = ["", "", "", listener.firstResponse.map(milliseconds) ?? "-", "\(listener.lost)"]
+            return row(" \(listener.protocolName)", cells, survived: survivedCell(listener))
+        }
+        return [first] + others
+    }
+
+    private static func row(_ label: String, _ cells: [String], survived: String) -> String {
+        label.padded(to: 6) + cells.map { $0.leftPadded(to: columnWidth) }.joined() + survived.leftPadded(to: 10)
+    }
+
+    private static func survivedCell(_ listener: DrillListenerResult?) -> String {
+        guard let connections = listener?.openConnections, connections.total > 0 else { return "-" }
+        return "\(connections.survived)/\(connections.total)"
     }
 
     /// The closing summary of a failover drill: minimum, median and maximum of each measurement, and a histogram of the
@@ -37,7 +52,22 @@ package struct FailoverDrillFormatter: Sendable {
                 name.padded(to: 8) + cells.map { ($0 ?? "-").leftPadded(to: Self.columnWidth) }.joined().dropFirst(2))
         }
         let histogram = DrillHistogram(rounds.compactMap(\.firstResponse))
-        return lines + ["", "first answer, ms"] + histogram.lines
+        let listeners = rounds[0].listeners.flatMap(summary(of:))
+        return lines + ["", "first answer, ms"] + histogram.lines + listeners
+    }
+
+    private func summary(of listener: DrillListenerResult) -> [String] {
+        let results = rounds.flatMap(\.listeners).filter { $0.name == listener.name }
+        var new = "  new connections: \(results.reduce(0) { $0 + $1.lost }) lost"
+        if let times = DrillDurationSummary(results.compactMap(\.firstResponse)) {
+            new +=
+                ", first answer after \(Self.milliseconds(times.median)) (at most \(Self.milliseconds(times.maximum)))"
+        }
+        let lines = ["", "\(listener.protocolName), listener \(printable(listener.name))", new]
+        let open = results.map(\.openConnections).reduce(DrillSurvival(), +)
+        guard open.total > 0 else { return lines }
+        let losses = open.survived == open.total ? "" : ", \(open.closed) closed or reset, \(open.timedOut) timed out"
+        return lines + ["  open connections: \(open.survived) of \(open.total) survived\(losses)"]
     }
 
     private var measurements: [[Nanoseconds]] {

@@ -123,6 +123,8 @@ package struct FailoverDrillRoundResult: Equatable, Sendable {
     package var firstResponse: Nanoseconds?
     /// The number of test requests that failed or timed out.
     package var lost: Int
+    /// The results of each tested listener. `firstResponse` and `lost` are those of the first.
+    package var listeners: [DrillListenerResult] = []
 
     package init(
         detection: Nanoseconds? = nil, election: Nanoseconds? = nil, address: Nanoseconds? = nil,

@@ -47,10 +47,12 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
         ),
         ("demo", .demo(directory: nil, basePort: 8080, sendsTraffic: true)),
         ("demo --no-traffic", .demo(directory: nil, basePort: 8080, sendsTraffic: false)),
-        ("drill", .drill(defaultOptions, .transfer, count: 5, isConfirmed: false, .table)),
+        ("drill", .drill(defaultOptions, .transfer, count: 5, isConfirmed: false, .table, .init())),
         (
-            "drill --kind kill --count 30 --yes --format json",
-            .drill(defaultOptions, .kill, count: 30, isConfirmed: true, .json)
+            "drill --kind kill --count 30 --yes --format json --listener web --host a.test --connections 0",
+            .drill(
+                defaultOptions, .kill, count: 30, isConfirmed: true, .json,
+                .init(listener: "web", host: "a.test", connections: 0))
         ),
         ("demo --directory d --base-port=9000", .demo(directory: "d", basePort: 9000, sendsTraffic: true)),
         (
@@ -258,6 +260,8 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
             "--raft 8101 is not HOST:PORT, such as 10.0.0.4:8101"
         ),
         ("drill --kind burn", "--kind burn is unknown; use kill, stop, cut, transfer"),
+        ("drill --connections 201", "--connections 201 is not a number from 0 to 200"),
+        ("drill --host a/b", "--host a/b is not a host name, such as shop.example.org"),
         ("drill --count 0", "--count 0 is not a number from 1 to 1000"),
         ("members remove", "members remove needs more arguments; usage: gwnode members remove NODE"),
         ("keys put a", "keys put needs VALUE or --file FILE, not both"),

@@ -51,13 +51,31 @@ import gwnode
             ])
     }
 
-    @Test func formatsOneLinePerRound() {
-        let round = FailoverDrillRoundResult(detection: .milliseconds(8), firstResponse: .milliseconds(1500), lost: 12)
-        let line = FailoverDrillFormatter.line(3, round, leaders: "gw1 -> gw2")
+    @Test func reportsEachListener() {
+        var round = FailoverDrillRoundResult(detection: .milliseconds(8), firstResponse: .milliseconds(1500), lost: 12)
+        round.listeners = [
+            .init(
+                name: "web", usesTLS: false, firstResponse: .milliseconds(1500), lost: 12,
+                openConnections: .init(survived: 10)),
+            .init(
+                name: "shop", usesTLS: true, firstResponse: .milliseconds(40), lost: 2,
+                openConnections: .init(survived: 1, closed: 6, timedOut: 2)),
+        ]
         #expect(
-            FailoverDrillFormatter.heading
-                == "ROUND      DETECTION      ELECTION       ADDRESS  FIRST ANSWER          LOST  LEADER")
-        #expect(line == "3             8.0 ms             -             -     1500.0 ms            12  gw1 -> gw2")
+            [FailoverDrillFormatter.heading] + FailoverDrillFormatter.lines(3, round, leaders: "gw1 -> gw2") == [
+                "ROUND      DETECTION      ELECTION       ADDRESS  FIRST ANSWER          LOST  SURVIVED  LEADER",
+                "3             8.0 ms             -             -     1500.0 ms            12     10/10  gw1 -> gw2",
+                " HTTPS                                                 40.0 ms             2       1/9",
+            ])
+        var report = FailoverDrillFormatter()
+        report.add(round)
+        report.add(round)
+        #expect(
+            Array(report.summary.suffix(5)) == [
+                "  open connections: 20 of 20 survived", "", "HTTPS, listener shop",
+                "  new connections: 4 lost, first answer after 40.0 ms (at most 40.0 ms)",
+                "  open connections: 2 of 18 survived, 12 closed or reset, 4 timed out",
+            ])
     }
 
     @Test func emptyReportSaysNoRoundSucceeded() {

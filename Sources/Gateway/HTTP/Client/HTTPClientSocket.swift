@@ -29,10 +29,12 @@ public final class HTTPClientSocket {
     /// Starts a non-blocking connect.
     ///
     /// - Parameter proxyHeader: A PROXY protocol header to send first, before any TLS handshake.
-    public init(to address: SocketAddress, proxyHeader: [UInt8] = []) throws(HTTPClientError) {
+    public init(to address: SocketAddress, from source: IPAddress? = nil, proxyHeader: [UInt8] = [])
+        throws(HTTPClientError)
+    {
         peerName = "\(address)"
         unsent = proxyHeader[...]
-        do throws(SystemError) { socket = try Socket.startConnecting(to: address) } catch {
+        do throws(SystemError) { socket = try Socket.startConnecting(to: address, from: source) } catch {
             throw .unreachable("\(address)", error.code)
         }
     }

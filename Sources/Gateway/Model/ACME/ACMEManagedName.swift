@@ -109,7 +109,7 @@ extension GatewayConfiguration {
 
 extension HostPattern {
     /// The host name that this pattern matches exactly, or nil for wildcards and IP addresses.
-    fileprivate var exactName: String? {
+    package var exactName: String? {
         if case .exact(let name) = self, isHostName(name[...]) { return name }
         return nil
     }

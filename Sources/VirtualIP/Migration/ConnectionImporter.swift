@@ -97,10 +97,13 @@ final class ConnectionImporter: Sendable {
                     if let tunnels, tunnels.move == offer.move, !restore(tunnels, of: offer, by: node, into: &imports) {
                         continue
                     }
-                    if offer.isLast { acknowledgeOffer(node, offer.move, imports.count(of: offer.move, by: node)) }
+                    guard offer.isLast else { continue }
+                    rebuilder.handleOffer(offer, by: node)
+                    acknowledgeOffer(node, offer.move, imports.count(of: offer.move, by: node))
                 case .withdrawn(let move, let node):
                     imports.drop(move, by: node)
                     offeredTunnels[node] = nil
+                    rebuilder.didCancel(move: move)
                 case .orphaned(let notice, let key, let sender):
                     orphans.add(notice, key: key, from: sender, at: .now())
                 case .orphanMessage(let orphanMessage): orphans.handle(orphanMessage, at: .now())
@@ -159,7 +162,9 @@ final class ConnectionImporter: Sendable {
             let images = try encoded.tunnels().filter { offer.addresses.contains($0.address) }
             tracking.admit(images.flatMap(\.flows))
             let lost = imports.add(tunnels: images, of: offer.move, by: node, at: .now())
-            if !lost.isEmpty, let view = host.view { rebuilder.resetOnArrival(lost, at: view.raft.id) }
+            if !lost.isEmpty, let view = host.view {
+                rebuilder.resetOnArrival(lost, at: view.raft.id, move: offer.move)
+            }
             return true
         } catch {
             Log.error("vip: cannot read the tunnels of node \(node): \(error)")
@@ -206,14 +211,15 @@ final class ConnectionImporter: Sendable {
     }
 
     /// Gives up imported connections whose virtual addresses never arrived, and sends their 4-tuples to all peers. The
-    /// node that does hold the addresses may not know them all, and must reset their clients.
+    /// node that does hold the addresses may not know them all, and must reset their clients. If none does, the
+    /// addresses may still come here.
     private func drop(_ expired: [ConnectionRebuildRecord.Flow]) {
         if expired.isEmpty { return }
         Log.warning("vip: dropped \(expired.count) open connections that arrived without their virtual addresses")
         stats.addLost(expired.count)
-        for records in ConnectionRebuildRecordBatch.batches(of: expired) {
-            host.send(.abandoned(records.encoded()), to: host.view?.connectedPeers ?? [])
-        }
+        host.reportAbandoned(expired)
+        guard let view = host.view else { return }
+        rebuilder.resetOnArrival(expired, at: view.raft.id, move: .random(in: 1 ... .max))
     }
 
     /// Resumes the connections that this node's killed gateway process left behind.

@@ -41,10 +41,7 @@ package final class ConnectionMigration: Sendable {
 
     package func handleMessage(_ message: ConnectionMigrationMessage, from node: NodeID) {
         switch message {
-        case .offer(let offer):
-            // The rebuilder comes first, because it forgets the addresses' records and the importer may add some.
-            recovery.rebuilder.handleOffer(offer, by: node)
-            importer.handleOffer(offer, by: node)
+        case .offer(let offer): importer.handleOffer(offer, by: node)
         case .tunnels(let chunk): importer.handleTunnels(chunk, by: node)
         case .tunnelsReceived(let move, let bytes): exporter.handleProgress(move: move, by: node, receivedBytes: bytes)
         case .acknowledgement(let move, let count):

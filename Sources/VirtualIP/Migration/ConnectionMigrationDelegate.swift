@@ -18,6 +18,16 @@ package protocol ConnectionMigrationDelegate: Sendable {
     func abandon(_ addresses: Set<IPAddress>)
 }
 
+extension ConnectionMigrationDelegate {
+    /// Tells all peers of connections that this node has dropped silently. The holder of their addresses resets those
+    /// that it does not continue.
+    func reportAbandoned(_ flows: [ConnectionRebuildRecord.Flow]) {
+        for records in ConnectionRebuildRecordBatch.batches(of: flows) {
+            send(.abandoned(records.encoded()), to: view?.connectedPeers ?? [])
+        }
+    }
+}
+
 /// A snapshot of the cluster state that connection migration depends on.
 package struct ConnectionMigrationContext: Sendable {
     package typealias Report = (heldAddresses: [IPAddress], at: Instant)

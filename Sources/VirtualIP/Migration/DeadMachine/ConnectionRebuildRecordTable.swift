@@ -15,6 +15,8 @@ package struct ConnectionRebuildRecordTable: Sendable {
 
     private struct Key: Hashable {
         var node: NodeID
+        /// The planned move that the record stems from, or nil if `node` has shared it.
+        var move: UInt64?
         var slot: UInt32
     }
 
@@ -22,8 +24,11 @@ package struct ConnectionRebuildRecordTable: Sendable {
         var record: ConnectionRebuildRecord
         var receivedAt: Instant
         var isOrphaned = false
+        /// The planned move that brings the connections of this address here. It may yet be cancelled.
+        var supersedingMove: UInt64?
 
-        var isRebuildable: Bool { (record.idleState != nil || record.tunnel != nil) && !isOrphaned }
+        var isCurrent: Bool { supersedingMove == nil }
+        var isRebuildable: Bool { (record.idleState != nil || record.tunnel != nil) && !isOrphaned && isCurrent }
     }
 
     private var entries: [Key: Entry] = [:]
@@ -38,16 +43,20 @@ package struct ConnectionRebuildRecordTable: Sendable {
 
     /// Inserts or refreshes the state of client connections on `node`, and returns how many records were dropped
     /// because the table is full.
-    package mutating func insert(_ records: [ConnectionRebuildRecord], from node: NodeID, at now: Instant) -> Int {
+    package mutating func insert(
+        _ records: [ConnectionRebuildRecord], from node: NodeID, move: UInt64? = nil, at now: Instant
+    ) -> Int {
         if now >= nextPurge {
-            retain { $0.receivedAt + Self.lifetime > now }
+            retain { $0.value.receivedAt + Self.lifetime > now }
             nextPurge = now + Self.purgeInterval
         }
+        // The records that a move supersedes must leave room for its own.
+        let capacity = Self.capacity + (move == nil ? 0 : ConnectionRebuildRecordBatch.maxRecords)
         var refused = 0
         for record in records {
-            let key = Key(node: node, slot: record.slot)
+            let key = Key(node: node, move: move, slot: record.slot)
             let previous = entries[key]
-            guard previous != nil || entries.count < Self.capacity else {
+            guard previous != nil || entries.count < capacity else {
                 refused += 1
                 continue
             }
@@ -58,17 +67,26 @@ package struct ConnectionRebuildRecordTable: Sendable {
         return refused
     }
 
-    private mutating func retain(_ isRetained: (Entry) -> Bool) {
-        entries = entries.filter { isRetained($0.value) }
+    private mutating func retain(_ isRetained: ((key: Key, value: Entry)) -> Bool) {
+        entries = entries.filter(isRetained)
         recountIdle()
     }
 
     private mutating func recountIdle() { idleCount = entries.values.count { $0.isRebuildable } }
 
-    /// Discards the stored state of all connections to the virtual `addresses`, because they continue without being
-    /// rebuilt.
-    package mutating func removeRecords(for addresses: Set<IPAddress>) {
-        retain { !addresses.contains($0.record.local.ip) }
+    /// Disregards the records of the virtual `addresses`, because `move` brings their connections to this node.
+    package mutating func supersedeRecords(for addresses: Set<IPAddress>, by move: UInt64) {
+        for (key, entry) in entries where key.move != move && addresses.contains(entry.record.local.ip) {
+            entries[key]?.supersedingMove = move
+        }
+        recountIdle()
+    }
+
+    /// Undoes what `move` has done to the table, and nothing else. This may happen so late that the addresses have
+    /// another holder, whose records must stay.
+    package mutating func cancel(move: UInt64) {
+        for (key, entry) in entries where entry.supersedingMove == move { entries[key]?.supersedingMove = nil }
+        retain { $0.key.move != move }
     }
 
     /// Marks the connections of a node whose gateway was killed, so that they are not rebuilt. Its guard process hands
@@ -86,18 +104,20 @@ package struct ConnectionRebuildRecordTable: Sendable {
     }
 
     /// Removes the stored state of the connections to the virtual `addresses`, and returns the latest unexpired record
-    /// of each so that it can be rebuilt or reset.
+    /// of each so that it can be rebuilt or reset. A shared record outranks one of a move, which a stalled node may have
+    /// stored long after it was made.
     package mutating func takeRecords(for addresses: Set<IPAddress>, at now: Instant) -> TakenRecords {
-        var latest: [ConnectionRebuildRecord.Flow: Entry] = [:]
+        var latest: [ConnectionRebuildRecord.Flow: (entry: Entry, rank: (Int, Instant))] = [:]
         for (key, entry) in entries where addresses.contains(entry.record.local.ip) {
             entries[key] = nil
-            guard entry.receivedAt + Self.lifetime > now else { continue }
-            if let other = latest[entry.record.flow], other.receivedAt >= entry.receivedAt { continue }
-            latest[entry.record.flow] = entry
+            guard entry.isCurrent, entry.receivedAt + Self.lifetime > now else { continue }
+            let rank = (key.move == nil ? 1 : 0, entry.receivedAt)
+            if let other = latest[entry.record.flow], other.rank >= rank { continue }
+            latest[entry.record.flow] = (entry, rank)
         }
         recountIdle()
         var taken = TakenRecords()
-        for entry in latest.values {
+        for (entry, _) in latest.values {
             if entry.isOrphaned { taken.orphaned.append(entry.record) } else { taken.records.append(entry.record) }
         }
         return taken
@@ -106,9 +126,9 @@ package struct ConnectionRebuildRecordTable: Sendable {
     /// Returns the records of the tunnels that could be rebuilt, of one node or of all.
     func tunnels(of node: NodeID? = nil) -> [ConnectionRebuildRecord] {
         entries.compactMap { key, entry in
-            entry.record.tunnel != nil && !entry.isOrphaned && (node == nil || key.node == node) ? entry.record : nil
+            entry.record.tunnel != nil && entry.isRebuildable && (node == nil || key.node == node) ? entry.record : nil
         }
     }
 
-    package var addresses: Set<IPAddress> { Set(entries.values.lazy.map(\.record.local.ip)) }
+    package var addresses: Set<IPAddress> { Set(entries.values.lazy.filter(\.isCurrent).map(\.record.local.ip)) }
 }

@@ -9,8 +9,9 @@ package final class ConnectionRebuilder: Sendable {
         case shared([UInt8], NodeID)
         case moved(ConnectionMigrationOffer, NodeID)
         case abandoned([UInt8], NodeID)
-        case handedOver([ConnectionRebuildRecord], NodeID)
-        case stayed(Set<IPAddress>)
+        case dropped([ConnectionRebuildRecord.Flow])
+        case handedOver([ConnectionRebuildRecord], NodeID, move: UInt64)
+        case cancelled(move: UInt64)
         case orphaned(NodeID)
         case imported(Set<ConnectionRebuildRecord.Flow>, ended: [ConnectionRebuildRecord.Flow])
         case leaderless
@@ -47,7 +48,7 @@ package final class ConnectionRebuilder: Sendable {
 
     package func handleSharedRecords(_ records: [UInt8], by node: NodeID) { mailbox.post(.shared(records, node)) }
 
-    /// Handles the client connections that `node` offers in a planned move of virtual addresses. They need not be
+    /// Handles the last batch of a planned move that this node has accepted from `node`. The connections need not be
     /// rebuilt, and the clients of those that it leaves behind must be reset.
     package func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) { mailbox.post(.moved(offer, node)) }
 
@@ -57,18 +58,21 @@ package final class ConnectionRebuilder: Sendable {
 
     /// Keeps the TCP state of the connections that were handed to `nextHolder`, so that this node can rebuild them if
     /// that machine dies before it has shared them itself.
-    func didHandOver(_ images: [TCPConnectionImage], _ tunnels: [TunnelImage], to nextHolder: NodeID) {
-        mailbox.post(.handedOver(ConnectionRebuildRecord.all(of: images, tunnels), nextHolder))
+    func didHandOver(_ exported: ExportedConnections, to nextHolder: NodeID) {
+        let records = ConnectionRebuildRecord.all(of: exported.images, exported.tunnels.map(\.image))
+        mailbox.post(.handedOver(records, nextHolder, move: exported.move))
     }
+
+    /// Resets the peers of those `flows` that no longer exist here, if this node holds their addresses.
+    func resetAbsent(_ flows: [ConnectionRebuildRecord.Flow]) { mailbox.post(.dropped(flows)) }
 
     /// Resets the peers of connections that this `node` could not import, as soon as it holds their addresses.
-    func resetOnArrival(_ flows: [ConnectionRebuildRecord.Flow], at node: NodeID) {
-        mailbox.post(.handedOver(ConnectionRebuildRecord.all(of: flows), node))
+    func resetOnArrival(_ flows: [ConnectionRebuildRecord.Flow], at node: NodeID, move: UInt64) {
+        mailbox.post(.handedOver(ConnectionRebuildRecord.all(of: flows), node, move: move))
     }
 
-    /// Discards the stored TCP state of connections to `addresses`, because their move to another node was cancelled
-    /// and they stay here.
-    func didCancelMove(of addresses: Set<IPAddress>) { mailbox.post(.stayed(addresses)) }
+    /// Reports that a planned move from or to this node was cancelled, so that its connections stay where they were.
+    func didCancel(move: UInt64) { mailbox.post(.cancelled(move: move)) }
 
     /// Records that the gateway of `node` was killed. Its connections are not rebuilt, because its guard process hands
     /// over those that can survive.
@@ -110,8 +114,9 @@ package final class ConnectionRebuilder: Sendable {
                 case .shared(let records, let node): abandon(state.handleSharedRecords(records, by: node), for: node)
                 case .moved(let offer, let node): state.handleOffer(offer, by: node)
                 case .abandoned(let records, let node): state.handleAbandonedRecords(records, by: node)
-                case .handedOver(let records, let nextHolder): state.store(records, from: nextHolder)
-                case .stayed(let addresses): state.didCancelMove(of: addresses)
+                case .dropped(let flows): state.resetAbsent(ConnectionRebuildRecord.all(of: flows))
+                case .handedOver(let records, let node, let move): state.store(records, from: node, move: move)
+                case .cancelled(let move): state.cancel(move: move)
                 case .orphaned(let node): state.handleKilledGateway(on: node)
                 case .imported(let flows, let ended): state.didImport(flows, ended: ended)
                 case .leaderless: state.handleLeaderLoss()

@@ -43,26 +43,30 @@ struct ConnectionRebuilderState: ~Copyable {
     }
 
     mutating func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) {
-        connections.removeRecords(for: Set(offer.addresses))
-        store(offer.toReset, from: node)
+        connections.supersedeRecords(for: Set(offer.addresses), by: offer.move)
+        store(offer.toReset, from: node, move: offer.move)
     }
 
-    /// Handles the encoded list of client connections that `node` has dropped. Resets the clients of those whose
-    /// virtual address this node holds but which do not exist here.
+    /// Handles the encoded list of client connections that `node` has dropped.
     mutating func handleAbandonedRecords(_ bytes: [UInt8], by node: NodeID) {
-        let records = decodeRecords(bytes, from: node).filter { ownership.held.contains($0.local.ip) }
+        resetAbsent(decodeRecords(bytes, from: node))
+    }
+
+    /// Resets the clients of those connections whose virtual address this node holds but which do not exist here.
+    mutating func resetAbsent(_ dropped: [ConnectionRebuildRecord]) {
+        let records = dropped.filter { ownership.held.contains($0.local.ip) }
         let present = Set(SocketDiagnostics.knownFlows(to: Set(records.map(\.local.ip))))
         let absent = records.filter { !present.contains($0.flow) }
         if absent.isEmpty { return }
         resetClients(absent)
-        Log.info("vip: closed \(absent.count) connections that another node had dropped")
+        Log.info("vip: closed \(absent.count) connections that a node had dropped")
     }
 
-    mutating func store(_ records: [ConnectionRebuildRecord], from node: NodeID) {
-        stats.addRefused(connections.insert(records, from: node, at: .now()))
+    mutating func store(_ records: [ConnectionRebuildRecord], from node: NodeID, move: UInt64? = nil) {
+        stats.addRefused(connections.insert(records, from: node, move: move, at: .now()))
     }
 
-    mutating func didCancelMove(of addresses: Set<IPAddress>) { connections.removeRecords(for: addresses) }
+    mutating func cancel(move: UInt64) { connections.cancel(move: move) }
 
     mutating func handleKilledGateway(on node: NodeID) {
         let tunnels = connections.tunnels(of: node)

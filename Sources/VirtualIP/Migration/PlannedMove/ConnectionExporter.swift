@@ -124,14 +124,30 @@ package final class ConnectionExporter: Sendable {
     /// Keeps the TCP state of the exported connections, so that this node can rebuild them if `nextHolder` dies before
     /// it has sent that state to its peers.
     package func retainRecords(_ exported: ExportedConnections, at nextHolder: NodeID) {
-        rebuilder?.didHandOver(exported.images, exported.tunnels.map(\.image), to: nextHolder)
+        rebuilder?.didHandOver(exported, to: nextHolder)
     }
 
     /// Tells `nextHolder` to discard the connections that were offered to it, whether or not it acknowledged them,
     /// because they stay on this node.
     package func withdraw(_ exported: ExportedConnections, from nextHolder: NodeID) {
-        rebuilder?.didCancelMove(of: Set(exported.addresses))
+        rebuilder?.didCancel(move: exported.move)
         host.send(.withdrawn(move: exported.move), to: [nextHolder])
+    }
+
+    /// Ends a withdrawn move by resetting the peers of the connections that did not resume here.
+    package func didResume(_ exported: ExportedConnections) {
+        rebuilder?.resetAbsent(exported.flows + exported.lostTunnelFlows)
+    }
+
+    /// Ends a move during which this node has lost the addresses. Whichever node holds them next, even this one,
+    /// continues or resets the connections.
+    package func abandon(
+        _ exported: ExportedConnections, flowsToReset: [ConnectionRebuildRecord.Flow], offeredTo nextHolder: NodeID
+    ) {
+        exported.abandon()
+        retainRecords(exported, at: nextHolder)
+        rebuilder?.resetAbsent(exported.flows + flowsToReset)
+        host.reportAbandoned(exported.flows + flowsToReset)
     }
 
     /// Completes the move by closing the local sockets without a FIN or RST, because the other node now has the

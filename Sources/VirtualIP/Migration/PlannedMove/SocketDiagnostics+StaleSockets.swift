@@ -50,6 +50,8 @@ extension SocketDiagnostics {
     }
 
     private static func isStale(_ info: SocketInfo, _ fate: ConnectionFate) -> Bool {
+        // A closing socket that a process still has open may belong to a half-closed tunnel.
+        if fate == .hasEnded, info.message.idiag_inode != 0 { return false }
         if closedStates.contains(info.message.idiag_state) { return true }
         guard closingStates.contains(info.message.idiag_state) else { return false }
         return switch fate {

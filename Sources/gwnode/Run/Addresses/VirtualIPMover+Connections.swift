@@ -43,11 +43,14 @@ extension VirtualIPMover {
         let exported = exporter.export(departing)
         let abandoned = isComplete ? [] : abandonedFlows(to: addresses, excluding: exported)
         reportCutRequests(departing.interruptedCount + abandoned.count)
-        let flowsToReset =
-            abandoned + exported.lostTunnelFlows + departing.resetFlows + exporter.pendingResets(to: addresses)
+        let pending = Set(exporter.pendingResets(to: addresses)).subtracting(exported.flows)
+        let flowsToReset = abandoned + exported.lostTunnelFlows + departing.resetFlows + Array(pending)
+        func cancel() {
+            if rollBack(exported, addresses, offeredTo: nextHolder, by: exporter) { return }
+            exporter.abandon(exported, flowsToReset: flowsToReset, offeredTo: nextHolder)
+        }
         guard exporter.offer(exported, flowsToReset: flowsToReset, to: nextHolder) else {
-            exporter.withdraw(exported, from: nextHolder)
-            rollBack(exported, addresses)
+            cancel()
             return false
         }
         exporter.retainRecords(exported, at: nextHolder)
@@ -55,9 +58,7 @@ extension VirtualIPMover {
         case .started:
             exporter.commit(exported)
             finish()
-        case .refused:
-            exporter.withdraw(exported, from: nextHolder)
-            rollBack(exported, addresses)
+        case .refused: cancel()
         }
         return true
     }
@@ -81,15 +82,23 @@ extension VirtualIPMover {
         Array(Set(SocketDiagnostics.knownFlows(to: addresses)).subtracting(exported.flows))
     }
 
-    private func rollBack(_ exported: ExportedConnections, _ addresses: Set<IPAddress>) {
+    /// Resumes the exported connections here, or returns false if this node has lost their addresses. The offer then
+    /// stands, because `nextHolder` may get the addresses anyway.
+    private func rollBack(
+        _ exported: ExportedConnections, _ addresses: Set<IPAddress>, offeredTo nextHolder: NodeID,
+        by exporter: ConnectionExporter
+    ) -> Bool {
+        func isHeld() -> Bool { addresses.isSubset(of: view.current?.heldAddresses ?? []) }
+        let isWithdrawn = isHeld()
+        if isWithdrawn { exporter.withdraw(exported, from: nextHolder) }
         setHold(.newConnections, for: addresses)
         workers.endDeparture()
-        // Resume the exported connections here only if this node still holds their virtual addresses. The process may
-        // have been stopped for so long that they have moved to another node.
-        if addresses.isSubset(of: view.current?.heldAddresses ?? []) {
-            workers.adoptConnections(exported.resumeLocally())
-            workers.adoptTunnels(exported.resumeTunnelsLocally())
-        }
+        // If the process was stopped, the view may show the loss only now.
+        guard isWithdrawn, isHeld() else { return false }
+        workers.adoptConnections(exported.resumeLocally())
+        workers.adoptTunnels(exported.resumeTunnelsLocally())
+        exporter.didResume(exported)
+        return true
     }
 
     private func rollBack(_ departing: DepartingConnections) {

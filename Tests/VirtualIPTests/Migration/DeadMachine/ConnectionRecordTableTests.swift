@@ -56,11 +56,11 @@ private func busy(_ slot: UInt32) -> ConnectionRebuildRecord {
         #expect(table.idleCount == 2)
         table.markOrphaned(from: NodeID(2))
         #expect(table.idleCount == 1)
-        table.removeRecords(for: [ipv6])
-        #expect(table.count == 3 && table.idleCount == 0)
+        table.supersedeRecords(for: [ipv6], by: 7)
+        #expect(table.idleCount == 0 && table.addresses == [ipv4])
         _ = table.insert([record(5), record(6, to: ipv6)], from: NodeID(1), at: start)
         _ = table.takeRecords(for: [ipv4], at: start)
-        #expect(table.count == 1 && table.idleCount == 1)
+        #expect(table.count == 2 && table.idleCount == 1)
         _ = table.insert([], from: NodeID(1), at: start + ConnectionRebuildRecordTable.lifetime)
         #expect(table.count == 0 && table.idleCount == 0)
     }
@@ -81,13 +81,33 @@ private func busy(_ slot: UInt32) -> ConnectionRebuildRecord {
         #expect(table.takeRecords(for: [ipv4], at: later + ConnectionRebuildRecordTable.lifetime).records == [])
     }
 
-    @Test func removesAllRecordsForAMovedAddress() {
+    @Test func moveSupersedesAllRecordsOfItsAddress() {
         var table = ConnectionRebuildRecordTable()
         _ = table.insert([record(1), record(2, to: ipv6)], from: NodeID(1), at: start)
         // Node 2 held the address before node 1.
         _ = table.insert([record(1), record(3)], from: NodeID(2), at: start)
-        table.removeRecords(for: [ipv4])
-        #expect(table.takeRecords(for: [ipv4, ipv6], at: start).records == [record(2, to: ipv6)])
+        _ = table.insert([busy(3)], from: NodeID(1), move: 7, at: start)
+        table.supersedeRecords(for: [ipv4], by: 7)
+        #expect(Set(table.takeRecords(for: [ipv4, ipv6], at: start).records) == [record(2, to: ipv6), busy(3)])
+        #expect(table.count == 0)
+    }
+
+    @Test func cancellationUndoesOnlyItsOwnMove() {
+        var table = ConnectionRebuildRecordTable()
+        _ = table.insert([record(1), record(2, to: ipv6)], from: NodeID(1), at: start)
+        table.supersedeRecords(for: [ipv4, ipv6], by: 7)
+        table.supersedeRecords(for: [ipv6], by: 8)
+        _ = table.insert([record(3)], from: NodeID(1), move: 7, at: start)
+        _ = table.insert([record(3, to: ipv6)], from: NodeID(1), move: 8, at: start)
+        table.cancel(move: 7)
+        #expect(Set(table.takeRecords(for: [ipv4, ipv6], at: start).records) == [record(1), record(3, to: ipv6)])
+    }
+
+    @Test func lateRecordOfAMoveYieldsToTheHolders() {
+        var table = ConnectionRebuildRecordTable()
+        _ = table.insert([record(1, send: 9)], from: NodeID(2), at: start)
+        _ = table.insert([record(1)], from: NodeID(2), move: 7, at: start + .seconds(1))
+        #expect(table.takeRecords(for: [ipv4], at: start + .seconds(2)).records == [record(1, send: 9)])
     }
 
     @Test func orphanedRecordsAreReturnedSeparately() {
@@ -110,6 +130,7 @@ private func busy(_ slot: UInt32) -> ConnectionRebuildRecord {
         #expect(table.insert([record(1), record(2)], from: NodeID(2), at: start) == 2)
         #expect(table.insert([record(7, send: 3)], from: NodeID(1), at: start) == 0, "in place of another")
         #expect(table.count == ConnectionRebuildRecordTable.capacity)
+        #expect(table.insert([busy(1)], from: NodeID(1), move: 7, at: start) == 0)
     }
 }
 

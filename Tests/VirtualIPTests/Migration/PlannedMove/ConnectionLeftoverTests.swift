@@ -3,6 +3,7 @@ import Namespaces
 import Posix
 import Testing
 import VirtualIP
+import Waiting
 
 @Suite(.enabled(if: Namespace.unavailableReason == nil, Comment(rawValue: Namespace.unavailableReason ?? "")))
 struct ConnectionLeftoverTests {
@@ -50,6 +51,24 @@ struct LeftoversAsRoot {
         #expect(try !Self.states(of: flow).contains("FIN-WAIT-1"))
         try Self.ip("link", "set", "lo", "down")
         withExtendedLifetime(client) {}
+    }
+
+    /// A node that comes back reports connections as lost which continue here, and a tunnel among them is half-closed.
+    @Test func sparesHalfClosedSocketThatIsStillOpen() throws {
+        try Self.ip("link", "set", "lo", "up")
+        let listener = try Socket.listen(on: #require(SocketAddress("127.0.0.1:0")))
+        let address = try #require(Socket.localAddress(of: listener.raw))
+        let client = try Socket.startConnecting(to: address)
+        let flow = ConnectionRebuildRecord.Flow(local: address, peer: try #require(Socket.localAddress(of: client.raw)))
+        var pollFD = pollfd(fd: listener.raw, events: Int16(POLLIN), revents: 0)
+        try #require(poll(&pollFD, 1, 20_000) == 1)
+        let accepted = FileDescriptor(owning: Glibc.accept(listener.raw, nil, nil))
+        shutdown(accepted.raw, Int32(SHUT_WR))
+        try #require(becomesTrue { (try? Self.states(of: flow))?.contains("FIN-WAIT-2") == true })
+        try SocketDiagnostics().destroyStaleSocket(flow, .hasEnded)
+        #expect(try Self.states(of: flow).contains("FIN-WAIT-2"))
+        _ = consume accepted
+        _ = consume client
     }
 
     private static func ip(_ arguments: String...) throws {

@@ -1,0 +1,66 @@
+import Posix
+import Raft
+import Synchronization
+import Testing
+import VirtualIP
+import Waiting
+
+/// A node stalls in a planned move, and continues it when the address has another holder.
+@Suite struct InterruptedMoveTests {
+    private final class Host: ConnectionMigrationDelegate {
+        let sent = Lock<[ConnectionMigrationMessage]>([])
+
+        var view: ConnectionMigrationContext? { nil }
+        func adopt(tunnels: [MigratedTunnel]) {}
+        func adopt(_ connections: [MigratedConnection]) {}
+        func abandon(_ addresses: Set<IPAddress>) {}
+        func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID]) { sent.withLock { $0.append(message) } }
+    }
+
+    private let address = IPAddress("192.0.2.10")!
+    private let holder = NodeID(2)
+    private let stalled = NodeID(3)
+    private let host = Host()
+    private let stats = ConnectionRebuildStats()
+
+    private func makeMigration() throws -> ConnectionMigration {
+        try ConnectionMigration(
+            on: "lo", host, sharing: ConnectionRebuildPublisher(), resetFilter: nil, moves: ConnectionMigrationStats(),
+            rebuilds: stats)
+    }
+
+    private func record(_ port: UInt16) -> ConnectionRebuildRecord {
+        let options = TCPConnectionImage.Options(
+            maximumSegmentSize: 1460, windowScales: nil, hasSelectiveAcknowledgements: false, timestamp: nil)
+        return ConnectionRebuildRecord(
+            slot: UInt32(port), local: SocketAddress(ip: address, port: 80),
+            peer: SocketAddress(ip: address, port: port),
+            idleState: .init(options: options, sendSequence: 1, receiveSequence: 2))
+    }
+
+    @Test func lateStepsKeepTheRecordsOfTheNewHolder() throws {
+        let migration = try makeMigration()
+        defer { migration.stop() }
+        let offers = ConnectionMigrationOffer.split(move: 7, of: [address], [])
+        let steps: [() -> Void] = [
+            { migration.exporter.withdraw(ExportedConnections([address]), from: holder) },
+            { migration.handleMessage(.offer(offers[0]), from: stalled) },
+            { migration.handleMessage(.withdrawn(move: 7), from: stalled) },
+            {},
+        ]
+        for (count, step) in zip(UInt16(1)..., steps) {
+            migration.handleMessage(.shared(ConnectionRebuildRecordBatch([record(count)]).encoded()), from: holder)
+            try #require(becomesTrue { stats.snapshot(nil).known == UInt64(count) })
+            step()
+        }
+    }
+
+    @Test func droppedConnectionsAreReportedAndTheOfferStands() throws {
+        let migration = try makeMigration()
+        defer { migration.stop() }
+        let flows = [record(1).flow]
+        migration.exporter.abandon(ExportedConnections([address]), flowsToReset: flows, offeredTo: holder)
+        let report = ConnectionRebuildRecordBatch(ConnectionRebuildRecord.all(of: flows))
+        #expect(host.sent.withLock { $0 } == [.abandoned(report.encoded())])
+    }
+}

@@ -16,8 +16,10 @@ package enum Program {
         HostResolver.install(DNSConfigurationSources().lookUp)
         // The gateway uses this internal command to start the guard process, which adds and removes its virtual
         // addresses.
-        if arguments.count == 2, arguments[0] == VirtualIPGuardMain.subcommand {
-            return VirtualIPGuardMain.run(interface: arguments[1], version: gwnodeVersion)
+        if arguments.first == VirtualIPGuardMain.subcommand,
+            let target = VirtualIPGuardTarget(arguments: Array(arguments.dropFirst()))
+        {
+            return VirtualIPGuardMain.run(target, version: gwnodeVersion)
         }
         // During an upgrade, the old process starts the new process with this internal command.
         if arguments.count == 2, arguments[0] == UpgradeSuccessorProcess.command {

@@ -66,7 +66,7 @@ extension NodeConfiguration {
                 "virtualAddresses: the loopback provider cannot hold \(address); "
                     + "use an address of 127.0.0.0/8, or the netlink provider in the node files"
             }
-        case .netlink, .exec:
+        case .netlink, .routed, .exec:
             gateway.virtualAddresses.filter(\.isLoopback).map { address in
                 "virtualAddresses: \(address) is a loopback address, which clients cannot reach; use an address of the network"
             }

@@ -9,6 +9,7 @@ extension VirtualIPProviderSettings {
         switch self {
         case .loopback: "{ provider: \"loopback\" }"
         case .netlink(let interface, _): "{ provider: \"netlink\", interface: \"\(interface)\" }"
+        case .routed: "{ provider: \"routed\" }"
         case .exec(let hook): "{ provider: \"exec\", command: \"\(hook.command)\" }"
         case .none: "{ provider: \"none\" }"
         }
@@ -19,6 +20,7 @@ extension VirtualIPProviderSettings {
 private enum VirtualAddressProviderKind: String, CaseIterable {
     case loopback
     case netlink
+    case routed
     case exec
     case none
 }
@@ -30,6 +32,10 @@ extension Schema where Value == VirtualIPProviderSettings {
         switch provider {
         case .loopback: object(providerField, make: { _ in .loopback })
         case .netlink: object(providerField, interface, probe, make: { .netlink(interface: $1, probe: $2) })
+        case .routed:
+            object(
+                providerField, convergenceTime, requireBGP,
+                make: { .routed(RoutedSettings(convergenceTime: $1, requiresBGP: $2)) })
         case .exec:
             object(
                 providerField, command, timeout, statusInterval,
@@ -47,7 +53,23 @@ extension Schema where Value == VirtualIPProviderSettings {
         .required(
             "provider", .choice,
             "\"netlink\": add the addresses to a network interface. \"exec\": run a command, as clouds require. "
+                + "\"routed\": add them to lo, where a routing daemon announces them; see docs/routed.md. "
                 + "\"loopback\": use 127.0.0.0/8, for tests on one machine. \"none\": never hold an address.")
+    }
+
+    private static var convergenceTime: SchemaField<Nanoseconds> {
+        .optional(
+            "convergenceTime", .duration(from: .milliseconds(100), to: .seconds(10)),
+            default: RoutedSettings.defaultConvergenceTime,
+            "Longest time that the routers need to act on a new or withdrawn route. After a planned move, the old "
+                + "holder keeps its route for this time, and forwards packets to the new holder for twice as long.")
+    }
+
+    private static var requireBGP: SchemaField<Bool> {
+        .optional(
+            "requireBGP", .boolean, default: true,
+            "Whether the addresses leave this node while its machine has no BGP connection. Turn it off if another "
+                + "protocol, such as OSPF, announces them.")
     }
 
     private static var command: SchemaField<String> {

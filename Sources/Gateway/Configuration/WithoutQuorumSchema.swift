@@ -22,7 +22,7 @@ extension NodeConfiguration {
             return probe.filter(gateway.virtualAddresses.contains).map {
                 "virtualAddress.probe: \($0) is a virtual address; name a router, which answers while no node does"
             }
-        case .exec, .loopback:
+        case .routed, .exec, .loopback:
             return [
                 "withoutQuorum: \"hold\" needs the provider \"netlink\", because it relies on ARP to find another holder; "
                     + "remove it, and use three nodes or a witness"

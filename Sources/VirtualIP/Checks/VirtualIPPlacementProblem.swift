@@ -4,18 +4,20 @@ import Posix
 package enum VirtualIPPlacementProblem: Equatable, Sendable {
     /// No interface has an address in the same network, so clients may not be on the link where it is announced.
     case outsideLocalNetworks
+    /// A routed address lies in an interface's network, whose machines look for it by ARP or neighbour discovery.
+    case insideLocalNetwork
     /// Another program has added the address as /32 or /128, and the gate drops its packets.
     case addedExternally(interface: UInt32)
 
-    package init?(of address: IPAddress, among present: [InterfaceAddress]) {
+    package init?(of address: IPAddress, among present: [InterfaceAddress], isRouted: Bool = false) {
         if let foreign = present.first(where: { $0.address == address && !$0.isVirtual }) {
             // A node reports its own address as a failed claim.
             if present.hostAddresses.contains(address) { return nil }
             self = .addedExternally(interface: foreign.interface)
-        } else if present.contains(where: { $0.isNeighbour(address) }) {
-            return nil
+        } else if present.contains(where: { $0.isNeighbour(address) }) == isRouted {
+            self = isRouted ? .insideLocalNetwork : .outsideLocalNetworks
         } else {
-            self = .outsideLocalNetworks
+            return nil
         }
     }
 }

@@ -7,6 +7,8 @@ import Posix
 package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     package let name: String
     private let tableName: String
+    /// The interface that the gate covers, or nil if it covers all.
+    private let gatedInterface: String?
     private var attachment: InterfaceSocketsAndThreads
     private let onChange: @Sendable () -> Void
     private var netlink: NetlinkSocket
@@ -40,11 +42,12 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     ///
     /// - Parameters:
     ///   - main: The interface that the node file names, if `name` is another one.
+    ///   - isRouted: Whether packets for the addresses arrive on other interfaces than `name`.
     ///   - fallbackFence: The mechanism that stops this node from serving after its lease if nftables is unavailable.
     ///   - claim: The lock on the interface, which is held for the provider's lifetime.
     ///   - onChange: Called on another thread when the link or its addresses change, so that the caller can react.
     package init(
-        interface name: String, besides main: String? = nil, fallbackFence: VirtualIPFenceKind,
+        interface name: String, besides main: String? = nil, isRouted: Bool = false, fallbackFence: VirtualIPFenceKind,
         claim: NetworkInterfaceLock? = nil,
         onChange: @escaping @Sendable () -> Void
     ) throws(VirtualIPError) {
@@ -54,11 +57,12 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
                 "there is no interface \(name)", hint: "set virtualAddress.interface to one that `ip link` lists")
         }
         self.name = name
-        tableName = NftablesLeaseGate.tableName(for: name, besides: main)
+        tableName = isRouted ? "gwnode-routed" : NftablesLeaseGate.tableName(for: name, besides: main)
+        gatedInterface = isRouted ? nil : name
         self.fallbackFence = fallbackFence
         self.claim = claim
         self.onChange = onChange
-        do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(name, table: tableName) } catch {
+        do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(gatedInterface, table: tableName) } catch {
             Log.warning(
                 "vip: no kernel fence on \(name), so a hanging node could keep the address for too long: \(error)")
             gate = nil
@@ -70,6 +74,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
         }
         seenRemovals = attachment.monitor.removals
         seenAdditions = attachment.monitor.additions
+        if isRouted { return }
         for warning in FailoverSysctlCheck.warnings(interface: name) { Log.warning("vip: \(warning)") }
     }
 
@@ -119,7 +124,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
             // The kernel may have deleted the nftables gate's rules together with the old interface, so recreate the
             // gate.
             try? gate?.remove()
-            do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(name, table: tableName) } catch {
+            do throws(SystemError) { gate = try NftablesLeaseGate.makeClosed(gatedInterface, table: tableName) } catch {
                 disableGate(error)
             }
         }
@@ -180,12 +185,18 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     package func extend(_ held: [IPAddress], until end: Instant) throws(VirtualIPError) -> Bool {
         try Self.mapErrors(name) { () throws(SystemError) in
             let isOpen = try openGate(held, until: end)
-            let now = Instant.now()
-            guard now - lifetimesSetAt >= Self.lifetimeRenewalInterval else { return isOpen }
-            lifetimesSetAt = now
-            attachment.addresses.renew()
+            renewLifetimesIfDue()
             return isOpen
         }
+    }
+
+    var nextLifetimeRenewal: Instant { lifetimesSetAt + Self.lifetimeRenewalInterval }
+
+    func renewLifetimesIfDue() {
+        let now = Instant.now()
+        guard now >= nextLifetimeRenewal else { return }
+        lifetimesSetAt = now
+        attachment.addresses.renew()
     }
 
     /// Lets packets for `addresses` through the nftables gate until `end`. Recreates the gate if a reload of the
@@ -194,7 +205,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
         do throws(SystemError) { return try gate?.open(addresses, until: end) ?? true } catch {
             guard error.code == ENOENT else { throw error }
             Log.warning("vip: another program removed the kernel fence of \(name); restoring it")
-            gate = try NftablesLeaseGate.makeClosed(name, table: tableName)
+            gate = try NftablesLeaseGate.makeClosed(gatedInterface, table: tableName)
             try gate?.setGatedAddresses(configured.subtracting(hostAddresses), keepingOthers: true)
             return try gate?.open(addresses, until: end) ?? true
         }
@@ -240,6 +251,14 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
             for address in addresses { try gate?.close(address) }
         } catch { return false }
         return gate != nil
+    }
+
+    /// Keeps a machine with IP forwarding from returning packets for a withdrawn address to the router. They would loop
+    /// until they expire, and the ICMP error would fail the client's connection attempt.
+    func stopForwarding(_ address: IPAddress, for duration: Nanoseconds) {
+        do throws(SystemError) { try gate?.stopForwarding(address, for: duration) } catch {
+            Log.warning("vip: \(error)")
+        }
     }
 
     private func blockAndBuffer(

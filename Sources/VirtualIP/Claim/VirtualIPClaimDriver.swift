@@ -118,7 +118,8 @@ package final class VirtualIPClaimDriver: VirtualIPController {
         let blockDeadline = blockBeforeExpiry(conditions)
         let retry = pendingRemoval.isEmpty ? Instant.distantFuture : now + Self.removalRetryInterval
         return VirtualIPTurnResult(
-            nextDeadline: min(claim.nextDeadline, retry, blockDeadline), resignation: resignation,
+            nextDeadline: min(claim.nextDeadline, retry, blockDeadline, provider.nextDeadline),
+            resignation: resignation,
             didHeldAddressesChange: claim.held != before)
     }
 

@@ -9,6 +9,8 @@ package protocol VirtualIPProvider: AnyObject {
     /// Picks up changes to the machine's network state, such as a recreated interface. Call it before deciding which
     /// virtual addresses to claim or release.
     func pollChanges()
+    /// The time at which `pollChanges` has work to do even if nothing changes.
+    var nextDeadline: Instant { get }
     var hasCarrier: Bool { get }
     /// Sets the addresses that may be claimed later. `ports` are the gateway's ports, for providers that open the
     /// listeners themselves.
@@ -44,6 +46,7 @@ extension VirtualIPProvider {
     package var canHoldAddresses: Bool { true }
     package var expiryLeadTime: Nanoseconds? { nil }
     package var conflicts: [IPAddress: [UInt8]] { [:] }
+    package var nextDeadline: Instant { .distantFuture }
     package func pollChanges() {}
 }
 

@@ -4,6 +4,8 @@ import Raft
 /// Counts the problems that keep a running node from serving clients. Values compare field by field, and the smaller
 /// one is the fitter node.
 package struct NodeImpairments: Sendable, Comparable, CustomStringConvertible {
+    /// Whether the node cannot announce routed addresses, so that no client would reach it.
+    package var lacksBGPConnection = false
     /// The number of client ports that the node could not open, for example because another program uses them.
     package var closedPorts: Int
     /// The number of secrets and certificates in use for which the node lacks the encryption key.
@@ -24,7 +26,10 @@ package struct NodeImpairments: Sendable, Comparable, CustomStringConvertible {
     }
 
     package static func < (left: Self, right: Self) -> Bool {
-        (left.closedPorts, left.unreadableSecrets, left.unreachableUpstreams, left.refusedAddresses, left.storage)
+        if left.lacksBGPConnection != right.lacksBGPConnection { return right.lacksBGPConnection }
+        return (
+            left.closedPorts, left.unreadableSecrets, left.unreachableUpstreams, left.refusedAddresses, left.storage
+        )
             < (
                 right.closedPorts, right.unreadableSecrets, right.unreachableUpstreams, right.refusedAddresses,
                 right.storage
@@ -33,6 +38,7 @@ package struct NodeImpairments: Sendable, Comparable, CustomStringConvertible {
 
     package var description: String {
         var parts: [String] = []
+        if lacksBGPConnection { parts.append("it has no BGP connection") }
         if closedPorts > 0 { parts.append("it cannot open \(counted(closedPorts, "client port"))") }
         if unreadableSecrets > 0 { parts.append("it lacks the encryption key") }
         if unreachableUpstreams > 0 {

@@ -10,7 +10,7 @@ package struct NftablesBatch {
         /// The table has an ingress chain, which sees the packets of one interface before the rest of the network stack
         /// does.
         case netdev
-        /// The table has an output chain, which sees locally generated packets.
+        /// The table's chains see the IP packets of all interfaces.
         case inet
 
         fileprivate var number: UInt8 {
@@ -20,12 +20,6 @@ package struct NftablesBatch {
             }
         }
 
-        fileprivate var chain: String {
-            switch self {
-            case .netdev: "ingress"
-            case .inet: "output"
-            }
-        }
     }
 
     /// A named nftables set of IPv4 or IPv6 addresses.
@@ -40,6 +34,9 @@ package struct NftablesBatch {
         /// The nftables sets of virtual addresses whose outgoing RSTs are dropped while their connections are being
         /// restored. Each element expires by itself.
         case muted4, muted6
+        /// The routed addresses that this machine has just withdrawn, and must not send back to the router. Each element
+        /// expires by itself.
+        case withdrawn4, withdrawn6
         /// Copies of `virtual6` and `alive6` for the target address of a neighbour solicitation. `nft` 1.0.6 has no
         /// name for that field, and loads a saved rule only if it looks a raw field up in a set of that raw type.
         case virtualTarget6, aliveTarget6
@@ -53,18 +50,19 @@ package struct NftablesBatch {
         package static func alive(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .alive4 : .alive6 }
         package static func held(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .held4 : .held6 }
         package static func muted(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .muted4 : .muted6 }
+        static func withdrawn(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .withdrawn4 : .withdrawn6 }
 
         fileprivate var keyBytes: UInt32 {
             switch self {
-            case .virtual4, .alive4, .held4, .muted4: 4
-            case .virtual6, .alive6, .held6, .muted6, .virtualTarget6, .aliveTarget6: 16
+            case .virtual4, .alive4, .held4, .muted4, .withdrawn4: 4
+            case .virtual6, .alive6, .held6, .muted6, .withdrawn6, .virtualTarget6, .aliveTarget6: 16
             }
         }
 
         fileprivate var hasTimeout: Bool {
             switch self {
             case .virtual4, .virtual6, .virtualTarget6: false
-            case .alive4, .alive6, .held4, .held6, .muted4, .muted6, .aliveTarget6: true
+            case .alive4, .alive6, .held4, .held6, .muted4, .muted6, .withdrawn4, .withdrawn6, .aliveTarget6: true
             }
         }
 
@@ -72,8 +70,8 @@ package struct NftablesBatch {
         /// and ipv6_addr.
         fileprivate var keyType: [NftablesAttribute] {
             switch self {
-            case .virtual4, .alive4, .held4, .muted4: [.number(NFTA_SET_KEY_TYPE, 7)]
-            case .virtual6, .alive6, .held6, .muted6: [.number(NFTA_SET_KEY_TYPE, 8)]
+            case .virtual4, .alive4, .held4, .muted4, .withdrawn4: [.number(NFTA_SET_KEY_TYPE, 7)]
+            case .virtual6, .alive6, .held6, .muted6, .withdrawn6: [.number(NFTA_SET_KEY_TYPE, 8)]
             case .virtualTarget6, .aliveTarget6: .keyType(ofNetworkHeaderField: NftablesBatch.solicitationTarget)
             }
         }
@@ -83,11 +81,15 @@ package struct NftablesBatch {
             switch self {
             case .virtual6: [self, .virtualTarget6]
             case .alive6: [self, .aliveTarget6]
-            case .virtual4, .alive4, .held4, .held6, .muted4, .muted6, .virtualTarget6, .aliveTarget6: [self]
+            case .virtual4, .alive4, .held4, .held6, .muted4, .muted6, .withdrawn4, .withdrawn6, .virtualTarget6,
+                .aliveTarget6:
+                [self]
             }
         }
     }
 
+    private static let ipv4Destination: (offset: UInt32, length: UInt32) = (16, 4)
+    private static let ipv6Destination: (offset: UInt32, length: UInt32) = (24, 16)
     private static let solicitationTarget: (offset: UInt32, length: UInt32) = (48, 16)
 
     /// The netfilter hook priority, which is low enough to run before the operator's own filter chains.
@@ -95,6 +97,8 @@ package struct NftablesBatch {
 
     private let table: String
     private let family: Family
+    /// The chain that was added last, to which rules belong.
+    private var chain = ""
     private var sequence: UInt32
     private var messages: [[UInt8]] = []
     /// The sequence number of the first message after NFNL_MSG_BATCH_BEGIN.
@@ -128,12 +132,31 @@ package struct NftablesBatch {
 
     /// Adds a message that creates the nftables ingress chain. The whole batch fails with EEXIST if the chain exists.
     package mutating func addIngressChain(on interface: String) {
-        addChain(UInt32(NF_NETDEV_INGRESS.rawValue), NLM_F_EXCL, [.string(NFTA_HOOK_DEV, interface)])
+        addChain("ingress", UInt32(NF_NETDEV_INGRESS.rawValue), NLM_F_EXCL, [.string(NFTA_HOOK_DEV, interface)])
     }
 
-    package mutating func addOutputChain() { addChain(UInt32(NF_INET_LOCAL_OUT.rawValue), 0, []) }
+    package mutating func addOutputChain() { addChain("output", UInt32(NF_INET_LOCAL_OUT.rawValue), 0, []) }
 
-    private mutating func addChain(_ number: UInt32, _ flags: Int32, _ hookAttributes: [NftablesAttribute]) {
+    /// Adds the chains and rules of a gate on all interfaces. The whole batch fails with EEXIST if they exist.
+    ///
+    /// Only packets for this machine pass the gate, so that its containers still reach an address on another node.
+    mutating func addRoutedGate() {
+        addChain("input", UInt32(NF_INET_LOCAL_IN.rawValue), NLM_F_EXCL, [])
+        addIPGateRules()
+        addChain("forward", UInt32(NF_INET_FORWARD.rawValue), NLM_F_EXCL, [])
+        for (number, field, set) in [
+            (ETH_P_IP, Self.ipv4Destination, AddressSet.withdrawn4), (ETH_P_IPV6, Self.ipv6Destination, .withdrawn6),
+        ] {
+            add(set)
+            let address: [NftablesAttribute] = .payload(offset: field.offset, length: field.length)
+            addRule(protocolNumber: UInt16(number), address + .lookup(set.rawValue) + .drop)
+        }
+    }
+
+    private mutating func addChain(
+        _ name: String, _ number: UInt32, _ flags: Int32, _ hookAttributes: [NftablesAttribute]
+    ) {
+        chain = name
         let hook: [NftablesAttribute] =
             [
                 .number(NFTA_HOOK_HOOKNUM, number),
@@ -142,14 +165,14 @@ package struct NftablesBatch {
         append(
             NFT_MSG_NEWCHAIN, NLM_F_CREATE | flags,
             [
-                .string(NFTA_CHAIN_TABLE, table), .string(NFTA_CHAIN_NAME, family.chain),
+                .string(NFTA_CHAIN_TABLE, table), .string(NFTA_CHAIN_NAME, chain),
                 .nested(NFTA_CHAIN_HOOK, hook),
                 .number(NFTA_CHAIN_POLICY, UInt32(NF_ACCEPT)), .string(NFTA_CHAIN_TYPE, "filter"),
             ])
     }
 
     package mutating func clearRules() {
-        append(NFT_MSG_DELRULE, 0, [.string(NFTA_RULE_TABLE, table), .string(NFTA_RULE_CHAIN, family.chain)])
+        append(NFT_MSG_DELRULE, 0, [.string(NFTA_RULE_TABLE, table), .string(NFTA_RULE_CHAIN, chain)])
     }
 
     package mutating func add(_ set: AddressSet) {
@@ -189,11 +212,7 @@ package struct NftablesBatch {
     /// the `alive` set, and SYNs for blocked addresses.
     package mutating func addGateRules() {
         let arpTarget: (offset: UInt32, length: UInt32) = (24, 4)
-        let ipv4Destination: (offset: UInt32, length: UInt32) = (16, 4)
-        let ipv6Destination: (offset: UInt32, length: UInt32) = (24, 16)
         addRule(protocolNumber: UInt16(ETH_P_ARP), field: arpTarget, .virtual4, .alive4)
-        addRule(protocolNumber: UInt16(ETH_P_IP), field: ipv4Destination, .virtual4, .alive4)
-        addRule(protocolNumber: UInt16(ETH_P_IPV6), field: ipv6Destination, .virtual6, .alive6)
         // A neighbour solicitation (RFC 4861, section 4.3) is sent to a multicast group, so match the target address in
         // its body.
         let icmpv6: [NftablesAttribute] = .payload(offset: 6, length: 1) + .compare([58])
@@ -201,8 +220,14 @@ package struct NftablesBatch {
         addRule(
             protocolNumber: UInt16(ETH_P_IPV6), with: icmpv6 + solicitation, field: Self.solicitationTarget,
             .virtualTarget6, .aliveTarget6)
-        addSYNDropRule(protocolNumber: UInt16(ETH_P_IP), protocolAt: 9, field: ipv4Destination, .held4)
-        addSYNDropRule(protocolNumber: UInt16(ETH_P_IPV6), protocolAt: 6, field: ipv6Destination, .held6)
+        addIPGateRules()
+    }
+
+    private mutating func addIPGateRules() {
+        addRule(protocolNumber: UInt16(ETH_P_IP), field: Self.ipv4Destination, .virtual4, .alive4)
+        addRule(protocolNumber: UInt16(ETH_P_IPV6), field: Self.ipv6Destination, .virtual6, .alive6)
+        addSYNDropRule(protocolNumber: UInt16(ETH_P_IP), protocolAt: 9, field: Self.ipv4Destination, .held4)
+        addSYNDropRule(protocolNumber: UInt16(ETH_P_IPV6), protocolAt: 6, field: Self.ipv6Destination, .held6)
     }
 
     private mutating func addRule(
@@ -259,7 +284,7 @@ package struct NftablesBatch {
         append(
             NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND,
             [
-                .string(NFTA_RULE_TABLE, table), .string(NFTA_RULE_CHAIN, family.chain),
+                .string(NFTA_RULE_TABLE, table), .string(NFTA_RULE_CHAIN, chain),
                 .nested(NFTA_RULE_EXPRESSIONS, expressions),
             ])
     }

@@ -30,21 +30,20 @@ package struct NftablesLeaseGate: ~Copyable {
 
     /// Creates the nftables gate on `interface` in its closed state, in which it drops packets for virtual addresses.
     /// It covers the addresses that an earlier process gated there and those passed to `setGatedAddresses` later.
-    /// Throws if nf_tables is unavailable or not permitted.
-    package static func makeClosed(_ interface: String, table: String) throws(SystemError) -> NftablesLeaseGate {
-        var gate = NftablesLeaseGate(table: try NftablesTable(table, .netdev))
+    /// A nil `interface` stands for all of them. Throws if nf_tables is unavailable or not permitted.
+    package static func makeClosed(_ interface: String?, table: String) throws(SystemError) -> NftablesLeaseGate {
+        var gate = NftablesLeaseGate(table: try NftablesTable(table, interface == nil ? .inet : .netdev))
         do throws(SystemError) {
-            try gate.table.commit("close the gate of \(interface)") { batch in
+            try gate.table.commit("close the gate \(table)") { batch in
                 batch.addTable()
-                batch.addIngressChain(on: interface)
                 for set in NftablesBatch.AddressSet.gateSets { batch.add(set) }
-                batch.addGateRules()
+                addChains(on: interface, to: &batch)
             }
         } catch {
             guard error.code == EEXIST else { throw error }
             // An address from an earlier process may still be assigned, so keep the existing rules. A packet could slip
             // through while they are replaced.
-            try gate.table.commit("close the gate of \(interface)") { batch in
+            try gate.table.commit("close the gate \(table)") { batch in
                 // The table of an earlier version lacks some sets.
                 for set in NftablesBatch.AddressSet.gateSets { batch.add(set) }
                 batch.clear(.alive4)
@@ -57,15 +56,18 @@ package struct NftablesLeaseGate: ~Copyable {
 
     /// Recreates the nftables chain and rules that filter the virtual addresses, if they are missing. Some kernels
     /// delete them with the interface but keep the table and sets.
-    private mutating func restoreChain(_ interface: String) throws(SystemError) {
+    private mutating func restoreChain(_ interface: String?) throws(SystemError) {
         do throws(SystemError) {
-            try table.commit("close the gate of \(interface)") { batch in
-                batch.addIngressChain(on: interface)
-                batch.addGateRules()
-            }
+            try table.commit("restore the gate") { Self.addChains(on: interface, to: &$0) }
         } catch {
             if error.code != EEXIST { throw error }
         }
+    }
+
+    private static func addChains(on interface: String?, to batch: inout NftablesBatch) {
+        guard let interface else { return batch.addRoutedGate() }
+        batch.addIngressChain(on: interface)
+        batch.addGateRules()
     }
 
     private init(table: consuming NftablesTable) { self.table = table }
@@ -200,6 +202,17 @@ package struct NftablesLeaseGate: ~Copyable {
             for address in addresses {
                 batch.add(address, to: .held(address), timeoutMilliseconds: Self.blockMilliseconds)
             }
+        }
+    }
+
+    /// Keeps this machine from routing packets for `address` for `duration`. Only a gate on all interfaces can do that.
+    mutating func stopForwarding(_ address: IPAddress, for duration: Nanoseconds) throws(SystemError) {
+        let timeout = duration.count / 1_000_000
+        try table.commit("stop forwarding an address") { batch in
+            // Older kernels do not restart the timeout of an element that is added again.
+            batch.add(address, to: .withdrawn(address), timeoutMilliseconds: timeout)
+            batch.delete(address, from: .withdrawn(address))
+            batch.add(address, to: .withdrawn(address), timeoutMilliseconds: timeout)
         }
     }
 

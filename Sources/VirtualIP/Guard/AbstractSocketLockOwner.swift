@@ -42,7 +42,7 @@ package struct AbstractSocketLockOwner: Equatable {
 
     /// Returns whether the process's command line shows that it was started as the guard of `interface`.
     func isGuard(of interface: String) -> Bool {
-        Self.readProcFile(pid, "cmdline")?.hasSuffix("\0\(VirtualIPGuardMain.subcommand)\0\(interface)\0") == true
+        Self.readProcFile(pid, "cmdline")?.contains("\0\(VirtualIPGuardMain.subcommand)\0\(interface)\0") == true
     }
 
     private static func readProcFile(_ pid: pid_t, _ file: String) -> String? {

@@ -24,22 +24,22 @@ package final class GuardVirtualIPController: VirtualIPController {
     /// callbacks run on another thread. `onChange` signals that the guard's state changed and that `turn` must be
     /// called.
     package init(
-        interface: String, interfaceLock: NetworkInterfaceLock, descriptorStore: DescriptorStore?,
+        target: VirtualIPGuardTarget, interfaceLock: NetworkInterfaceLock, descriptorStore: DescriptorStore?,
         onChange: @escaping @Sendable () -> Void,
         onProblemsChanged: @escaping @Sendable ([VirtualIPProblem]) -> Void
     ) throws(VirtualIPError) {
         supervisor = try VirtualIPGuardSupervisor(
-            interface: interface, interfaceLock: interfaceLock, descriptorStore: descriptorStore, onChange: onChange,
+            target: target, interfaceLock: interfaceLock, descriptorStore: descriptorStore, onChange: onChange,
             onProblemsChanged: onProblemsChanged)
     }
 
     package init(
-        adopting handoff: VirtualIPGuardUpgradeHandoff, interface: String, descriptorStore: DescriptorStore?,
+        adopting handoff: VirtualIPGuardUpgradeHandoff, target: VirtualIPGuardTarget, descriptorStore: DescriptorStore?,
         onChange: @escaping @Sendable () -> Void,
         onProblemsChanged: @escaping @Sendable ([VirtualIPProblem]) -> Void
     ) throws(VirtualIPError) {
         supervisor = try VirtualIPGuardSupervisor(
-            adopting: handoff, interface: interface, descriptorStore: descriptorStore, onChange: onChange,
+            adopting: handoff, target: target, descriptorStore: descriptorStore, onChange: onChange,
             onProblemsChanged: onProblemsChanged)
     }
 

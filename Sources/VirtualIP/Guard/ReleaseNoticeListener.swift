@@ -9,6 +9,7 @@ package final class ReleaseNoticeListener: Sendable {
     package enum Event: Sendable {
         case notice(VirtualIPReleaseNotice, from: ReplyAddress)
         case orphanMessage(OrphanConnectionMessage)
+        case forwardedPacket(ForwardedPacket)
     }
 
     /// The UDP address of another node's guard process, with the socket on which its datagram arrived and from which
@@ -68,6 +69,8 @@ package final class ReleaseNoticeListener: Sendable {
                         deliver(.notice(notice, from: ReplyAddress(bound, sender)))
                     } else if let message = OrphanConnectionMessage(bytes, key: key) {
                         deliver(.orphanMessage(message))
+                    } else if let packet = ForwardedPacket(bytes, key: key) {
+                        deliver(.forwardedPacket(packet))
                     }
                 }
             }

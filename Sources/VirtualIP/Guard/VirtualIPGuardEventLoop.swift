@@ -15,7 +15,7 @@ final class VirtualIPGuardEventLoop {
 
     private let interface: String
     private let channel: VirtualIPGuardChannel
-    private let provider: MultiInterfaceVirtualIPProvider
+    private let provider: any VirtualIPProvider
     private let manager: VirtualIPClaimDriver
     private let timer: TimerDescriptor
     private let linkChanged: WakeEventBox
@@ -42,13 +42,13 @@ final class VirtualIPGuardEventLoop {
     private var pendingOrphans: PendingOrphans?
     private var orphans: OrphanConnectionExporter?
 
-    init(interface: String, _ channel: VirtualIPGuardChannel) throws(VirtualIPError) {
+    init(_ target: VirtualIPGuardTarget, _ channel: VirtualIPGuardChannel) throws(VirtualIPError) {
         let linkChanged = try Self.mapErrors { () throws(SystemError) in try WakeEventBox() }
-        self.interface = interface
+        interface = target.interface
         self.linkChanged = linkChanged
         noticeSocket = try Self.mapErrors { () throws(SystemError) in try ReleaseNoticeSocket() }
         timer = try Self.mapErrors { () throws(SystemError) in try TimerDescriptor() }
-        provider = try MultiInterfaceVirtualIPProvider(interface: interface, fallbackFence: .guard) {
+        provider = try target.makeProvider(fallbackFence: .guard) {
             linkChanged.event.signal()
         }
         manager = VirtualIPClaimDriver(provider: provider)
@@ -152,6 +152,7 @@ final class VirtualIPGuardEventLoop {
             case .closed:
                 Log.info("guard: the gateway process ended")
                 gatewayExitedAt = .now()
+                (provider as? RoutedVirtualIPProvider)?.abandonMoves()
                 recordOrphans()
             case .datagram(let bytes, let descriptors):
                 if !descriptors.isEmpty { startDescriptorStore(descriptors) }
@@ -214,7 +215,7 @@ extension VirtualIPGuardEventLoop {
     /// telling the client, so they are listed first. That takes milliseconds, but the next holder need not wait for it
     /// once the gate is closed.
     private func recordOrphans() {
-        guard let store else { return }
+        guard let store, let provider = provider as? MultiInterfaceVirtualIPProvider else { return }
         if !command.isShuttingDown, let lastHeld,
             command.lease?.term == lastHeld.lease.term, manager.fence == .kernel,
             Instant.now() < lastHeld.lease.validUntil + Self.exitDetectionGrace

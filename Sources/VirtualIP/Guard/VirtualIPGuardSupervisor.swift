@@ -60,7 +60,8 @@ final class VirtualIPGuardSupervisor: Sendable {
     static let minRestartDelay = Nanoseconds.milliseconds(20)
     static let maxRestartDelay = Nanoseconds.seconds(5)
 
-    let interface: String
+    let target: VirtualIPGuardTarget
+    var interface: String { target.interface }
     let descriptorStore: DescriptorStore?
     let onChange: @Sendable () -> Void
     let onProblemsChanged: @Sendable ([VirtualIPProblem]) -> Void
@@ -73,11 +74,11 @@ final class VirtualIPGuardSupervisor: Sendable {
     /// Starts the guard process, which manages the virtual addresses, and returns once it is ready. Each guard that is
     /// started receives the client sockets of `descriptorStore`. `onProblemsChanged` runs on the supervisor thread.
     init(
-        interface: String, interfaceLock: NetworkInterfaceLock, descriptorStore: DescriptorStore?,
+        target: VirtualIPGuardTarget, interfaceLock: NetworkInterfaceLock, descriptorStore: DescriptorStore?,
         onChange: @escaping @Sendable () -> Void,
         onProblemsChanged: @escaping @Sendable ([VirtualIPProblem]) -> Void
     ) throws(VirtualIPError) {
-        self.interface = interface
+        self.target = target
         self.descriptorStore = descriptorStore
         self.onChange = onChange
         self.onProblemsChanged = onProblemsChanged
@@ -88,11 +89,11 @@ final class VirtualIPGuardSupervisor: Sendable {
     }
 
     init(
-        adopting handoff: VirtualIPGuardUpgradeHandoff, interface: String, descriptorStore: DescriptorStore?,
+        adopting handoff: VirtualIPGuardUpgradeHandoff, target: VirtualIPGuardTarget, descriptorStore: DescriptorStore?,
         onChange: @escaping @Sendable () -> Void,
         onProblemsChanged: @escaping @Sendable ([VirtualIPProblem]) -> Void
     ) throws(VirtualIPError) {
-        self.interface = interface
+        self.target = target
         self.descriptorStore = descriptorStore
         self.onChange = onChange
         self.onProblemsChanged = onProblemsChanged
@@ -253,7 +254,7 @@ final class VirtualIPGuardSupervisor: Sendable {
             let guardEnd = FileDescriptor(owning: ends.guard)
             // Start the guard process from the running executable, even if an upgrade has replaced the file on disk.
             let program = executablePath() ?? ""
-            process = try ChildProcess(program, [VirtualIPGuardMain.subcommand, interface], input: guardEnd.raw)
+            process = try ChildProcess(program, [VirtualIPGuardMain.subcommand] + target.arguments, input: guardEnd.raw)
         } catch { throw VirtualIPError("cannot start the guard process: \(error)", hint: error.hint) }
         let deadline = Instant.now() + Self.startTimeout
         var version = ""

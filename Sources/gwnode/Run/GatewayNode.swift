@@ -104,9 +104,10 @@ final class GatewayNode: Sendable {
                 onControlThread: { events.post(.perform($0)) })
         }
         let migration = try migrationSetup.makeMigration(raft, workers, view)
+        let forwarder = try VirtualAddressSetup.makeForwarder(configuration, key: noticeKey, view, raft, dataPlane)
         let mover = VirtualIPMover(
             raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
-            exporter: migration?.exporter)
+            exporter: migration?.exporter, forwarder: forwarder)
         passGuard = (virtualIP as? GuardVirtualIPController)?.handOffGuard
         let setGuardPeers = (virtualIP as? GuardVirtualIPController)?.setNoticePeers
         let prober = try Self.makeProber(dataPlane, events)
@@ -137,7 +138,7 @@ final class GatewayNode: Sendable {
         self.limits = limits
         self.events = events
         notices = VirtualAddressSetup.makeNoticeListener(
-            on: raft.listenAddress, inheriting: inherited?.notices, view, raft, migration, network)
+            on: raft.listenAddress, inheriting: inherited?.notices, view, raft, migration, network, forwarder)
         let services = NodeAdminServices(
             configuration, view: view, dataPlane: dataPlane, liveStats: LiveTrafficStatsStore(),
             traffic: TrafficMonitor(workers, dataPlane), raft: raft,
@@ -240,6 +241,7 @@ final class GatewayNode: Sendable {
         raft.stop(graceful: true)
         migration?.stop()
         workers.stop(drainingUntil: .now() + timeout)
+        mover.forwarder?.finish()
         stopControl()
         prober.stop()
         names.stop()

@@ -62,7 +62,8 @@ package struct GeneratedNodeFile {
             }
         if cluster.usesAddressHook, !isWitness {
             warnings.append(
-                "the cluster holds its addresses through a program; copy virtualAddress from another node file")
+                "the cluster holds its addresses through a program or a routing daemon; copy virtualAddress from "
+                    + "another node file")
         }
         if network[raft.ip]?.isLeased == true {
             warnings.append("\(raft.ip) seems to come from DHCP; make sure that this machine keeps it")

@@ -51,6 +51,8 @@ package struct NodeReportExtension: Equatable, Sendable {
     /// The time since which the node has held virtual addresses without a quorum, or nil if it holds none that way.
     package var holdsAloneSince: WallTime?
     package var isWitness = false
+    /// Whether the node cannot announce routed addresses.
+    package var lacksBGPConnection = false
 
     package init(pid: Int32, newestLevel: UInt8 = FeatureLevel.newest.rawValue) {
         self.pid = pid
@@ -81,6 +83,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case unreadableSecrets = 71
         case traffic = 115
         case tcpConnections = 123
+        case lacksBGPConnection = 145
     }
 
     package func encoded() -> [UInt8] {
@@ -117,6 +120,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if acmeChallengeMark != 0 { write(.acmeChallengeMark) { $0.write(acmeChallengeMark) } }
         if let holdsAloneSince { write(.holdsAloneSince) { $0.write(holdsAloneSince) } }
         if isWitness { write(.isWitness) { $0.write(true) } }
+        if lacksBGPConnection { write(.lacksBGPConnection) { $0.write(true) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
     }
@@ -160,6 +164,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .acmeChallengeMark: acmeChallengeMark = try attribute.read()
             case .holdsAloneSince: holdsAloneSince = try attribute.read()
             case .isWitness: isWitness = try attribute.readBool("is witness")
+            case .lacksBGPConnection: lacksBGPConnection = try attribute.readBool("lacks a BGP connection")
             case .cacheSecret:
                 cacheSecret = PreSharedKey(bytes: try attribute.readBytes("secret", limit: PreSharedKey.byteCount))
             case nil: break

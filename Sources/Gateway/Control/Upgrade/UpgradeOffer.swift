@@ -84,6 +84,7 @@ extension VirtualIPProviderSettings {
         case .loopback: "loopback"
         case .none: "none"
         case .netlink(let interface, _): "netlink(interface: \(interface.debugDescription))"
+        case .routed(let settings): "routed(convergenceTime: \(settings.convergenceTime))"
         case .exec(let hook):
             "exec(VirtualIP.AddressHook(command: \(hook.command.debugDescription), "
                 + "limits: VirtualIP.HookSequence.Limits(timeout: \(hook.limits.timeout), "

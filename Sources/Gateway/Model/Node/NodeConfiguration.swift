@@ -193,10 +193,21 @@ package enum VirtualIPProviderSettings: Equatable, Sendable {
     /// Adds the virtual address to a network interface and announces it. This needs CAP_NET_ADMIN. Without a
     /// quorum, the node holds an address only while one of `probe`, or else the default gateway, answers.
     case netlink(interface: String, probe: [IPAddress] = [])
+    /// Adds the virtual address to the loopback interface, where a routing daemon announces it.
+    case routed(RoutedSettings)
     /// Runs a command of the operator to claim and release the virtual addresses.
     case exec(VirtualIPHookSettings)
     /// This node never serves the virtual addresses.
     case none
+
+    /// Where the guard process puts the addresses, or nil if the provider has no guard.
+    package var guardTarget: VirtualIPGuardTarget? {
+        switch self {
+        case .netlink(let interface, _): .link(interface: interface)
+        case .routed(let settings): .routed(convergenceTime: settings.convergenceTime)
+        case .loopback, .exec, .none: nil
+        }
+    }
 }
 
 /// A preset of failure detection timings for a kind of network. The raw value is the keyword in the node file.

@@ -25,7 +25,7 @@ extension NodeConfiguration {
 
     private var movesRealAddresses: Bool {
         switch virtualAddress {
-        case .netlink, .exec: true
+        case .netlink, .routed, .exec: true
         case .loopback, .none: false
         }
     }

@@ -56,30 +56,34 @@ package struct SocketDiagnostics: ~Copyable {
     private borrowing func forEach(
         to addresses: Set<IPAddress>, _ body: (inet_diag_msg) -> Void
     ) throws(SystemError) {
-        for family in [AF_INET, AF_INET6] { try forEach(family: family, to: addresses, body) }
+        for family in [AF_INET, AF_INET6] {
+            var request = inet_diag_req_v2()
+            request.sdiag_family = UInt8(family)
+            request.idiag_states = Self.activeStates
+            try query(request, isDump: true) { message in
+                if let local = IPAddress(message, message.id.idiag_src), addresses.contains(local) { body(message) }
+            }
+        }
     }
 
-    private borrowing func forEach(
-        family: Int32, to addresses: Set<IPAddress>, _ body: (inet_diag_msg) -> Void
+    /// Calls `body` for each TCP socket that matches `request`. Unless it is a dump, the request names one socket.
+    borrowing func query(
+        _ request: inet_diag_req_v2, isDump: Bool, _ body: (inet_diag_msg) -> Void
     ) throws(SystemError) {
-        var request = inet_diag_req_v2()
-        request.sdiag_family = UInt8(family)
+        var request = request
         request.sdiag_protocol = UInt8(IPPROTO_TCP)
-        request.idiag_states = Self.activeStates
         var message = NetlinkMessageBuilder(
-            type: SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST | NLM_F_DUMP, 1)
+            type: SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST | (isDump ? NLM_F_DUMP : 0), 1)
         message.append(request)
         let bytes = message.finished()
         guard Glibc.send(descriptor.raw, bytes, bytes.count, 0) == bytes.count else {
             throw SystemError("list connections")
         }
-        while try !receiveDump(addresses, body) {}
+        while try !receiveDump(body), isDump {}
     }
 
-    /// Reads one datagram of the socket dump and calls `body` for each matching socket. Returns true at NLMSG_DONE.
-    private borrowing func receiveDump(
-        _ addresses: Set<IPAddress>, _ body: (inet_diag_msg) -> Void
-    ) throws(SystemError) -> Bool {
+    /// Reads one datagram of the socket dump and calls `body` for each socket. Returns true at NLMSG_DONE.
+    private borrowing func receiveDump(_ body: (inet_diag_msg) -> Void) throws(SystemError) -> Bool {
         try withUnsafeTemporaryAllocation(byteCount: Self.bufferBytes, alignment: 8) { buffer throws(SystemError) in
             let count = retryingOnInterrupt { recv(descriptor.raw, buffer.baseAddress!, buffer.count, 0) }
             guard count > 0 else { throw SystemError("list connections") }
@@ -94,8 +98,7 @@ package struct SocketDiagnostics: ~Copyable {
                 }
                 let content = UnsafeRawBufferPointer(rebasing: remaining[MemoryLayout<nlmsghdr>.size..<length])
                 if content.count >= MemoryLayout<inet_diag_msg>.size {
-                    let message = content.loadUnaligned(as: inet_diag_msg.self)
-                    if let local = IPAddress(message, message.id.idiag_src), addresses.contains(local) { body(message) }
+                    body(content.loadUnaligned(as: inet_diag_msg.self))
                 }
                 remaining = UnsafeRawBufferPointer(rebasing: remaining[min(netlinkAligned(length), remaining.count)...])
             }

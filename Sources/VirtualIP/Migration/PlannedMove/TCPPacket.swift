@@ -55,6 +55,8 @@ struct TCPPacket {
         version = packet.version
     }
 
+    var destinationPort: UInt16 { UInt16(bytes[tcpOffset + 2]) << 8 | UInt16(bytes[tcpOffset + 3]) }
+
     var isSYN: Bool { bytes[tcpOffset + 13] & (Flag.syn | Flag.acknowledgement) == Flag.syn }
 
     /// Splits the packet into packets of at most `mtu` bytes each, with valid checksums.

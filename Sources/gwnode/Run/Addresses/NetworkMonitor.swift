@@ -30,12 +30,12 @@ final class NetworkMonitor: Sendable {
     private let silentChecks = Lock<[NodeID: Int]>([:])
     private let thread = Lock<Posix.Thread?>(nil)
 
-    /// Starts the checks. Returns nil unless the provider is `netlink`.
+    /// Starts the checks. Returns nil unless the provider is `netlink` or `routed`.
     init?(
         _ node: NodeConfiguration, _ view: SharedClusterStateView, _ dataPlane: DataPlaneState,
         noticeAddresses: @escaping @Sendable () -> [SocketAddress]
     ) throws(StartupError) {
-        guard case .netlink = node.virtualAddress else { return nil }
+        guard node.virtualAddress.guardTarget != nil else { return nil }
         self.node = node
         self.view = view
         self.dataPlane = dataPlane
@@ -47,6 +47,8 @@ final class NetworkMonitor: Sendable {
             thread.withLock { $0 = started }
         } catch { throw StartupError("\(error); \(error.hint)") }
     }
+
+    private var isRouted: Bool { if case .routed = node.virtualAddress { true } else { false } }
 
     func stop() {
         stopping.signal()
@@ -64,7 +66,7 @@ final class NetworkMonitor: Sendable {
             else { continue }
             let addresses = dataPlane.configuration?.virtualAddresses ?? []
             let placement = addresses.compactMap { address in
-                VirtualIPPlacementProblem(of: address, among: present).map { (address, $0) }
+                VirtualIPPlacementProblem(of: address, among: present, isRouted: isRouted).map { (address, $0) }
             }
             let local = addresses.filter { address in !placement.contains { $0.0 == address } }
             let problems =
@@ -82,6 +84,11 @@ final class NetworkMonitor: Sendable {
             return warning(
                 "\(address)", "\(address) is in none of the networks of \(node.node.name)",
                 effect: "clients reach it there only if a router sends it to the interface in the node file",
+                command: "ip -brief address")
+        case .insideLocalNetwork:
+            return warning(
+                "\(address)", "\(address) is routed, but lies in a network of \(node.node.name)",
+                effect: "machines on that network use no route for it and miss its moves; choose an address outside it",
                 command: "ip -brief address")
         case .addedExternally(let index):
             return warning(
@@ -143,7 +150,7 @@ final class NetworkMonitor: Sendable {
             warning(
                 "client ports",
                 "\(node.node.name) cannot connect to \(first) on \(name)\(others): \(SystemError.message(for: code)); "
-                    + "check the firewall of \(name)",
+                    + "check the firewall of \(name)" + (isRouted ? ", and that the routers accept its route" : ""),
                 effect: "if it blocks clients too, they are not served", command: "nft list ruleset")
         ]
     }

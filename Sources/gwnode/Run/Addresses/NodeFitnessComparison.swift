@@ -34,6 +34,7 @@ struct NodeFitnessComparison {
                 refusedAddresses: Int(reportExtension.refusedAddresses),
                 unreadableSecrets: Int(reportExtension.unreadableSecrets))
             nodes[id]?.storage = reportExtension.storage
+            nodes[id]?.lacksBGPConnection = reportExtension.lacksBGPConnection
             guard let member = directory[id], member.votingRole == .voter, member.transition != .leaving else { return }
             if !member.isDrained && !reach.hasPendingChecks(on: id) { voters.insert(id) }
         }

@@ -24,6 +24,7 @@ final class NodeFitnessController {
     /// Compares how well the nodes can serve clients, for problem reports only. It includes witness nodes, which cannot
     /// take over the virtual addresses but show that an upstream is reachable.
     private var reportingEvaluator = NodeFitnessEvaluator()
+    private var bgp: BGPConnectionMonitor?
     private var avoided: Set<NodeID> = []
     private var nextEvaluation = Instant.zero
     /// The upstreams that each node can reach, cached for the last applied log index.
@@ -41,6 +42,7 @@ final class NodeFitnessController {
         self.addressProblems = addressProblems
         self.succession = succession
         self.avoid = avoid
+        bgp = BGPConnectionMonitor(node)
     }
 
     /// Re-evaluates how well each node can serve clients, and hands leadership to a better node if necessary. Call
@@ -52,6 +54,7 @@ final class NodeFitnessController {
         guard now >= nextEvaluation else { return }
         nextEvaluation = now + Self.interval
         checkForSkippedChanges(view)
+        bgp?.update(dataPlane)
         addressProblems.update(held: view.heldAddresses, configured: dataPlane.configuration?.virtualAddresses ?? [])
         if reach.applied != view.raft.applied {
             reach = (

@@ -32,10 +32,13 @@ enum VirtualAddressSetup {
             } catch {
                 throw StartupError("\(error)")
             }
-        case .netlink(let interface, _):
+        case .netlink, .routed:
+            guard let target = configuration.virtualAddress.guardTarget else {
+                preconditionFailure("both have a guard")
+            }
             do throws(VirtualIPError) {
                 return try makeNetlinkController(
-                    interface, descriptorStore, inheriting: inherited, onChange, reportProblems)
+                    target, descriptorStore, inheriting: inherited, onChange, reportProblems)
             } catch {
                 throw StartupError("\(error)")
             }
@@ -68,30 +71,54 @@ enum VirtualAddressSetup {
         }
     }
 
+    /// Creates what passes clients' packets to the next holder in a planned move. Returns nil unless the provider is
+    /// `routed`.
+    static func makeForwarder(
+        _ configuration: NodeConfiguration, key: ReleaseNoticeSigningKey, _ view: SharedClusterStateView,
+        _ raft: RaftNode<GatewayRaftApplication>, _ dataPlane: DataPlaneState
+    ) throws(StartupError) -> RoutedPacketForwarder? {
+        guard case .routed(let settings) = configuration.virtualAddress else { return nil }
+        return try StartupError.wrap { () throws(SystemError) in
+            try RoutedPacketForwarder(node: configuration.node.id, key: key, convergenceTime: settings.convergenceTime)
+            {
+                Set(dataPlane.configuration?.listeners.map(\.port) ?? [])
+            } holder: { address in
+                guard let view = view.current else { return nil }
+                if view.heldAddresses.contains(address) { return .local }
+                let reports = view.lastReports.filter { $0.value.report.heldAddresses.contains(address) }
+                // The last report of a dead node may name the address too.
+                guard let node = reports.max(by: { $0.value.at < $1.value.at })?.key,
+                    view.reachable(at: .now()).contains(node)
+                else { return nil }
+                return raft.status?.peers.first { $0.id == node }?.resolved.map { .peer($0) }
+            }
+        }
+    }
+
     /// Creates the controller that adds and removes virtual addresses through netlink. It delegates to a separate guard
     /// process, and falls back to doing the work in this process if the guard cannot start. Only the fallback's errors
     /// are thrown in that case.
     private static func makeNetlinkController(
-        _ interface: String, _ descriptorStore: DescriptorStore?, inheriting inherited: VirtualIPGuardUpgradeHandoff?,
+        _ target: VirtualIPGuardTarget, _ descriptorStore: DescriptorStore?,
+        inheriting inherited: VirtualIPGuardUpgradeHandoff?,
         _ onChange: @escaping @Sendable () -> Void, _ reportProblems: @escaping @Sendable ([VirtualIPProblem]) -> Void
     ) throws(VirtualIPError) -> any VirtualIPController {
         if let inherited {
             Log.info("vip: using the guard of the previous process")
             return try GuardVirtualIPController(
-                adopting: inherited, interface: interface, descriptorStore: descriptorStore, onChange: onChange,
+                adopting: inherited, target: target, descriptorStore: descriptorStore, onChange: onChange,
                 onProblemsChanged: reportProblems
             )
         }
-        let claim = try NetworkInterfaceLock(of: interface)
+        let claim = try NetworkInterfaceLock(of: target.interface)
         do throws(VirtualIPError) {
             let controller = try GuardVirtualIPController(
-                interface: interface, interfaceLock: claim, descriptorStore: descriptorStore, onChange: onChange,
+                target: target, interfaceLock: claim, descriptorStore: descriptorStore, onChange: onChange,
                 onProblemsChanged: reportProblems)
             Log.info("vip: fence: \(controller.fence)")
             return controller
         } catch {
-            let provider = try MultiInterfaceVirtualIPProvider(
-                interface: interface, fallbackFence: .lease, claim: claim, onChange: onChange)
+            let provider = try target.makeProvider(fallbackFence: .lease, claim: claim, onChange: onChange)
             Log.warning("vip: fence: \(provider.fence), without a guard: \(error)")
             return VirtualIPClaimDriver(provider: provider, onProblemsChanged: reportProblems)
         }
@@ -102,13 +129,14 @@ enum VirtualAddressSetup {
     /// leader's lease to expire.
     static func makeNoticeListener(
         on address: SocketAddress, inheriting inherited: Int32?, _ view: SharedClusterStateView,
-        _ raft: RaftNode<GatewayRaftApplication>, _ migration: ConnectionMigration?, _ network: NetworkMonitor?
+        _ raft: RaftNode<GatewayRaftApplication>, _ migration: ConnectionMigration?, _ network: NetworkMonitor?,
+        _ forwarder: RoutedPacketForwarder?
     ) -> ReleaseNoticeListener? {
         do throws(SystemError) {
             let key: @Sendable (NodeID) -> ReleaseNoticeSigningKey? = { node in
                 view.current?.lastReports[node]?.report.noticeKey
             }
-            return try ReleaseNoticeListener(on: address, inheriting: inherited, key: key) { arrival in
+            let listener = try ReleaseNoticeListener(on: address, inheriting: inherited, key: key) { arrival in
                 switch arrival {
                 case .notice(let notice, let sender):
                     // This comes first, or the addresses could arrive and their connections be rebuilt from records.
@@ -124,8 +152,13 @@ enum VirtualAddressSetup {
                     }
                     if notice.cause != .probe { raft.perform { $0.didReceiveReleaseNotice(from: notice.node) } }
                 case .orphanMessage(let message): migration?.handleOrphanMessage(message)
+                case .forwardedPacket(let packet): forwarder?.receive(packet)
                 }
             }
+            if forwarder != nil {
+                try? Socket.enlarge(listener.descriptor, .receiving, toHold: RoutedPacketForwarder.socketBufferBytes)
+            }
+            return listener
         } catch {
             Log.warning("vip: cannot receive messages from other nodes' guards: \(error); \(error.hint)")
             return nil

@@ -15,7 +15,7 @@ import VirtualIP
 /// 1. The next response on each connection announces the close, and in-flight requests get `timeout` to finish.
 /// 2. New connections are held back, and overdue requests are ended. The others get `maxHoldTime` to finish.
 /// 3. Leadership is handed over, or the loan of the addresses starts or ends. The other node claims the addresses and
-/// receives the held connections (`HandoverPacketRelay`).
+/// receives the held connections (`HandoverPacketRelay`, `RoutedPacketForwarder`).
 ///
 /// Without the in-kernel packet filter for the addresses, connections cannot be held back and step 2 is skipped.
 final class VirtualIPMover: Sendable {
@@ -37,19 +37,22 @@ final class VirtualIPMover: Sendable {
     /// Exports client connections to the node that takes over their virtual address. Nil if connection migration is
     /// disabled or unsupported.
     let exporter: ConnectionExporter?
+    /// Passes packets to the next holder of routed addresses. Nil with other providers.
+    let forwarder: RoutedPacketForwarder?
     private let isMoving = Atomic(false)
     let departures = VirtualIPMoveCoordinator()
 
     init(
         raft: RaftNode<GatewayRaftApplication>, workers: WorkerPool, view: SharedClusterStateView,
         timeout: Nanoseconds?,
-        exporter: ConnectionExporter?
+        exporter: ConnectionExporter?, forwarder: RoutedPacketForwarder?
     ) {
         self.raft = raft
         self.workers = workers
         self.view = view
         configuredTimeout = timeout
         self.exporter = exporter
+        self.forwarder = forwarder
     }
 
     /// The time that requests in flight get to finish. Maintenance can wait longer than a move that relieves a node
@@ -85,6 +88,7 @@ final class VirtualIPMover: Sendable {
 
     private func endMove() {
         setHold(.nothing, for: [])
+        forwarder?.endMove()
         workers.endDeparture()
         isMoving.store(false, ordering: .releasing)
     }
@@ -207,6 +211,7 @@ final class VirtualIPMover: Sendable {
             if waitForNoConnections(addresses, until: deadline) { return }
             return Log.warning("vip: some connections are still open; the move may close them")
         }
+        forwarder?.beginMove(of: addresses)
         holdNewConnections(departing, announcedAt: startedAt)
         let isComplete = waitForNoConnections(addresses, until: .now() + Self.maxHoldTime)
         let remaining = isComplete ? 0 : SocketDiagnostics.knownFlows(to: addresses).count

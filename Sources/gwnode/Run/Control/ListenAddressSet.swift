@@ -21,9 +21,9 @@ struct ListenAddressSet {
                 continue
             }
             endpoints.insert(Endpoint(address: localAddress, isVirtual: false))
-            // Virtual addresses need listeners of their own only with the netlink provider, and only if no wildcard
+            // Virtual addresses need listeners of their own only with netlink and routed, and only if no wildcard
             // listener already receives their traffic.
-            guard case .netlink = node.virtualAddress,
+            guard node.virtualAddress.guardTarget != nil,
                 !(localAddress.ip.isUnspecified && localAddress.port == listener.port)
             else {
                 continue

@@ -109,7 +109,11 @@ final class JoinServer: Sendable {
         guard configuration != nil || state.configuration == nil else {
             throw Refusal(reason: "the node is still starting", isRetryable: true)
         }
-        let usesHook = if case .exec = services.node.virtualAddress { true } else { false }
+        let usesHook =
+            switch services.node.virtualAddress {
+            case .exec, .routed: true
+            case .netlink, .loopback, .none: false
+            }
         let others = state.members.values.filter {
             $0.id != state.trust.node(with: key) && state.desiredRoles[$0.id] != .removed
         }

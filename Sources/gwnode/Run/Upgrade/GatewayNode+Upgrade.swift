@@ -139,7 +139,7 @@ extension GatewayNode {
             return "this is the main process of a container; replace the container instead"
         }
         if !isProven { return "the previous upgrade is not complete; try again in a few seconds" }
-        if case .netlink = configuration.virtualAddress, !hasGuard {
+        if configuration.virtualAddress.guardTarget != nil, !hasGuard {
             return
                 "the virtual addresses have no guard process and would be lost during the upgrade: drain the node, then "
                 + "restart it"

@@ -5,7 +5,7 @@ compiled=$1
 mkdir -p "$compiled/modules"
 cat > "$compiled/modules/module.modulemap" <<MAP
 module CLinux { header "$PWD/Sources/CLinux/include/CLinux.h" export * }
-module COpenSSL { header "$PWD/Sources/COpenSSL/shim.h" header "$PWD/Sources/COpenSSL/wire.h" link "crypto" export * }
+module COpenSSL { $(printf 'header "%s" ' "$PWD"/Sources/COpenSSL/*.h) link "crypto" export * }
 module HTTP {}
 module Model {}
 MAP

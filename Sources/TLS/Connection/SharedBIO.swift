@@ -40,6 +40,17 @@ public final class SharedBIO {
     @inline(__always)
     public var isInputConsumed: Bool { state.pointee.input_count == 0 }
 
+    /// The part of the input that OpenSSL has not read.
+    public var remainingInput: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: state.pointee.input, count: state.pointee.input_count)
+    }
+
+    /// The whole output buffer, for records that are sealed without libssl.
+    @inline(__always)
+    public var outputSpace: UnsafeMutableRawBufferPointer {
+        UnsafeMutableRawBufferPointer(start: state.pointee.output, count: state.pointee.output_capacity)
+    }
+
     @inline(__always)
     public var output: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: state.pointee.output, count: state.pointee.output_count)

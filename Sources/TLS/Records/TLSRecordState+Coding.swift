@@ -1,7 +1,7 @@
 /// The form in which the state travels to another node or process. The caller provides the memory and wipes it.
 extension TLSRecordState {
-    public static var encodedSize: Int { headerSize + 2 * Direction.encodedSize }
-    private static var headerSize: Int { 6 }
+    public static var encodedSize: Int { settingsSize + 2 * Direction.encodedSize }
+    private static var settingsSize: Int { 6 }
 
     /// Writes exactly `encodedSize` bytes.
     public func encode(into bytes: UnsafeMutableRawBufferPointer) {
@@ -12,8 +12,8 @@ extension TLSRecordState {
         bytes[3] = owesKeyUpdate ? 1 : 0
         bytes[4] = keyUpdateBytesRead
         bytes[5] = emptyRecords
-        read.encode(into: bytes, at: Self.headerSize)
-        write.encode(into: bytes, at: Self.headerSize + Direction.encodedSize)
+        read.encode(into: bytes, at: Self.settingsSize)
+        write.encode(into: bytes, at: Self.settingsSize + Direction.encodedSize)
     }
 
     /// Returns nil unless the bytes are the encoding of a possible state.
@@ -27,8 +27,8 @@ extension TLSRecordState {
         owesKeyUpdate = bytes[3] == 1
         keyUpdateBytesRead = bytes[4]
         emptyRecords = bytes[5]
-        read.decode(bytes, at: Self.headerSize)
-        write.decode(bytes, at: Self.headerSize + Direction.encodedSize)
+        read.decode(bytes, at: Self.settingsSize)
+        write.decode(bytes, at: Self.settingsSize + Direction.encodedSize)
     }
 }
 

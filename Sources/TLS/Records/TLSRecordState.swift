@@ -35,13 +35,13 @@ public struct TLSRecordState: BitwiseCopyable, Sendable {
     var owesKeyUpdate = false
     /// How many bytes of a KeyUpdate message have arrived, if it spans records.
     var keyUpdateBytesRead: UInt8 = 0
-    /// The number of consecutive records without application data.
+    /// The number of records that have arrived since the last application data in either direction.
     var emptyRecords: UInt8 = 0
     /// False once the state has been wiped, after which it neither seals nor opens.
-    var hasKeys = true
+    public internal(set) var hasKeys = true
 
-    /// The size of the largest record that a client may send, with its header (RFC 5246, section 6.2.3).
-    public static var maxRecordSize: Int { 5 + (1 << 14) + 2048 }
+    /// The state of a connection that has no keys yet.
+    public static var wiped: TLSRecordState { TLSRecordState(version: .tls13, cipher: .aes128GCM, hasKeys: false) }
 
     public mutating func wipe() {
         withUnsafeMutableBytes(of: &self.read) { OPENSSL_cleanse($0.baseAddress, $0.count) }

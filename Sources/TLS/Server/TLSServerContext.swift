@@ -14,6 +14,7 @@ public final class TLSServerContext: @unchecked Sendable {
     private let rejectsUnknownNames: Bool
     public let supportsHTTP2: Bool
     public let servesHTTP: Bool
+    public let recordLayer: TLSRecordLayer
     /// The session ticket keys. They are retained here because OpenSSL's ticket callbacks use them for as long as the
     /// `SSL_CTX` objects live.
     private let ticketKeys: SessionTicketKeyRing
@@ -62,6 +63,7 @@ public final class TLSServerContext: @unchecked Sendable {
         rejectsUnknownNames = settings.unknownName == .refuse
         supportsHTTP2 = settings.supportsHTTP2
         servesHTTP = settings.servesHTTP
+        recordLayer = settings.recordLayer
         let userData = Unmanaged.passUnretained(self).toOpaque()
         for context in contexts {
             gw_set_sni_callback(context, Self.selectCertificate, userData)
@@ -92,6 +94,7 @@ public final class TLSServerContext: @unchecked Sendable {
         rejectsUnknownNames = false
         supportsHTTP2 = false
         servesHTTP = true
+        recordLayer = .libssl
     }
 
     deinit { for context in contexts { SSL_CTX_free(context) } }
@@ -121,6 +124,7 @@ public final class TLSServerContext: @unchecked Sendable {
     private static func makeContext(_ settings: TLSServerSettings) throws(TLSError) -> OpaquePointer {
         guard let context = SSL_CTX_new(TLS_server_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         gw_prepare_server(context)
+        if settings.recordLayer == .gwnode { TLSKeyCapture.install(in: context) }
         let isModern = settings.profile == .modern || settings.minimumVersion == .tls13
         if gw_set_minimum_version(context, isModern ? TLS1_3_VERSION : TLS1_2_VERSION) == 1,
             SSL_CTX_set_cipher_list(context, intermediateCiphers) == 1,

@@ -65,6 +65,7 @@ public struct TLSServerSettings: Equatable, Sendable {
     public var supportsHTTP2: Bool
     /// If false, the connections carry a protocol that the gateway does not know, so it selects none by ALPN.
     public var servesHTTP = true
+    public var recordLayer = TLSRecordLayer.forThisMachine
 
     public init(
         certificates: [CertificateFiles], minimumVersion: MinimumVersion = .tls12, profile: Profile = .intermediate,

@@ -90,6 +90,7 @@ enum RunCommand {
         try checkHook(configuration)
         try checkData(configuration)
         raiseOpenFileLimit()
+        disableCoreDumps()
         return (configuration, try seed(of: configuration))
     }
 

@@ -10,15 +10,20 @@ package struct ExportedTLSConnection: Sendable {
     /// The subject of the client's verified certificate, or nothing.
     package var subject: [UInt8]
     package var applicationProtocol: ApplicationProtocol?
+    /// True if the client has ended its direction.
+    package var isPeerClosed: Bool
+    package var hasSentCloseNotify: Bool
 
     package init(
         records: TLSRecordState, partialRecord: [UInt8], unread: [UInt8], subject: [UInt8],
-        applicationProtocol: ApplicationProtocol?
+        applicationProtocol: ApplicationProtocol?, isPeerClosed: Bool = false, hasSentCloseNotify: Bool = false
     ) {
         self.records = records
         self.partialRecord = partialRecord
         self.unread = unread
         self.subject = subject
         self.applicationProtocol = applicationProtocol
+        self.isPeerClosed = isPeerClosed
+        self.hasSentCloseNotify = hasSentCloseNotify
     }
 }

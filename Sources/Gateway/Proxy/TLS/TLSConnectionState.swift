@@ -25,7 +25,16 @@ struct TLSConnectionState {
 
     let role: TLSRole
     let peer: SocketAddress
+    /// The OpenSSL connection. That of a client is freed after the handshake, unless libssl has to protect its records.
     var link: SSLHandle?
+    /// Collects the keys for `records` during a client's handshake.
+    var keyCapture: TLSKeyCapture?
+    /// Protects the records of an established connection that has no `link`.
+    var records = TLSRecordState.wiped
+    /// The start of a record for `records`, whose end has not been received.
+    var partialRecord = PooledBuffer.none
+    /// The protocol that ALPN has negotiated, once the handshake is complete.
+    var applicationProtocol: ApplicationProtocol?
     var state = State.initial
     /// Decrypted bytes that the next receive delivers first.
     var unread = PooledBuffer.none
@@ -79,8 +88,10 @@ struct TLSConnectionState {
 
     var isClientHandshakePending: Bool { !isBackend && (state == .handshake || state == .initial && !preamble.isEmpty) }
 
-    /// Frees the OpenSSL connection and releases the retained TLS configuration.
-    func free() {
+    /// Erases the keys, frees the OpenSSL connection and releases the retained TLS configuration.
+    mutating func free() {
+        records.wipe()
+        keyCapture?.free()
         link?.free()
         switch role {
         case .server(let server): server.release()

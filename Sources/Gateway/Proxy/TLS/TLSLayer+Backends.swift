@@ -74,6 +74,7 @@ extension TLSLayer where Base: ~Copyable {
             }
             channel.pointee.state = .open
             channel.pointee.wantsReceive = false
+            channel.pointee.applicationProtocol = link.applicationProtocol
             handshakes.recordBackendHandshake(isResumed: link.isResumed)
             bufferEarlyPlaintext(slot, channel, link)
             return .connected(slot)

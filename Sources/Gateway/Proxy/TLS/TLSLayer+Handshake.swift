@@ -42,10 +42,14 @@ extension TLSLayer where Base: ~Copyable {
                 let link = SSLHandle(serving: server.takeUnretainedValue(), on: wire)
             else { return failHandshake(.malformed, slot, channel) }
             channel.pointee.link = link
+            if server.takeUnretainedValue().recordLayer == .gwnode {
+                channel.pointee.keyCapture = TLSKeyCapture(watching: link)
+            }
             channel.pointee.state = .handshake
         }
         guard channel.pointee.state == .handshake, let link = channel.pointee.link else { return .failed }
         let progress = link.continueHandshake()
+        channel.pointee.keyCapture?.observe(output: wire.output)
         let isSent = wire.output.isEmpty || sendControlRecords(slot, channel)
         switch progress {
         case .failed(let error):
@@ -67,6 +71,8 @@ extension TLSLayer where Base: ~Copyable {
             channel.pointee.state = .open
             handshakes.recordClientHandshake(isResumed: link.isResumed)
             storeSubject(channel, link)
+            channel.pointee.applicationProtocol = link.applicationProtocol
+            takeOverRecords(slot, channel)
             return .done
         }
     }
@@ -120,47 +126,6 @@ extension TLSLayer where Base: ~Copyable {
 
     /// Returns the protocol that ALPN negotiated, if any.
     func applicationProtocol(_ slot: ConnectionSlot) -> ApplicationProtocol? {
-        findChannel(slot)?.pointee.link?.applicationProtocol
-    }
-
-    /// Sends a close_notify alert if the connection is established, none was sent yet, and the engine can take more
-    /// output.
-    private mutating func sendCloseNotify(_ slot: ConnectionSlot) {
-        guard let channel = findChannel(slot), channel.pointee.state == .open || channel.pointee.state == .peerClosed,
-            !channel.pointee.hasSentCloseNotify, let link = channel.pointee.link, base.hasRoomToSend(slot)
-        else { return }
-        wire.clearOutput()
-        link.sendCloseNotify()
-        if !wire.output.isEmpty { _ = base.send(slot, wire.output) }
-        channel.pointee.hasSentCloseNotify = true
-    }
-
-    private mutating func recordUnfinishedHandshake(_ slot: ConnectionSlot) {
-        guard let channel = findChannel(slot), channel.pointee.isClientHandshakePending else { return }
-        handshakes.recordFailure(.timeout, from: channel.pointee.peer)
-        channel.pointee.state = .failed
-    }
-
-    // MARK: Closing
-
-    mutating func finishSending(_ slot: ConnectionSlot) {
-        recordUnfinishedHandshake(slot)
-        sendCloseNotify(slot)
-        base.finishSending(slot)
-    }
-
-    mutating func close(_ slot: ConnectionSlot, _ mode: CloseMode) {
-        recordUnfinishedHandshake(slot)
-        switch mode {
-        case .graceful: sendCloseNotify(slot)
-        case .reset: break
-        }
-        base.close(slot, mode)
-    }
-
-    mutating func closeWhenSent(_ slot: ConnectionSlot) {
-        recordUnfinishedHandshake(slot)
-        sendCloseNotify(slot)
-        base.closeWhenSent(slot)
+        findChannel(slot)?.pointee.applicationProtocol
     }
 }

@@ -8,22 +8,20 @@ import TLS
 ///
 /// To the worker, plain and TLS connections look the same. A plain connection costs one table lookup per call, and none
 /// while there are no TLS connections. Ciphertext is decrypted directly from the engine's receive buffer into one
-/// per-thread buffer, and output is encrypted into another, so an idle TLS connection holds only OpenSSL's own state.
+/// per-thread buffer, and output is encrypted into another, so an idle TLS connection holds no buffer.
 struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     /// The most ciphertext that is requested from the engine in one receive.
-    private static var maxCiphertextRead: Int { ReceiveBufferLayout.capacity - (32 << 10) }
+    static var maxCiphertextRead: Int { ReceiveBufferLayout.capacity - (32 << 10) }
     /// The most plaintext that one receive on a TLS connection can yield. It allows for the requested ciphertext, any
-    /// extra that the I/O engine had buffered or read ahead, a partial record inside OpenSSL, and plaintext that the
+    /// extra that the I/O engine had buffered or read ahead, a partial record, and plaintext that the
     /// worker put back.
-    private static var plaintextCapacity: Int { ReceiveBufferLayout.capacity + (96 << 10) }
-    private static var plaintextBufferSize: Int {
+    static var plaintextCapacity: Int { ReceiveBufferLayout.capacity + (96 << 10) }
+    static var plaintextBufferSize: Int {
         ReceiveBufferLayout.headroom + plaintextCapacity + ReceiveBufferLayout.tailroom
     }
-    /// The size of the encryption buffer. It holds the largest possible send plus the largest head, since a 16 KB
-    /// record grows by less than 64 bytes.
+    /// The size of the encryption buffer. It holds the largest possible send plus the largest head.
     private static var ciphertextCapacity: Int {
-        let maxSend = plaintextBufferSize + HeadLimits.maximumBytes
-        return maxSend + maxSend / 256 + (4 << 10)
+        TLSRecordState.maxSealedSize(of: plaintextBufferSize + HeadLimits.maximumBytes)
     }
 
     var base: Base
@@ -32,11 +30,12 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     private let capacity: Int
     var channelCount = 0
     let wire: SharedBIO
+    let recordCrypto = TLSRecordCryptoCache(capacity: 1024)
     var pool: BufferPool
     /// The buffer that receives decrypted data. The data starts after `ReceiveBufferLayout.headroom`.
     let plaintextBuffer: UnsafeMutableRawPointer
     /// The TLS connections that can complete a receive without an I/O event.
-    private var ready: [ConnectionSlot] = []
+    var ready: [ConnectionSlot] = []
     var handshakeQueue = TLSHandshakeQueue()
     var handshakes: TLSHandshakeReporter
 
@@ -65,6 +64,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
             channel.pointee.unread.base?.deallocate()
             channel.pointee.subject.base?.deallocate()
             channel.pointee.preamble.base?.deallocate()
+            channel.pointee.partialRecord.base?.deallocate()
             channel.pointee.free()
             channel.deinitialize(count: 1)
             channel.deallocate()
@@ -91,10 +91,12 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         channelCount += 1
     }
 
-    private mutating func remove(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
+    mutating func remove(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
         pool.release(&channel.pointee.unread)
         pool.release(&channel.pointee.subject)
         pool.release(&channel.pointee.preamble)
+        pool.release(&channel.pointee.partialRecord)
+        if channel.pointee.link == nil { recordCrypto[Int(slot.index)].wipe() }
         channel.pointee.free()
         if channel.pointee.isQueued { ready.removeAll { $0 == slot } }
         channel.deinitialize(count: 1)
@@ -103,262 +105,8 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         channelCount -= 1
     }
 
-    mutating func wait(until deadline: Instant, now: Instant) throws(SystemError) {
-        handshakeQueue.startTurn()
-        try base.wait(until: ready.isEmpty && handshakeQueue.isEmpty ? deadline : .zero, now: now)
-    }
-
     mutating func trim() {
         base.trim()
         pool.trim()
-    }
-
-    @inline(__always)
-    mutating func next() -> IOCompletion? {
-        if !ready.isEmpty, let completion = nextReady() { return completion }
-        while let completion = base.next() {
-            if channelCount == 0 { return completion }
-            handshakeQueue.recordCompletion()
-            if let translated = translate(completion) { return translated }
-        }
-        return handshakeQueue.isEmpty ? nil : startQueuedHandshakes()
-    }
-
-    /// Returns the next completion that a TLS slot can produce without I/O: buffered plaintext, an EOF or an error.
-    private mutating func nextReady() -> IOCompletion? {
-        while let slot = ready.popLast() {
-            guard let channel = channels[Int(slot.index)] else { continue }
-            channel.pointee.isQueued = false
-            guard channel.pointee.wantsReceive else { continue }
-            channel.pointee.wantsReceive = false
-            if !channel.pointee.unread.isEmpty, !channel.pointee.wantsMore {
-                let target = UnsafeMutableRawBufferPointer(start: plaintextBuffer, count: Self.plaintextBufferSize)
-                let buffered = channel.pointee.unread.bytes
-                let bytes = UnsafeMutableRawBufferPointer(
-                    rebasing: target[ReceiveBufferLayout.headroom...].prefix(buffered.count))
-                bytes.copyMemory(from: buffered)
-                pool.release(&channel.pointee.unread)
-                return .received(slot, bytes)
-            }
-            switch channel.pointee.state {
-            case .peerClosed: return .receivedEOF(slot)
-            case .failed: return .receiveFailed(slot, code: EPROTO)
-            case .initial, .handshake, .open: receiveCiphertext(slot, channel)
-            }
-        }
-        return nil
-    }
-
-    /// Applies TLS to a completion from the engine. Returns the completion to pass on to the worker, or nil if there is
-    /// none yet.
-    private mutating func translate(_ completion: IOCompletion) -> IOCompletion? {
-        switch completion {
-        case .received(let slot, let bytes):
-            guard let channel = channels[Int(slot.index)] else { return completion }
-            if channel.pointee.state == .initial {
-                queueClientHello(slot, channel, UnsafeRawBufferPointer(bytes))
-                return nil
-            }
-            return decrypt(slot, channel, UnsafeRawBufferPointer(bytes))
-        case .receivedEOF(let slot), .receiveFailed(let slot, _):
-            guard let channel = channels[Int(slot.index)] else { return completion }
-            if channel.pointee.isBackend, channel.pointee.state == .handshake {
-                return failConnect(.closed, slot, channel)
-            }
-            channel.pointee.wasTruncated = channel.pointee.state == .open
-            endReceiving(channel)
-            // Many programs half-close without close_notify, and still expect a reply.
-            if case .receivedEOF = completion, channel.pointee.isTunnel, channel.pointee.wasTruncated {
-                channel.pointee.state = .peerClosed
-            }
-            return completion
-        case .reset(let slot):
-            guard let channel = channels[Int(slot.index)] else { return completion }
-            // Backends and tunnels stay readable, so that data sent before the reset is delivered before the failure.
-            let isTunnel = channel.pointee.isTunnel && !channel.pointee.isClientHandshakePending
-            if !channel.pointee.isBackend, !isTunnel { endReceiving(channel) }
-            return completion
-        case .connected(let slot):
-            guard let channel = channels[Int(slot.index)] else { return completion }
-            return sendClientHello(slot, channel)
-        case .closed(let slot):
-            if let channel = channels[Int(slot.index)] { remove(slot, channel) }
-            return completion
-        case .accepted, .acceptFailed, .acceptFinished, .connectFailed, .peerClosed, .reuseFailed, .sent, .sendFailed,
-            .spliced, .relayed, .detached, .streamOpened, .http2Finished, .woken:
-            return completion
-        }
-    }
-
-    private mutating func endReceiving(_ channel: UnsafeMutablePointer<TLSConnectionState>) {
-        channel.pointee.wantsReceive = false
-        if channel.pointee.isClientHandshakePending { handshakes.recordFailure(.aborted, from: channel.pointee.peer) }
-        channel.pointee.state = .failed
-    }
-
-    // MARK: Receiving
-
-    @inline(__always)
-    mutating func receive(_ slot: ConnectionSlot, limit: Int) {
-        guard let channel = findChannel(slot) else { return base.receive(slot, limit: limit) }
-        requestReceive(slot, channel, limit, more: false)
-    }
-
-    @inline(__always)
-    mutating func receiveMore(_ slot: ConnectionSlot) {
-        guard let channel = findChannel(slot) else { return base.receiveMore(slot) }
-        requestReceive(slot, channel, ReceiveBufferLayout.headCapacity, more: true)
-    }
-
-    private mutating func requestReceive(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ limit: Int, more: Bool
-    ) {
-        channel.pointee.wantsReceive = true
-        channel.pointee.wantsMore = more
-        channel.pointee.receiveLimit = limit
-        let hasBytes = !channel.pointee.unread.isEmpty && !more
-        switch channel.pointee.state {
-        case .initial, .handshake, .open:
-            if hasBytes { enqueue(slot, channel) } else { receiveCiphertext(slot, channel) }
-        case .peerClosed, .failed: enqueue(slot, channel)
-        }
-    }
-
-    private mutating func enqueue(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
-        if channel.pointee.isQueued { return }
-        channel.pointee.isQueued = true
-        ready.append(slot)
-    }
-
-    mutating func receiveCiphertext(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
-        channel.pointee.wantsReceive = true
-        base.receive(slot, limit: min(channel.pointee.receiveLimit, Self.maxCiphertextRead))
-    }
-
-    mutating func decrypt(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
-    ) -> IOCompletion? {
-        wire.clearOutput()
-        wire.setInput(bytes)
-        if channel.pointee.state != .open {
-            if channel.pointee.isBackend { return continueBackendHandshake(slot, channel) }
-            switch continueClientHandshake(slot, channel, bytes) {
-            case .done: break
-            case .needsInput:
-                receiveCiphertext(slot, channel)
-                return nil
-            case .failed: return .receivedEOF(slot)
-            }
-        }
-        guard let link = channel.pointee.link else { return nil }
-        return deliver(slot, channel, readPlaintext(channel, link))
-    }
-
-    /// Decrypts the received bytes that were passed to OpenSSL's BIO (`wire`) into `plaintextBuffer`, and returns the
-    /// plaintext length.
-    mutating func readPlaintext(_ channel: UnsafeMutablePointer<TLSConnectionState>, _ link: SSLHandle) -> Int {
-        let data = plaintextBuffer + ReceiveBufferLayout.headroom
-        var total = 0
-        reading: while total < Self.plaintextCapacity {
-            let destination = UnsafeMutableRawBufferPointer(start: data + total, count: Self.plaintextCapacity - total)
-            switch link.read(into: destination) {
-            case .bytes(let count):
-                total += count
-                if wire.isInputConsumed, !link.hasPendingPlaintext { break reading }
-            case .wantRead: break reading
-            case .closed:
-                channel.pointee.state = .peerClosed
-                break reading
-            case .failed:
-                if channel.pointee.isBackend { channel.pointee.backendError = link.outboundFailure }
-                channel.pointee.state = .failed
-                break reading
-            }
-        }
-        // Ciphertext that OpenSSL has not consumed would be lost silently, so treat it as a failure of the connection.
-        if channel.pointee.state == .open, !wire.isInputConsumed { channel.pointee.state = .failed }
-        return total
-    }
-
-    private mutating func deliver(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ total: Int
-    ) -> IOCompletion? {
-        // Decrypting input can make OpenSSL produce output that must be sent, such as alerts or a response to a
-        // KeyUpdate.
-        if !wire.output.isEmpty, !sendControlRecords(slot, channel) { channel.pointee.state = .failed }
-        if total > 0 || channel.pointee.reportsHandshake {
-            channel.pointee.reportsHandshake = false
-            channel.pointee.wantsReceive = false
-            let buffered = Int(channel.pointee.unread.count)
-            let start = plaintextBuffer + ReceiveBufferLayout.headroom - buffered
-            if buffered > 0 {
-                start.copyMemory(from: channel.pointee.unread.bytes.baseAddress!, byteCount: buffered)
-                pool.release(&channel.pointee.unread)
-            }
-            return .received(slot, UnsafeMutableRawBufferPointer(start: start, count: buffered + total))
-        }
-        switch channel.pointee.state {
-        case .initial, .handshake, .open:
-            receiveCiphertext(slot, channel)
-            return nil
-        case .peerClosed:
-            channel.pointee.wantsReceive = false
-            return .receivedEOF(slot)
-        case .failed:
-            channel.pointee.wantsReceive = false
-            return .receiveFailed(slot, code: EPROTO)
-        }
-    }
-
-    @inline(__always)
-    mutating func unread(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) {
-        guard let channel = findChannel(slot) else { return base.unread(slot, bytes) }
-        precondition(channel.pointee.unread.isEmpty, "bytes can be put back only once per receive")
-        if !bytes.isEmpty { channel.pointee.unread = pool.acquire(copying: bytes) }
-    }
-
-    // MARK: Sending
-
-    @inline(__always)
-    mutating func send(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
-        guard let channel = findChannel(slot) else { return base.send(slot, bytes) }
-        return encrypt(slot, channel, bytes)
-    }
-
-    private mutating func encrypt(
-        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
-    ) -> SendOutcome {
-        switch channel.pointee.state {
-        case .open, .peerClosed: break
-        // Application data cannot be sent before the handshake is complete, so discard it.
-        case .initial, .handshake: return .done
-        case .failed: return .failed(code: EPROTO)
-        }
-        wire.clearOutput()
-        // Fail the send if it cannot be encrypted and queued. A peer that provokes TLS control messages without reading
-        // them may have used up the I/O engine's send buffer.
-        guard !channel.pointee.hasSentCloseNotify, base.hasRoomToSend(slot), let link = channel.pointee.link,
-            link.write(bytes)
-        else {
-            return .failed(code: EPROTO)
-        }
-        channel.pointee.ciphertextBytesSent += UInt64(wire.output.count)
-        return base.send(slot, wire.output)
-    }
-
-    /// Sends the records that OpenSSL generated itself, such as handshake messages and alerts. Returns false if the
-    /// send fails or the peer has not read the earlier output.
-    mutating func sendControlRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
-        -> Bool
-    {
-        base.flushSends(slot)
-        guard base.unsentBytes(slot) == 0 else { return false }
-        channel.pointee.ciphertextBytesSent += UInt64(wire.output.count)
-        switch base.send(slot, wire.output) {
-        case .done, .pending: break
-        case .failed: return false
-        }
-        wire.clearOutput()
-        return true
     }
 }

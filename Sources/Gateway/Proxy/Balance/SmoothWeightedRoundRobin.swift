@@ -13,15 +13,37 @@ package enum SmoothWeightedRoundRobin {
     package static func period(weights: [Int]) -> [UInt16] {
         let scaled = normalized(weights)
         let total = scaled.reduce(0, +)
-        var current = [Int](repeating: 0, count: scaled.count)
+        // Backends of equal weight take turns, so a step compares only the next one of each weight. Otherwise the time
+        // would grow with the square of the number of backends.
+        var groups = Dictionary(grouping: scaled.indices.filter { scaled[$0] > 0 }) { scaled[$0] }.map {
+            WeightGroup(weight: $0.key, members: $0.value)
+        }
         return (0..<total).map { _ in
-            var best = -1
-            for index in scaled.indices where scaled[index] > 0 {
-                current[index] += scaled[index]
-                if best < 0 || current[index] > current[best] { best = index }
+            var best = 0
+            for index in groups.indices {
+                groups[index].current += groups[index].weight
+                if (groups[index].current, groups[best].next) > (groups[best].current, groups[index].next) {
+                    best = index
+                }
             }
-            current[best] -= total
-            return UInt16(best)
+            return UInt16(groups[best].pick(total: total))
+        }
+    }
+
+    private struct WeightGroup {
+        let weight: Int
+        let members: [Int]
+        /// The current weight of the members from `position` on. That of the earlier ones is lower by the total.
+        var current = 0
+        var position = 0
+
+        var next: Int { members[position] }
+
+        mutating func pick(total: Int) -> Int {
+            let picked = next
+            position = (position + 1) % members.count
+            if position == 0 { current -= total }
+            return picked
         }
     }
 

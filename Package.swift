@@ -75,6 +75,7 @@ let package = Package(
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CNGHTTP2", path: "Tests/CNGHTTP2", providers: [.apt(["libnghttp2-dev"])]),
         .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
+        .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(
             name: "CCompression", providers: [.apt(["zlib1g-dev", "libbrotli-dev", "libzstd-dev"])]),
         .target(name: "Dashboard", exclude: ["dashboard.html", "scripts", "styles"]),
@@ -90,7 +91,9 @@ let package = Package(
         gateway("Configuration", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIP"]),
         gateway("State", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIP"]),
         gateway(
-            "Control", uses: ["HTTP", "Model", "State", "CLinux", "COpenSSL", "Posix", "Raft", "TLS", "VirtualIP"]),
+            "Control",
+            uses: ["HTTP", "Model", "State", "CLinux", "COpenSSL", "CYAML", "Posix", "Raft", "TLS", "VirtualIP"],
+            links: ["yaml"]),
         gateway(
             "Admin",
             uses: [

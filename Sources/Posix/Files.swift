@@ -76,3 +76,9 @@ public func makeDirectories(_ path: String) throws(SystemError) {
     try makeDirectories(String(path[..<slash]))
     guard mkdir(path, 0o700) == 0 || errno == EEXIST else { throw SystemError("create directory", path) }
 }
+
+/// Returns a path that is written in `file`, where a relative path starts from the directory of that file.
+public func resolve(_ path: String, relativeTo file: String) -> String {
+    guard !path.hasPrefix("/"), let slash = file.lastIndex(of: "/") else { return path }
+    return file[...slash] + path
+}

@@ -105,7 +105,7 @@ private struct BackendListEditor {
     }
 
     private static func element(_ value: JSON5Value) throws(BackendConfigurationEdit.EditError) -> Element {
-        guard let address = value.string ?? value["address"]?.string ?? value["service"]?.string else {
+        guard let address = value.string ?? (value["address"] ?? value["service"] ?? value["kubernetes"])?.string else {
             throw .unreadable
         }
         let url = HTTPURL(address)?.hostPort.numericAddress

@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-extension Schema where Value == BackendAddressOrDNSName {
+extension Schema where Value == BackendEntry {
     static let backend = entry(.optional("weight", .weight, default: 1, weightDocumentation))
 
     /// The schema of a backend with a required weight, so that the operator cannot forget one.
@@ -14,10 +14,14 @@ extension Schema where Value == BackendAddressOrDNSName {
         let socket = object(
             .socketAddress, weight, .backup, make: { .address(Backend(socket: $0, weight: $1, isBackup: $2)) })
         let service = object(.service, .backup, make: { .name(BackendDNSName(service: $0, isBackup: $1)) })
-        // The configuration reference documents backends given by `address` and by SRV `service` as a single object,
-        // although a service has no address and no weight.
+        let kubernetes = object(
+            .kubernetesService, weight, .backup,
+            make: { .kubernetes(KubernetesBackend(service: $0, weight: $1, isBackup: $2)) })
+        // The configuration reference documents all kinds of backends as a single object, although each has only some
+        // of its keys.
         let fields = [
-            SchemaField<HostPort>.address.shape, SchemaField<String>.service.shape, weight.shape,
+            SchemaField<HostPort>.address.shape, SchemaField<String>.service.shape,
+            SchemaField<KubernetesServicePort>.kubernetesService.shape, weight.shape,
             SchemaField<Bool>.backup.shape,
         ].map { field in
             var field = field
@@ -25,6 +29,7 @@ extension Schema where Value == BackendAddressOrDNSName {
             return field
         }
         let combined = Schema(.object(fields), write: { _ in "{}" }) { node, reader in
+            if node.member("kubernetes") != nil { return kubernetes.read(node, &reader) }
             if node["address"]?.namesUnixSocket == true { return socket.read(node, &reader) }
             return node.member("service") == nil ? addressSchema.read(node, &reader) : service.read(node, &reader)
         }
@@ -32,7 +37,7 @@ extension Schema where Value == BackendAddressOrDNSName {
     }
 
     @Sendable private static func makeEntry(_ hostPort: HostPort, _ weight: Int, _ isBackup: Bool)
-        -> BackendAddressOrDNSName
+        -> BackendEntry
     {
         if let address = hostPort.numericAddress {
             return .address(Backend(address: address, weight: weight, isBackup: isBackup))
@@ -41,7 +46,7 @@ extension Schema where Value == BackendAddressOrDNSName {
     }
 
     private static let weightDocumentation =
-        "Share of requests relative to the other backends. For a DNS name, each address gets this weight. "
+        "Share of requests relative to the other backends. For a DNS name or Service, each address gets it. "
         + "To stop sending requests, drain or disable the backend."
 }
 

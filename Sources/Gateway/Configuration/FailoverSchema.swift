@@ -29,7 +29,10 @@ extension Schema where Value == Upstream {
             message: "without health checks, \"failover\" never replaces a failed backend",
             hint: "configure health, or switch with `gwnode backend select`"
         ).warning(
-            unless: { $0.sticky == nil && $0.slowStart == .zero && $0.backends.allSatisfy { $0.weight == 1 } },
+            unless: {
+                $0.sticky == nil && $0.slowStart == .zero && $0.backends.allSatisfy { $0.weight == 1 }
+                    && $0.kubernetes.allSatisfy { $0.weight == 1 }
+            },
             message: "sticky, slowStart and weights have no effect, because \"failover\" uses one backend at a time",
             hint: "remove them, and list the backends in order of preference")
     }

@@ -98,6 +98,10 @@ extension Schema where Value == GatewayConfiguration {
             message: "there are more than \(GatewayLimits.dnsNames) DNS names",
             hint: "use one name for similar backends"
         ).rule(
+            at: "upstreams", { $0.upstreams.flatMap(\.kubernetes).count <= GatewayLimits.kubernetesServices },
+            message: "there are more than \(GatewayLimits.kubernetesServices) Kubernetes Services",
+            hint: "let routes share upstreams"
+        ).rule(
             since: .third, at: "upstreams",
             { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= GatewayLimits.backends },
             message: "there are more than \(GatewayLimits.backends) backends, which a cluster cannot store",

@@ -25,6 +25,9 @@ extension NodeConfiguration {
             configuration.scalingHook?.path = resolve(hook.path, relativeTo: file)
         }
         if let hook = configuration.dnsHook { configuration.dnsHook?.path = resolve(hook.path, relativeTo: file) }
+        if let path = configuration.kubeconfig?.path {
+            configuration.kubeconfig?.path = resolve(path, relativeTo: file)
+        }
         if case .unix(let socket) = configuration.admin {
             configuration.admin = .unix(path: resolve(socket, relativeTo: file))
         }
@@ -52,7 +55,7 @@ extension NodeConfiguration {
         rebuildConnectionsField, gatewayFileField, workersField, engineField, limitsField, bufferingField,
         accessLogField, scalingHookField, dnsHookField, nameServersField, socketRootsField, logLevelField,
         logFormatField,
-        fileRootsField,
+        fileRootsField, .kubernetes,
         make: NodeConfiguration.assemble)
 
     private static let clusterField: SchemaField<String> = .required(
@@ -241,11 +244,6 @@ extension NodeConfiguration {
 
     private static let defaultAdminAddress = AdminAddress.tcp(HostPort(host: "127.0.0.1", port: 8091))
 
-    private static func resolve(_ path: String, relativeTo file: String) -> String {
-        guard !path.hasPrefix("/"), let slash = file.lastIndex(of: "/") else { return path }
-        return file[...slash] + path
-    }
-
     private static func assemble(
         cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress], admin: AdminAddress,
         adminSocket: AdminSocketPermissions?, adminToken: String?, adminTLS: Bool, remoteAdmin: RemoteAdminSettings?,
@@ -258,7 +256,7 @@ extension NodeConfiguration {
         buffering: NodeBufferingSettings, accessLog: AccessLogOptions?,
         scalingHook: Hook?, dnsHook: Hook?, nameServers: [SocketAddress], socketRoots: [String]?,
         logLevel: LogLevelKeyword,
-        logFormat: LogFormat, fileRoots: [String]
+        logFormat: LogFormat, fileRoots: [String], kubeconfig: KubeconfigSettings?
     ) -> NodeConfiguration {
         NodeConfiguration(
             cluster: cluster, node: node, dataDirectory: dataDirectory, listen: listen, admin: admin,
@@ -273,7 +271,7 @@ extension NodeConfiguration {
             workers: workers, engine: engine, limits: limits, buffering: buffering, accessLog: accessLog,
             scalingHook: scalingHook, dnsHook: dnsHook,
             nameServers: nameServers, socketRoots: socketRoots, logLevel: logLevel.level,
-            logFormat: logFormat, fileRoots: fileRoots)
+            logFormat: logFormat, fileRoots: fileRoots, kubeconfig: kubeconfig)
     }
 }
 

@@ -18,7 +18,7 @@ extension Schema where Value == Upstream {
         case .roundRobin, .random, .leastConnections, .leastRequestP2C, .peakEWMA, .ipHash: upstream(of: .backend)
         case .failover: upstream(of: .backend).warningAboutFailover
         }
-    }
+    }.withKubernetesDefaults
 
     private static var algorithm: Schema<BalancingAlgorithm> { .choice.requiring(.third) { $0 == .failover } }
 
@@ -26,14 +26,15 @@ extension Schema where Value == Upstream {
         "Load balancing algorithm. \"weighted\" is \"round-robin\" with a required weight for each backend. "
         + "\"failover\" uses one backend at a time."
 
-    private static func upstream(of backend: Schema<BackendAddressOrDNSName>) -> Schema {
+    private static func upstream(of backend: Schema<BackendEntry>) -> Schema {
         object(
             .required("name", .name.distinct(), "Name of the upstream, used in routes, commands and messages."),
             .optional(
                 "algorithm", algorithm, default: BalancingAlgorithm.roundRobin, algorithmDescription),
             .required(
                 "backends", .array(of: backend, count: 0...GatewayConfiguration.Limit.backendsPerUpstream),
-                "Servers of this upstream, by address or DNS name. More can register through the admin API."),
+                "Servers of this upstream, by address, DNS name or Kubernetes Service. More can register through the "
+                    + "admin API."),
             .optional(
                 "health", .healthCheck, default: .standard,
                 "Active health checks. A string is the path of an HTTP check."),

@@ -4,6 +4,8 @@ package enum GatewayLimits {
     package static let backendWeights = 1...1000
     /// The maximum number of DNS names among the backends of all upstreams.
     package static let dnsNames = 1_000
+    /// The maximum number of Kubernetes Services among the backends of all upstreams.
+    package static let kubernetesServices = 1_000
     /// The maximum number of host names with ACME certificates.
     package static let managedNames = 5_000
     /// The same limit below feature level 3.

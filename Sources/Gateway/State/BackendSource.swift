@@ -5,6 +5,8 @@ import Posix
 package enum BackendSource: Equatable, Sendable {
     /// The addresses that the upstreams' DNS names resolve to.
     case dns(ResolvedBackends)
+    /// The endpoints of the upstreams' Kubernetes Services.
+    case kubernetes(KubernetesEndpoints)
     /// The backends that have registered themselves through the admin API.
     case registrations(BackendRegistrations)
 
@@ -12,6 +14,7 @@ package enum BackendSource: Equatable, Sendable {
     fileprivate func backends(of upstream: Upstream) -> [Backend] {
         switch self {
         case .dns(let resolved): resolved.backends(of: upstream)
+        case .kubernetes(let endpoints): endpoints.backends(of: upstream)
         case .registrations(let registrations): registrations.backends(of: upstream)
         }
     }

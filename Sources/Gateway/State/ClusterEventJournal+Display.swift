@@ -22,6 +22,7 @@ extension ClusterEvent {
             .registrationExpired(let backend, _):
             "registration \(backend)"
         case .nameResolved(let name, _, _, _): "name \(name)"
+        case .endpointsChanged(let service, _, _, _): "\(service)"
         case .certificateFailed(let name, _): "certificate \(name)"
         case _: nil
         }

@@ -41,9 +41,11 @@ package struct ClusterEventJournal: Equatable, Sendable {
     /// `evictsByGroup` is set, and the oldest overall otherwise.
     private var evictionIndex: Int {
         guard evictsByGroup else { return 0 }
-        let counts = Dictionary(grouping: entries, by: \.event.group).mapValues(\.count)
-        let largestCount = counts.values.max()
-        return entries.firstIndex { counts[$0.event.group] == largestCount } ?? 0
+        // One command can report the health of a thousand backends, so this runs often enough to avoid hashing.
+        var counts = [Int](repeating: 0, count: ClusterEvent.Group.allCases.count)
+        for index in entries.indices { counts[entries[index].event.group.rawValue] += 1 }
+        let largestCount = counts.max()
+        return entries.firstIndex { counts[$0.event.group.rawValue] == largestCount } ?? 0
     }
 }
 
@@ -81,6 +83,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     case registrationExpired(BackendKey, id: String)
     /// A backend DNS name now resolves to different addresses.
     case nameResolved(BackendDNSNameKey, addresses: Int, new: Int, gone: Int)
+    case endpointsChanged(KubernetesBackendKey, endpoints: Int, new: Int, gone: Int)
     /// The leader lent the virtual address to the given node, which holds it for as long as the leader keeps renewing
     /// the loan.
     case addressLent(IPAddress, to: NodeID)
@@ -99,7 +102,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
 
     /// A category of cluster events that occur at a similar rate and that operators look for together. A full journal
     /// can evict from its largest category, so that frequent events do not push out rare ones.
-    enum Group: Hashable {
+    enum Group: Int, CaseIterable {
         case nodes, configuration, backends, scaling
     }
 
@@ -118,7 +121,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .secretChanged: .configuration
         case .trustChanged: .nodes
         case .filesApplied: .configuration
-        case .backendSelected: .backends
+        case .backendSelected, .endpointsChanged: .backends
         case .scalingDecided, .scalingHookEnded: .scaling
         case .adminTokenCreated, .adminTokenRevoked: .configuration
         }
@@ -146,6 +149,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .backendDeregistered: "backend-deregistered"
         case .registrationExpired: "registration-expired"
         case .nameResolved: "name-resolved"
+        case .endpointsChanged: "endpoints-changed"
         case .addressLent: "virtual-address-lent"
         case .addressReturned: "virtual-address-returned"
         case .scalingDecided: "scaling-decided"
@@ -190,6 +194,8 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
             "backend \(backend) removed: registration \(id) expired"
         case .nameResolved(let name, let addresses, let new, let gone):
             "\(name) has \(counted(addresses, "address", plural: "addresses")), \(new) new, \(gone) gone"
+        case .endpointsChanged(let service, let endpoints, let new, let gone):
+            "\(service) has \(counted(endpoints, "endpoint")), \(new) new, \(gone) gone"
         case .addressLent(let address, let node): "virtual address \(address) moved to \(nodeName(node))"
         case .addressReturned(let address): "virtual address \(address) moved back to the leader"
         case .scalingDecided(let upstream, let desired, let number):

@@ -28,6 +28,7 @@ extension ClusterState {
         case .acknowledgeScaling(let acknowledgement): apply(acknowledgement)
         case .changeLoan(let change): apply(change)
         case .changeResolvedBackends(let change): apply(change)
+        case .changeKubernetesEndpoints(let change): apply(change)
         case .changeConsumer(let change): apply(change)
         case .signOut(let change): apply(change)
         case .importConsumers(let change): apply(change)
@@ -77,11 +78,12 @@ extension ClusterState {
     mutating func replaceConfiguredBackends(with keys: [BackendKey], where isAffected: (BackendKey) -> Bool) {
         removeRegistrations(configuredAs: keys)
         removeResolvedAddresses(configuredAs: keys)
+        removeKubernetesEndpoints(configuredAs: keys)
         let previousBackends = backends
         backends = backends.filter { !isAffected($0.key) }
         // The level is raised before such a change is proposed. Checking it here keeps every snapshot readable.
         let configured = keys.filter { $0.address.requiredLevel <= level }
-        for key in configured + registeredBackends + resolvedBackends.backends {
+        for key in configured + registeredBackends + kubernetesEndpoints.backends + resolvedBackends.backends {
             backends[key] = previousBackends[key] ?? ReplicatedBackendState()
         }
     }

@@ -12,13 +12,14 @@ package struct ClusterState: Equatable, Sendable {
     /// The previous configurations, oldest first, which are retained for rollback.
     package internal(set) var history: [CommittedConfiguration] = []
     package internal(set) var parts = ConfigurationParts()
-    /// The records of exactly those backends that are in the active configuration, have registered themselves, or were
-    /// resolved from DNS names.
+    /// The records of exactly those backends that are in the active configuration, have registered themselves, or come
+    /// from DNS names or Kubernetes.
     package internal(set) var backends: [BackendKey: ReplicatedBackendState] = [:]
     /// The backend in use in each upstream with the algorithm `failover`, by the upstream's name.
     package internal(set) var selectedBackends: [String: BackendAddress] = [:]
     package internal(set) var registrations = BackendRegistrations()
     package internal(set) var resolvedBackends = ResolvedBackends()
+    package internal(set) var kubernetesEndpoints = KubernetesEndpoints()
     package internal(set) var consumers = APIConsumers()
     package internal(set) var signOuts = SignOuts()
     package internal(set) var adminTokens = NamedAdminTokens()

@@ -35,6 +35,7 @@ package enum ClusterStateCommand: Equatable, Sendable {
     case acknowledgeScaling(ScalingHookResultCommand)
     case changeLoan(VirtualIPLoanChange)
     case changeResolvedBackends(ResolvedBackendsChange)
+    case changeKubernetesEndpoints(KubernetesEndpointsChange)
     case changeConsumer(APIConsumerChange)
     case signOut(SignOutChange)
     case importConsumers(APIConsumerImport)

@@ -77,6 +77,7 @@ extension ClusterStateCommand {
             .rotateTicketKeys, .setStickySecret, .register, .deregister:
             true
         case .changeTrust: true
+        case .changeKubernetesEndpoints: false
         case .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember, .removeHealthReports,
             .changeMember,
             .cleanUpMembers, .transferLeadership, .expireRegistrations, .decideScaling,

@@ -48,6 +48,22 @@ public final class TLSClientContext: @unchecked Sendable {
         }
     }
 
+    /// Creates a client context from certificates that are already in memory.
+    ///
+    /// - Parameters:
+    ///   - authorities: The only CAs to trust. If nil, `verifiesCertificate` decides between the system's and no check.
+    ///   - identity: The client certificate, followed by its intermediates, and its key.
+    public convenience init(
+        authorities: [Certificate]?, verifiesCertificate: Bool, identity: (chain: [Certificate], key: PrivateKey)?
+    ) throws(TLSError) {
+        if let authorities {
+            try self.init(trusting: authorities)
+        } else {
+            try self.init(TLSClientSettings(verifiesCertificate: verifiesCertificate))
+        }
+        if let identity { try CertifiedKey(chain: identity.chain, key: identity.key).install(in: raw) }
+    }
+
     /// Shares the OpenSSL context of `client`, but uses `name` for SNI and host name verification.
     public init(_ client: TLSClientContext, serverName name: String) {
         SSL_CTX_up_ref(client.raw)

@@ -53,7 +53,7 @@ enum RouteCommands {
             return try ExplanationDocument(of: request, in: configuration) { name in
                 let upstream = configuration.upstreams.first { $0.name == name }
                 return (upstream?.backends.map(\.address.description) ?? [])
-                    + (upstream?.names.map(\.description) ?? [])
+                    + (upstream?.discoveredEntries ?? [])
             }
         } catch {
             switch error {

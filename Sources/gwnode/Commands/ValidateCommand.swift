@@ -1,5 +1,6 @@
 import Admin
 import Configuration
+import Control
 import Model
 import Posix
 import Proxy
@@ -118,12 +119,18 @@ package enum ValidateCommand {
             let group = node.peers.isEmpty ? "cluster \(node.cluster)" : count(node.peers, "peer")
             let summary = "valid node file: node \(node.node.id) (\(node.node.name)) of \(group)"
             let (conflicts, warnings) = try checkAgainstGatewayFile(node, readGatewayFile: readGatewayFile)
-            let problems = (node.certificateProblem.map { [$0] } ?? []) + conflicts
+            let problems = [node.certificateProblem, kubeconfigProblem(of: node)].compactMap(\.self) + conflicts
             return ValidationResult(
                 problems: problems.map { "\(file): \($0)" }, warnings: node.warnings + warnings, summary: summary)
         } catch {
             return ValidationResult(problems: error.problems.map(\.description), warnings: [], summary: "")
         }
+    }
+
+    private static func kubeconfigProblem(of node: NodeConfiguration) -> String? {
+        guard let kubeconfig = node.kubeconfig else { return nil }
+        do throws(KubernetesError) { _ = try KubernetesAccess.load(kubeconfig) } catch { return "kubernetes: \(error)" }
+        return nil
     }
 
     /// Checks a node file against the gateway file that it names. A missing gateway file is not an error, because that

@@ -31,6 +31,7 @@ package enum ClusterStatusFormatter {
         }
         lines += tcpListeners(status.tcpListeners ?? [], coloured: coloured, limit: limit)
         lines += dnsNames(status.upstreams, coloured: coloured, limit: limit)
+        lines += kubernetesServices(status.upstreams, isComplete: wide, limit: limit)
         lines += certificates(status.certificates ?? [], coloured: coloured, limit: limit)
         lines += queues(status.upstreams, coloured: coloured, limit: limit)
         lines.append(conclusion(verdict, coloured: coloured))
@@ -67,7 +68,7 @@ package enum ClusterStatusFormatter {
     /// below the row.
     private static func compactBackends(_ upstreams: [StatusDocument.Upstream], coloured: Bool) -> [String] {
         let backends = upstreams.flatMap { upstream in
-            upstream.backends.enumerated().map { (name: $0 == 0 ? upstream.name : "", backend: $1) }
+            upstream.compactBackends.enumerated().map { (name: $0 == 0 ? upstream.name : "", backend: $1) }
         }
         var table = TextTable(columns: [.left, .left, .right, .left, .left])
         table.add(heading("UPSTREAM", "BACKEND", "ACTIVE", "MODE", "HEALTH"))

@@ -77,7 +77,7 @@ const upstreamTable = upstreams =>
     });
 
 function upstreamView(upstream) {
-    const { name, algorithm, queue, scaling, names } = upstream;
+    const { name, algorithm, queue, scaling, names, kubernetes } = upstream;
     const rates = upstreamRates(upstream);
     const reason = failureOf("upstream", name);
     const listeners = state.status.tcpListeners?.filter(listener => listener.upstreams.includes(name)) ?? [];
@@ -101,6 +101,7 @@ function upstreamView(upstream) {
                 ],
                 ["Scaling hook", scaling?.hook],
                 ...(names ?? []).map(dnsName => [dnsName.name, dnsAnswer(dnsName)]),
+                ...(kubernetes ?? []).map(({ service, endpoints }) => [service, `endpoints: ${endpoints ?? dash}`]),
             ]),
             backendTable([upstream]),
         ),

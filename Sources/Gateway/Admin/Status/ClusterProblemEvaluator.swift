@@ -199,6 +199,14 @@ package enum ClusterProblemEvaluator {
             }
             // If the upstream has no backends at all, none of its DNS names has resolved to an address.
             let name = upstream.backends.isEmpty ? upstream.names?.first?.name : nil
+            if upstream.backends.isEmpty, let entry = upstream.kubernetes?.first {
+                let state = entry.endpoints == nil ? "has not been listed yet" : "has no ready endpoint"
+                return Finding(
+                    subject: "upstream \(upstream.name)", severity: .outage,
+                    summary: "upstream \(upstream.name) has no backends: the Service \(entry.service) \(state)",
+                    effect: "clients get \(status.refusal(by: upstream))",
+                    command: KubernetesServicePort(entry.service)?.diagnosticCommand)
+            }
             return Finding(
                 subject: "upstream \(upstream.name)", severity: .outage,
                 summary: reasons.isEmpty

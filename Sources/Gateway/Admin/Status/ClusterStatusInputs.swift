@@ -94,7 +94,8 @@ package struct ClusterStatusInputs: Sendable {
                     name: upstream.name, algorithm: upstream.algorithm.rawValue,
                     backends: upstream.backends.map { describe($0, of: upstream, reports) },
                     queue: queue(of: upstream), scaling: scalingDocument(of: upstream),
-                    routed: routed.contains(upstream.name), names: dnsNameDocuments(of: upstream))
+                    routed: routed.contains(upstream.name), names: dnsNameDocuments(of: upstream),
+                    kubernetes: kubernetesDocuments(of: upstream))
             })
         document.featureLevel = Int(state.level.rawValue)
         document.certificates = certificateDocuments

@@ -109,6 +109,15 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var routed: Bool?
         /// The DNS names among the upstream's backends. Absent if there are none.
         package var names: [Name]?
+        /// The Kubernetes Services among the upstream's backends. Absent if there are none.
+        package var kubernetes: [KubernetesService]?
+    }
+
+    package struct KubernetesService: Codable, Equatable, Sendable {
+        /// The Service as `namespace/service:port`.
+        package var service: String
+        /// The number of its endpoints that the cluster has agreed to use, or null until the API has listed them.
+        @NullIfAbsent package var endpoints: Int?
     }
 
     /// The resolution status of a DNS name that is configured as a backend of an upstream.

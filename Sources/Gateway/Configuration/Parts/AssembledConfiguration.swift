@@ -130,6 +130,7 @@ package struct AssembledConfiguration: Sendable {
             ("routes", sum(\.routes.count), GatewayConfiguration.Limit.routesOfAllFiles),
             ("upstreams", upstreams.count, GatewayConfiguration.Limit.upstreams),
             ("DNS names", upstreams.reduce(0) { $0 + $1.names.count }, GatewayLimits.dnsNames),
+            ("Kubernetes Services", upstreams.flatMap(\.kubernetes).count, GatewayLimits.kubernetesServices),
             ("backends", upstreams.reduce(0) { $0 + $1.backends.count }, GatewayLimits.backends),
             ("hosts with ACME certificates", usesACME ? merged.wantedNames().count : 0, GatewayLimits.managedNames),
         ]

@@ -112,6 +112,12 @@ struct PartGrantCheck {
         for (key, tls) in upstream.tlsSettings where tls.authority != nil || tls.certificate != nil {
             found.append(refusal(String(key.prefix { $0 != "." }), "read files"))
         }
+        for namespace in Set(upstream.kubernetes.map(\.service.namespace)).subtracting(grant.namespaces).sorted() {
+            found.append(
+                Violation(
+                    key: "backends", message: "the namespace \(namespace) is not granted to this part",
+                    hint: "have it added to parts[].namespaces in the main file"))
+        }
         if upstream.scaling != nil { found.append(refusal("scaling", "run the nodes' scaling hook")) }
         return found
     }
@@ -122,7 +128,7 @@ struct PartGrantCheck {
         let hint = networks.isEmpty ? request : "use an address in \(networks), or \(request)"
         let outside =
             upstream.backends.map(\.address).filter { !$0.isUnix && !upstream.permits($0) }.map(\.description)
-            + (networks.isEmpty ? upstream.names.map(\.description) : [])
+            + (networks.isEmpty ? upstream.discoveredEntries : [])
         return outside.map { Violation(key: key, message: "\($0) is not granted to this part", hint: hint) }
             + (upstream.backends.contains(where: \.address.isUnix) ? [refusal(key, "use Unix sockets")] : [])
     }

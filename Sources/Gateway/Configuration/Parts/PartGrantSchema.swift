@@ -39,6 +39,7 @@ extension Schema where Value == PartGrant {
 
     fileprivate static let partGrant = object(
         name, hosts, paths, backends,
+        names("namespaces", of: .kubernetesNamespace, "Kubernetes namespaces whose Services the part may use."),
         names("secrets", of: .name, "Secrets that the part may use."),
         names(
             "upstreams", of: .name.reference(to: "upstreams[].name", "upstream"),
@@ -83,7 +84,7 @@ extension Schema where Value == PartGrant {
     private static var backends: SchemaField<[IPNetwork]> {
         .optional(
             "backends", .array(of: .network.distinct(), count: 0...256), default: [],
-            "Networks of the part's backends, including those from DNS names and registrations."
+            "Networks of the part's backends, including those from DNS names, Kubernetes and registrations."
         ).example("[\"10.1.0.0/16\"]")
     }
 

@@ -48,7 +48,7 @@ final class SharedPartSettings: Sendable {
         self.base = base
         var upstreams: [String: Upstream] = [:]
         for var upstream in main.upstreams where Schema<String>.isName(upstream.name) {
-            (upstream.backends, upstream.names) = ([], [])
+            (upstream.backends, upstream.names, upstream.kubernetes) = ([], [], [])
             upstreams[upstream.name] = upstream
         }
         self.upstreams = upstreams

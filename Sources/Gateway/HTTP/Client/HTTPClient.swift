@@ -22,6 +22,11 @@ public struct HTTPClient: Sendable {
     private let limits: Limits
     private let proxy: OutboundProxy?
     private let lookUp: HostResolver.LookUp
+    /// The TLS context to use instead of one that only trusts `caFile`.
+    public var tlsContext: TLSClientContext?
+    /// The name that the server's certificate must have, if it is not the host of the URL.
+    public var serverName: String?
+    public var cancellation: HTTPClientCancellation?
 
     /// Creates a client.
     ///
@@ -52,11 +57,17 @@ public struct HTTPClient: Sendable {
     }
 
     /// Sends the request and blocks until the response is complete. Redirects are returned, not followed.
-    public func send(_ request: HTTPClientRequest) throws(HTTPClientError) -> HTTPClientResponse {
+    ///
+    /// - Parameter consume: If set, receives the body of a 200 response in pieces, until it returns false.
+    public func send(_ request: HTTPClientRequest, streamingTo consume: ((ArraySlice<UInt8>) -> Bool)? = nil)
+        throws(HTTPClientError) -> HTTPClientResponse
+    {
         let connection = try connect(for: request.url)
-        if request.url.isHTTPS { try connection.startTLS(try makeTLSSession(with: request.url.hostPort.host)) }
+        if request.url.isHTTPS {
+            try connection.startTLS(try makeTLSSession(with: serverName ?? request.url.hostPort.host))
+        }
         try connection.send(request.serialized)
-        return try connection.receiveResponse(to: request.method, bodyLimit: limits.maxBodyBytes)
+        return try connection.receiveResponse(to: request.method, bodyLimit: limits.maxBodyBytes, streamingTo: consume)
     }
 
     private func connect(for url: HTTPURL) throws(HTTPClientError) -> HTTPClientConnection {
@@ -81,7 +92,7 @@ public struct HTTPClient: Sendable {
         func connect(to ip: IPAddress, until connectDeadline: Instant) throws(HTTPClientError) -> HTTPClientConnection {
             try HTTPClientConnection(
                 HTTPClientSocket(to: SocketAddress(ip: ip, port: server.port)), until: connectDeadline,
-                deadline: deadline, timeout: limits.timeout)
+                deadline: deadline, timeout: limits.timeout, cancellation: cancellation)
         }
         for ip in addresses.dropLast() {
             if let connection = try? connect(to: ip, until: min(deadline, .now() + Self.connectTimeout)) {
@@ -92,9 +103,10 @@ public struct HTTPClient: Sendable {
     }
 
     private func makeTLSSession(with host: String) throws(HTTPClientError) -> InMemoryTLSConnection {
-        let name = IPAddress(host) == nil ? host : nil
         do throws(TLSError) {
-            let client = try TLSClientContext(TLSClientSettings(authority: caFile, serverName: name))
+            var client =
+                if let tlsContext { tlsContext } else { try TLSClientContext(TLSClientSettings(authority: caFile)) }
+            if IPAddress(host) == nil { client = TLSClientContext(client, serverName: host) }
             return try InMemoryTLSConnection(connectingTo: host, as: client)
         } catch { throw .tlsSetupFailed(error) }
     }

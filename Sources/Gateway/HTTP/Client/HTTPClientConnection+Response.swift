@@ -2,8 +2,11 @@ extension HTTPClientConnection {
     private static let maxInterimResponses = 8
 
     /// Blocks until the complete final response to one request has arrived. Interim responses are skipped.
+    ///
+    /// - Parameter consume: If set, receives the body of a 200 response in pieces, without a limit. It is first called
+    ///   when the head has arrived, and returns false to stop reading.
     public func receiveResponse(
-        to method: HTTPMethod, bodyLimit: Int
+        to method: HTTPMethod, bodyLimit: Int, streamingTo consume: ((ArraySlice<UInt8>) -> Bool)? = nil
     ) throws(HTTPClientError) -> HTTPClientResponse {
         let fields = HeaderFieldTable()
         var progress = HeadParseProgress()
@@ -28,7 +31,12 @@ extension HTTPClientConnection {
                 for index in 0..<head.fieldCount {
                     response.fields.append((text(fields[index].name), text(fields[index].value)))
                 }
-                response.body = try receiveBody(head.traits.framing, Array(input[head.byteCount...]), limit: bodyLimit)
+                let (framing, buffered) = (head.traits.framing, Array(input[head.byteCount...]))
+                if let consume, response.status == 200 {
+                    try receiveBody(framing, buffered, consume)
+                } else {
+                    response.body = try receiveBody(framing, buffered, limit: bodyLimit)
+                }
                 return response
             }
         }
@@ -38,8 +46,20 @@ extension HTTPClientConnection {
         _ framing: BodyFraming, _ buffered: [UInt8], limit: Int
     ) throws(HTTPClientError) -> [UInt8] {
         if case .length(let length) = framing, length > UInt64(limit) { throw .responseTooLarge(limit: limit) }
+        var body: [UInt8] = []
+        try receiveBody(framing, buffered) { piece in
+            body += piece
+            return body.count <= limit
+        }
+        guard body.count <= limit else { throw .responseTooLarge(limit: limit) }
+        return body
+    }
+
+    private func receiveBody(
+        _ framing: BodyFraming, _ buffered: [UInt8], _ consume: (ArraySlice<UInt8>) -> Bool
+    ) throws(HTTPClientError) {
         var decoder = BodyDecoder(framing, from: .backend)
-        var (input, body): ([UInt8], [UInt8]) = (buffered, [])
+        var input = buffered
         while true {
             let decoded = input.withUnsafeMutableBytes { bytes in
                 Result { () throws(HTTPError) in try decoder.decode(bytes) }
@@ -49,13 +69,11 @@ extension HTTPClientConnection {
             case .success(let decodedProgress): progress = decodedProgress
             case .failure(let httpError): throw .invalidResponse(httpError)
             }
-            body += input[progress.data]
-            guard body.count <= limit else { throw .responseTooLarge(limit: limit) }
-            if progress.isComplete { return body }
+            guard consume(input[progress.data]), !progress.isComplete else { return }
             input.removeFirst(progress.consumed)
             if try receive(&input) { continue }
             guard decoder.isUntilClose, socket.eof == .clean else { throw .closedEarly }
-            return body
+            return
         }
     }
 }

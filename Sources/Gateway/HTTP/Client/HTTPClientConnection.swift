@@ -8,14 +8,17 @@ public struct HTTPClientConnection {
     private let deadline: Instant
     /// The request's total timeout. It is kept only to be quoted in the error message when the deadline passes.
     private let timeout: Nanoseconds
+    private let cancellation: HTTPClientCancellation?
 
     /// Blocks until the socket has connected, or throws if `connectDeadline` passes first.
     public init(
-        _ socket: HTTPClientSocket, until connectDeadline: Instant, deadline: Instant, timeout: Nanoseconds
+        _ socket: HTTPClientSocket, until connectDeadline: Instant, deadline: Instant, timeout: Nanoseconds,
+        cancellation: HTTPClientCancellation? = nil
     ) throws(HTTPClientError) {
         self.socket = socket
         self.deadline = deadline
         self.timeout = timeout
+        self.cancellation = cancellation
         guard isReady(by: connectDeadline) else { throw .unreachable(socket.peerName, ETIMEDOUT) }
         _ = try socket.continueConnecting()
     }
@@ -48,9 +51,9 @@ public struct HTTPClientConnection {
     }
 
     private func isReady(by instant: Instant) -> Bool {
-        var pollEntry = socket.pollEntry
-        return retryingOnInterrupt {
-            poll(&pollEntry, 1, Int32(clamping: ((instant - Instant.now()).count + 999_999) / 1_000_000))
-        } > 0
+        var entries = [socket.pollEntry] + (cancellation.map { [$0.pollEntry] } ?? [])
+        let count = nfds_t(entries.count)
+        return retryingOnInterrupt { poll(&entries, count, pollTimeout(until: instant)) } > 0
+            && entries.dropFirst().allSatisfy { $0.revents == 0 }
     }
 }

@@ -25,6 +25,11 @@ package indirect enum StrictJSON: Equatable, Sendable {
         if case .string(let text) = self { text } else { nil }
     }
 
+    /// The elements of an array. Any other value has none.
+    package var elements: [StrictJSON] {
+        if case .array(let elements) = self { elements } else { [] }
+    }
+
     /// The value as JSON on one line of printable ASCII, with the members of objects sorted by name.
     package var text: String {
         switch self {

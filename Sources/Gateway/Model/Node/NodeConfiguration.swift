@@ -76,6 +76,8 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var logFormat: LogFormat
     /// The directories in or below which routes may serve files.
     package var fileRoots: [String]
+    /// The kubeconfig, resolved like `dataDirectory`, or nil to use the service account of this node's pod.
+    package var kubeconfig: KubeconfigSettings?
 
     package struct Identity: Equatable, Sendable {
         package var id: NodeID
@@ -121,7 +123,8 @@ package struct NodeConfiguration: Equatable, Sendable {
         accessLog: AccessLogOptions? = nil, scalingHook: Hook? = nil, dnsHook: Hook? = nil,
         nameServers: [SocketAddress] = [],
         socketRoots: [String]? = nil, logLevel: Log.Level = .info,
-        logFormat: LogFormat = .text, fileRoots: [String] = FileRootPolicy.defaultAllowed
+        logFormat: LogFormat = .text, fileRoots: [String] = FileRootPolicy.defaultAllowed,
+        kubeconfig: KubeconfigSettings? = nil
     ) {
         self.cluster = cluster
         self.node = node
@@ -156,6 +159,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.logLevel = logLevel
         self.logFormat = logFormat
         self.fileRoots = fileRoots
+        self.kubeconfig = kubeconfig
     }
 
     /// The maximum number of voters. More voters would slow every write and hardly improve availability.

@@ -88,7 +88,7 @@ package final class RoutingTable: @unchecked Sendable {
             return CompiledUpstream(
                 upstream, index: Int32(index), backends: slots, runtime: upstreamRuntime,
                 emptySince: upstreamRuntime.recordBackendCount(
-                    slots.count, areExpected: !upstream.names.isEmpty, at: now))
+                    slots.count, areExpected: !upstream.names.isEmpty || !upstream.kubernetes.isEmpty, at: now))
         }
         let limits = configuration.rateLimits.map { limit in
             (

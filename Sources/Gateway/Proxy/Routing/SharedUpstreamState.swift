@@ -43,7 +43,7 @@ final class SharedUpstreamState: @unchecked Sendable {
     }
 
     /// Records the number of backends that the upstream has in a new routing table. If there are none, returns the time
-    /// since which it has been empty: when its last backend was removed, or when it began to expect backends from DNS.
+    /// since which it has been empty: when its last backend was removed, or when it began to expect discovered ones.
     func recordBackendCount(_ count: Int, areExpected: Bool, at now: Instant) -> Instant {
         emptySince.withLock { last in
             if count > 0 {

@@ -20,7 +20,7 @@ extension ClusterStateCommand {
         case .raiseLevel(let level, _, _): level
         case .signOut, .importConsumers: .third
         case .changeSecrets: .third
-        case .changeAdminToken: .third
+        case .changeAdminToken, .changeKubernetesEndpoints: .third
         case .setStickySecret, .changeResolvedBackends, .changeConsumer, .changeIssuerKeys:
             .second
         case .changeCertificates(let change): change.change.requiredLevel
@@ -81,6 +81,7 @@ extension ClusterStateCommand {
         case .acknowledgeScaling(let acknowledgement): writer.write(Kind.acknowledgeScaling, acknowledgement)
         case .changeLoan(let change): writer.write(Kind.changeLoan, change)
         case .changeResolvedBackends(let change): writer.write(Kind.changeResolvedBackends, change)
+        case .changeKubernetesEndpoints(let change): writer.write(Kind.changeKubernetesEndpoints, change)
         case .changeConsumer(let change): writer.write(Kind.changeConsumer, change)
         case .signOut(let change): writer.write(Kind.signOut, change)
         case .importConsumers(let change): writer.write(Kind.importConsumers, change)
@@ -136,6 +137,7 @@ extension ClusterStateCommand {
         case .acknowledgeScaling: self = .acknowledgeScaling(try reader.read())
         case .changeLoan: self = .changeLoan(try reader.read())
         case .changeResolvedBackends: self = .changeResolvedBackends(try reader.read())
+        case .changeKubernetesEndpoints: self = .changeKubernetesEndpoints(try reader.read())
         case .changeConsumer: self = .changeConsumer(try reader.read())
         case .signOut: self = .signOut(try reader.read())
         case .importConsumers: self = .importConsumers(try reader.read())
@@ -178,6 +180,7 @@ extension ClusterStateCommand {
         case raiseLevel = 18
         case setStickySecret = 19
         case changeResolvedBackends = 20
+        case changeKubernetesEndpoints = 155
         case changeConsumer = 21
         case signOut = 51
         case importConsumers = 52

@@ -75,6 +75,10 @@ extension ClusterEvent: BinaryCodable {
             self = .nameResolved(
                 try reader.read(), addresses: Int(try reader.read(UInt16.self)), new: Int(try reader.read(UInt16.self)),
                 gone: Int(try reader.read(UInt16.self)))
+        case 155:
+            self = .endpointsChanged(
+                try reader.read(), endpoints: Int(try reader.read(UInt16.self)), new: Int(try reader.read(UInt16.self)),
+                gone: Int(try reader.read(UInt16.self)))
         case 23:
             let name = try reader.readString("consumer", limit: textLimit)
             guard let event = ConsumerChangeKind(rawValue: try reader.read()) else {
@@ -216,6 +220,10 @@ extension ClusterEvent: BinaryCodable {
             writer.write(UInt8(22))
             writer.write(name)
             for count in [addresses, new, gone] { writer.write(UInt16(clamping: count)) }
+        case .endpointsChanged(let service, let endpoints, let new, let gone):
+            writer.write(UInt8(155))
+            writer.write(service)
+            for count in [endpoints, new, gone] { writer.write(UInt16(clamping: count)) }
         case .consumerChanged(let name, let event, let author):
             writer.write(UInt8(23))
             writer.write(name)

@@ -21,6 +21,7 @@ private enum SnapshotSectionTag: UInt8 {
     case trust = 80
     case parts = 75
     case selectedBackends = 130
+    case kubernetesEndpoints = 155
     case cachePurges = 2
     case signOuts = 51
     case certificates = 3
@@ -66,6 +67,7 @@ extension ClusterState {
         let hasConsumers =
             !signOuts.serials.isEmpty || hasPurges || hasCertificates || hasSecrets || hasIssuerKeys
             || hasTrust || hasAdminTokens || !selectedBackends.isEmpty || !consumers.entries.isEmpty
+            || !kubernetesEndpoints.isEmpty
         let hasNames = hasParts || hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(resolvedBackends) }
@@ -89,6 +91,10 @@ extension ClusterState {
         if !selectedBackends.isEmpty {
             writer.write(SnapshotSectionTag.selectedBackends.rawValue)
             writer.write(list: selectedBackends.map { BackendKey(upstream: $0.key, address: $0.value) }.sorted())
+        }
+        if !kubernetesEndpoints.isEmpty {
+            writer.write(SnapshotSectionTag.kubernetesEndpoints.rawValue)
+            writer.write(kubernetesEndpoints)
         }
         if hasPurges {
             writer.write(SnapshotSectionTag.cachePurges.rawValue)
@@ -173,6 +179,7 @@ extension ClusterState {
             for backend in try reader.readList(of: BackendKey.self, "selected backends", limit: .max) {
                 selectedBackends[backend.upstream] = backend.address
             }
+        case .kubernetesEndpoints: kubernetesEndpoints = try reader.read()
         case .cachePurges: cachePurges = try reader.read()
         case .signOuts: signOuts = try reader.read()
         case .certificates: certificates = try reader.read()

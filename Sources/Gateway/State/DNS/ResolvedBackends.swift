@@ -78,6 +78,7 @@ extension ClusterState {
             let endpoints = entry.endpoints.filter { endpoint in
                 let backend = endpoint.backend(of: entry.key)
                 return backends[backend] == nil || previousBackends.contains(backend) || registered.contains(backend)
+                    || kubernetesEndpoints.contains(backend)
             }
             let previous = Set((before.entries[entry.key] ?? []).map(\.address))
             resolvedBackends.entries[entry.key] = endpoints.isEmpty ? nil : endpoints
@@ -91,7 +92,7 @@ extension ClusterState {
         if resolvedBackends == before { return .unchanged }
         let current = resolvedBackends.backends
         for backend in previousBackends where !current.contains(backend) && !registered.contains(backend) {
-            backends[backend] = nil
+            if !kubernetesEndpoints.contains(backend) { backends[backend] = nil }
         }
         for backend in current where backends[backend] == nil { backends[backend] = ReplicatedBackendState() }
         return .applied

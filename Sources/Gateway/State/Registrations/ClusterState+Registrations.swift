@@ -2,7 +2,7 @@ import Model
 import Posix
 
 /// Applies changes to self-registered backends. The registered and the configured addresses of an upstream never
-/// overlap, but an address that was resolved from DNS may also be registered.
+/// overlap, but an address from DNS or Kubernetes may also be registered.
 extension ClusterState {
     mutating func apply(_ change: BackendRegistrationChange) -> StateCommandOutcome {
         let existing = registrations.entries[change.key]?.registration
@@ -10,7 +10,7 @@ extension ClusterState {
         let backend = BackendKey(upstream: change.key.upstream, address: change.registration.address)
         if let owner = registrations.key(of: backend.address, in: backend.upstream) {
             if owner != change.key { return .refused(.registration(.alreadyRegistered(backend, by: owner.id))) }
-        } else if backends[backend] != nil, !resolvedBackends.contains(backend) {
+        } else if backends[backend] != nil, !isDiscovered(backend) {
             return .refused(.registration(.alreadyConfigured(backend)))
         }
         if existing == nil, registrations.entries.count == BackendRegistrations.Limit.count {
@@ -65,7 +65,11 @@ extension ClusterState {
     }
 
     private mutating func removeBackendRecord(_ backend: BackendKey) {
-        if !resolvedBackends.contains(backend) { backends[backend] = nil }
+        if !isDiscovered(backend) { backends[backend] = nil }
+    }
+
+    private func isDiscovered(_ backend: BackendKey) -> Bool {
+        resolvedBackends.contains(backend) || kubernetesEndpoints.contains(backend)
     }
 }
 

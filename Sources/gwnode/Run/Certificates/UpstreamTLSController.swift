@@ -21,7 +21,8 @@ final class UpstreamTLSController {
         for upstream in gateway.upstreams {
             for (_, settings) in upstream.tlsSettings where settings.serverName == nil {
                 serverNames[settings, default: []].formUnion(
-                    upstream.names.map(\.serverName) + upstream.backends.compactMap(\.serverName))
+                    upstream.names.map(\.serverName) + upstream.kubernetes.map(\.service.serverName)
+                        + upstream.backends.compactMap(\.serverName))
             }
         }
     }

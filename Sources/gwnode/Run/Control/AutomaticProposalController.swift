@@ -18,7 +18,7 @@ import TLS
 final class AutomaticProposalController {
     enum Kind: Int, CaseIterable, Sendable {
         case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
-        case backendSelection
+        case backendSelection, kubernetes
     }
 
     private static let proposalTimeout = Nanoseconds.seconds(2)
@@ -34,6 +34,7 @@ final class AutomaticProposalController {
     private let send: (_ message: [UInt8], _ node: NodeID) -> Void
     private let membersBelow: (FeatureLevel) -> [String]
     private let names: DNSController
+    private let kubernetes: KubernetesController
     private let issuerKeys: JWTIssuerKeyController
     private let pending = InFlightProposalKinds()
     private var reporter: HealthReporter
@@ -50,7 +51,8 @@ final class AutomaticProposalController {
 
     init(
         node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, seed: SeedConfiguration?,
-        renewals: SharedRegistrationRenewals, names: DNSController, issuerKeys: JWTIssuerKeyController,
+        renewals: SharedRegistrationRenewals, names: DNSController, kubernetes: KubernetesController,
+        issuerKeys: JWTIssuerKeyController,
         propose: @escaping (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void,
         takeSample: @escaping () -> NodeTrafficInterval?, publishInfo: @escaping ([UInt8]) -> Void,
         send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void, membersBelow: @escaping (FeatureLevel) -> [String]
@@ -61,6 +63,7 @@ final class AutomaticProposalController {
         self.seed = seed
         self.renewals = renewals
         self.names = names
+        self.kubernetes = kubernetes
         self.issuerKeys = issuerKeys
         self.propose = propose
         self.takeSample = takeSample
@@ -70,8 +73,8 @@ final class AutomaticProposalController {
         reporter = HealthReporter(node: node.node.id)
     }
 
-    /// The time at which `update` must run again, to propose pending health check results or DNS changes.
-    var nextDeadline: Instant { min(reporter.nextDeadline, names.nextDeadline) }
+    /// The time at which `update` must run again, to propose pending health check results or changed backends.
+    var nextDeadline: Instant { min(reporter.nextDeadline, names.nextDeadline, kubernetes.nextDeadline) }
 
     func replaceBackends(of configuration: GatewayConfiguration) { reporter.replaceBackends(of: configuration) }
 
@@ -141,6 +144,7 @@ final class AutomaticProposalController {
         case .stickySecret: return isLeader ? stickySecretCommand(view.state) : nil
         case .backendSelection: return dataPlane.backendSelectionCommand(view)
         case .names: return isLeader ? names.nextCommand(view) : nil
+        case .kubernetes: return isLeader ? kubernetes.nextCommand(view) : nil
         case .issuerKeys: return isLeader ? issuerKeys.command(view.state) : nil
         case .forget: return isLeader ? removeReportsOfAbsentNodes(view) : nil
         }

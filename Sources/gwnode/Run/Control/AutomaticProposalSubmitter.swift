@@ -58,6 +58,7 @@ extension ClusterStateCommand {
         case .selectBackend: "the selection of a backend"
         case .reportHealth, .removeHealthReports: "the results of health checks"
         case .changeResolvedBackends: "the addresses of DNS names"
+        case .changeKubernetesEndpoints: "the endpoints of Kubernetes Services"
         case .changeSecrets: "the sealed values"
         case .changeCertificates: "a response of the ACME server"
         case .changeIssuerKeys: "the keys of a token issuer"

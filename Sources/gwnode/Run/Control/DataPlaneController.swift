@@ -17,6 +17,7 @@ final class DataPlaneController {
     private let workers: WorkerPool
     private let prober: HealthProber
     private let names: DNSController
+    private let kubernetes: KubernetesController
     private let issuerKeys: JWTIssuerKeyController
     private let cachePeers: CachePeerTracker
     private let loader: ServedConfigurationLoader
@@ -54,7 +55,8 @@ final class DataPlaneController {
     init(
         node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, workers: WorkerPool,
         prober: HealthProber,
-        names: DNSController, issuerKeys: JWTIssuerKeyController, encryption: EncryptionKeyController,
+        names: DNSController, kubernetes: KubernetesController, issuerKeys: JWTIssuerKeyController,
+        encryption: EncryptionKeyController,
         cachePeers: CachePeerTracker,
         configureVirtualIP: @escaping (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void,
         onConfigurationAdopted: @escaping (GatewayConfiguration) -> Void
@@ -66,6 +68,7 @@ final class DataPlaneController {
         self.workers = workers
         self.prober = prober
         self.names = names
+        self.kubernetes = kubernetes
         self.issuerKeys = issuerKeys
         self.cachePeers = cachePeers
         self.encryption = encryption
@@ -138,6 +141,7 @@ final class DataPlaneController {
         let consumersChanged = adopt(served.consumers)
         if let (configuration, revision) = loader.update(served) { adopt(configuration, revision) }
         names.update(view)
+        kubernetes.update(view)
         let hasChanges =
             backendSources(in: served) != servedSources || served.stickySecret != servedSecret
         if hasChanges, let base { serve(base) }
@@ -232,6 +236,8 @@ final class DataPlaneController {
         }
         names.adopt(configuration, revision)
         names.update(view.current)
+        kubernetes.adopt(configuration, revision)
+        kubernetes.update(view.current)
         serve(configuration)
         if !node.isWitness { listenerTLS.adopt(configuration) }
         certificates.checkCertificates(of: listenerTLS, upstreamTLS)
@@ -240,14 +246,14 @@ final class DataPlaneController {
         configureVirtualIP(configuration.virtualAddresses, configuration.listeners.map(\.port))
     }
 
-    /// Lists the sources of backends besides the gateway file, which are DNS and self-registration, in order of
-    /// precedence. The routing table is rebuilt whenever the result changes.
+    /// Lists the sources of backends besides the gateway file, in order of precedence. The routing table is rebuilt
+    /// whenever the result changes.
     private func backendSources(in served: ClusterState) -> [BackendSource] {
-        [.dns(names.backends), .registrations(served.registrations)]
+        [.dns(names.backends), .kubernetes(kubernetes.endpoints), .registrations(served.registrations)]
     }
 
     /// Publishes a routing table and health check targets for the configuration `base`, extended with the backends from
-    /// DNS and self-registration.
+    /// other sources.
     private func serve(_ base: GatewayConfiguration) {
         guard let view = view.current, let served = view.served else { return }
         servedSources = backendSources(in: served)

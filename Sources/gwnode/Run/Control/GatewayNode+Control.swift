@@ -24,9 +24,11 @@ extension GatewayNode {
     ) {
         let proposer = AutomaticProposalSubmitter(raft, dataPlane.reportExtension)
         let dnsController = DNSController(names, dataPlane)
+        let kubernetes = KubernetesController(configuration, dataPlane.reportExtension) { events.post(.perform {}) }
         let issuerKeys = JWTIssuerKeyController(workers.tokenKeys)
         let proposals = AutomaticProposalController(
             node: configuration, view: view, dataPlane: dataPlane, seed: seed, renewals: renewals, names: dnsController,
+            kubernetes: kubernetes,
             issuerKeys: issuerKeys,
             propose: proposer.propose, takeSample: services.liveStats.takeSample,
             publishInfo: { raft.publish(info: $0) },
@@ -47,7 +49,7 @@ extension GatewayNode {
             tasks: ACMETaskRunner(configuration) { events.post(.perform {}) }, propose: proposer.propose)
         let control = DataPlaneController(
             node: configuration, view: view, dataPlane: dataPlane, workers: workers, prober: prober,
-            names: dnsController,
+            names: dnsController, kubernetes: kubernetes,
             issuerKeys: issuerKeys, encryption: encryption,
             cachePeers: CachePeerTracker(of: configuration.node.id) {
                 var addresses: [NodeID: SocketAddress] = [:]

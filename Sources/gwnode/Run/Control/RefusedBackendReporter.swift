@@ -2,7 +2,7 @@ import Admin
 import Model
 import Posix
 
-/// Reports the backends from DNS names and registrations that are outside the grant of their part.
+/// Reports the backends from DNS names, Kubernetes and registrations that are outside the grant of their part.
 struct RefusedBackendReporter {
     private static let subjectPrefix = "grant "
 

@@ -8,6 +8,8 @@ package struct PartGrant: Equatable, Sendable {
     /// The path prefixes below which the part may route, on each of `hosts`.
     package var paths: [String]
     package var backends: [IPNetwork]
+    /// The Kubernetes namespaces whose Services the part may use as backends.
+    package var namespaces: [String]
     package var secrets: [String]
     /// The names in the main file that the part may refer to.
     package var upstreams: [String]
@@ -15,13 +17,14 @@ package struct PartGrant: Equatable, Sendable {
     package var policies: [String]
 
     package init(
-        name: String, hosts: [HostPattern], paths: [String], backends: [IPNetwork], secrets: [String],
-        upstreams: [String], rateLimits: [String], policies: [String]
+        name: String, hosts: [HostPattern], paths: [String], backends: [IPNetwork], namespaces: [String],
+        secrets: [String], upstreams: [String], rateLimits: [String], policies: [String]
     ) {
         self.name = name
         self.hosts = hosts
         self.paths = paths
         self.backends = backends
+        self.namespaces = namespaces
         self.secrets = secrets
         self.upstreams = upstreams
         self.rateLimits = rateLimits

@@ -11,6 +11,8 @@ package struct Upstream: Equatable, Sendable {
     /// The backends that are configured by DNS name. In the routing table, their resolved addresses are added to
     /// `backends`.
     package var names: [BackendDNSName]
+    /// The Kubernetes Services among the backends. In the routing table, their endpoints are added to `backends`.
+    package var kubernetes: [KubernetesBackend] = []
     /// The active health check. If nil, backends count as usable until requests to them fail.
     package var health: HealthCheck?
     package var timeouts: UpstreamTimeouts
@@ -64,9 +66,9 @@ package struct Upstream: Equatable, Sendable {
         self.version = version
     }
 
-    /// Creates an upstream from the gateway file's backend list, in which IP addresses and DNS names are mixed.
+    /// Creates an upstream from the gateway file's backend list, in which all kinds of entries are mixed.
     package init(
-        name: String, algorithm: BalancingAlgorithm, entries: [BackendAddressOrDNSName], health: HealthCheck?,
+        name: String, algorithm: BalancingAlgorithm, entries: [BackendEntry], health: HealthCheck?,
         timeouts: UpstreamTimeouts, retries: Int, retry: RetryPolicy, ejection: EjectionPolicy,
         limits: UpstreamConcurrencyLimits, tunnelClosing: TunnelClosingDelay?,
         slowStart: Nanoseconds, sticky: StickySessionSettings?, scaling: ScalingPolicy?,
@@ -79,12 +81,16 @@ package struct Upstream: Equatable, Sendable {
             retries: retries, retry: retry, ejection: ejection, limits: limits, slowStart: slowStart, sticky: sticky,
             scaling: scaling, proxyProtocol: proxyProtocol, tls: tls, version: version,
             names: Self.names(in: entries))
+        for case .kubernetes(let service) in entries { kubernetes.append(service) }
         self.tunnelClosing = tunnelClosing
         self.http2 = http2
         self.sourceAddress = sourceAddress
     }
 
     package static let defaultRetries = 2
+
+    /// The DNS names and Kubernetes Services among the backends, as the gateway file has them.
+    package var discoveredEntries: [String] { names.map(\.description) + kubernetes.map(\.service.description) }
 }
 
 /// The HTTP version used with an upstream's backends. The raw value is the keyword in the gateway file.
@@ -172,21 +178,22 @@ package struct UpstreamTimeouts: Equatable, Sendable {
         connect: .milliseconds(1500), response: .seconds(60), idle: .seconds(60))
 }
 
-/// One element of an upstream's `backends`: an IP address or a DNS name.
-package enum BackendAddressOrDNSName: Sendable {
+/// One element of an upstream's `backends`: an IP address, a DNS name or a Kubernetes Service.
+package enum BackendEntry: Sendable {
     case address(Backend)
     case name(BackendDNSName)
+    case kubernetes(KubernetesBackend)
 }
 
 extension Upstream {
-    static func names(in entries: [BackendAddressOrDNSName]) -> [BackendDNSName] {
+    static func names(in entries: [BackendEntry]) -> [BackendDNSName] {
         entries.compactMap { entry in
             guard case .name(let name) = entry else { return nil }
             return name
         }
     }
 
-    static func addresses(in entries: [BackendAddressOrDNSName]) -> [Backend] {
+    static func addresses(in entries: [BackendEntry]) -> [Backend] {
         entries.compactMap { entry in
             guard case .address(let backend) = entry else { return nil }
             return backend

@@ -1,0 +1,44 @@
+"""Starts BIRD or FRR in a network namespace, with the files of cluster-configs/routed."""
+
+import os
+import subprocess
+from pathlib import Path
+
+from process import spawn, wait_for
+
+EXAMPLE = Path(__file__).resolve().parents[2] / "cluster-configs/routed"
+ROOT = Path(os.environ.get("ROUTING_DAEMONS", "/"))
+
+
+def start_daemon(daemon, machine, text, folder):
+    """Starts "bird" or "frr" with the configuration `text`, and returns its processes."""
+    folder.mkdir(exist_ok=True)
+    file = folder / f"{daemon}.conf"
+    file.write_text(text)
+    inside = ["ip", "netns", "exec", machine]
+    log = folder.with_suffix(".log")
+    if daemon == "bird":
+        return [spawn([*inside, f"{ROOT}/usr/sbin/bird", "-f", "-c", str(file), "-s", f"{folder}/bird.ctl"], log)]
+
+    environment = os.environ | {"LD_LIBRARY_PATH": ":".join(map(str, ROOT.glob("usr/lib/*/frr")))}
+    processes = []
+    for name in ("zebra", "bfdd", "bgpd"):
+        vty = folder / f"{name}.vty"
+        vty.unlink(missing_ok=True)
+        options = ["-u", "root", "-g", "root", "-P", "0", "-f", "/dev/null", "-F", "datacenter", "--log", "stdout"]
+        options += ["-i", f"{folder}/{name}.pid", "-z", f"{folder}/zserv", "--vty_socket", str(folder)]
+        options += ["--bfdctl", f"{folder}/bfdd.sock"] if name == "bfdd" else []
+        processes.append(spawn([*inside, f"{ROOT}/usr/lib/frr/{name}", *options], log, environment))
+        wait_for(f"{name} on {machine}", vty.exists)
+    (folder / "vtysh.conf").touch()
+    vtysh = [f"{ROOT}/usr/bin/vtysh", "--vty_socket", folder, "--config_dir", folder, "-f", file]
+    subprocess.run([*inside, *vtysh], env=environment, check=True, stdout=subprocess.DEVNULL)
+    return processes
+
+
+def prepare_frr(folder):
+    """FRR refuses a user outside its group frrvty, and writes to /var/tmp. Both changes stay in this mount namespace."""
+    (folder / "group").write_text("root:x:0:\nfrrvty:x:0:root\n")
+    subprocess.run(["mount", "--bind", folder / "group", "/etc/group"], check=True)
+    if Path("/var/tmp") not in folder.parents:
+        subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/var/tmp"], check=True)

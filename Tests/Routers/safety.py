@@ -1,0 +1,96 @@
+"""What holds for routed addresses however slow the machine is. The test changes the router's routes itself."""
+
+import signal
+import socket
+import sys
+import tempfile
+from pathlib import Path
+
+from clients import is_served
+from lab import ADDRESSES, PORT, Lab, on
+from process import check, wait_for
+
+
+def routed_holder(lab):
+    """Waits until a node serves all addresses, and sends them there."""
+
+    def attempt():
+        for node in lab.announcers(ADDRESSES[0]):
+            lab.route(node)
+            if is_served():
+                return node
+        return None
+
+    return wait_for("a holder", attempt)
+
+
+def use_second_uplink(node):
+    """Connects the clients to the node directly, and routes the addresses over that link."""
+    on(None, f"ip link add direct type veth peer name eth1 netns gw{node}")
+    for machine, link, host in ((f"gw{node}", "eth1", 11), (None, "direct", 1)):
+        on(machine, f"ip address add 10.1.0.{host}/24 dev {link}")
+        on(machine, f"ip address add fd00::{host}/64 dev {link} nodad")
+        on(machine, f"ip link set {link} up")
+    for address in ADDRESSES:
+        on(None, f"ip route add {address} via {'fd00::11' if ':' in address else '10.1.0.11'}")
+
+
+def accepts(address):
+    """A stopped gateway's kernel would still complete the handshake."""
+    try:
+        socket.create_connection((address, PORT), 0.2).close()
+    except TimeoutError:
+        return False
+    return True
+
+
+def hung_machine(lab):
+    old = routed_holder(lab)
+    lab.signal(f"gw{old}", signal.SIGSTOP)
+    for address in ADDRESSES:
+        # The kernel must not remove the address, because only the gate is under test.
+        on(f"gw{old}", f"ip address replace {address} dev lo")
+    wait_for("another holder", lambda: all(set(lab.announcers(address)) - {old} for address in ADDRESSES))
+    check("a hung holder accepts nothing from its router", holds=not any(map(accepts, ADDRESSES)))
+    use_second_uplink(old)
+    check("nor on another uplink", holds=not any(map(accepts, ADDRESSES)))
+    on(f"gw{old}", "nft delete table inet gwnode-routed")
+    wait_for("a handshake without the gate", lambda: all(map(accepts, ADDRESSES)))
+    on(None, "ip link delete direct")
+    lab.signal(f"gw{old}", signal.SIGKILL)
+    lab.kill(old)
+    lab.start(old)
+    wait_for("the leftovers' removal", lambda: "forever" not in on(f"gw{old}", "ip address show dev lo scope global"))
+
+
+def planned_move(lab):
+    def attempt():
+        old = routed_holder(lab)
+        if lab.run("leader", "transfer", via=[old])[0] != 0:
+            return False
+        is_announced = all(old in lab.announcers(address) for address in ADDRESSES)
+        return is_announced and is_served() and lab.status(old).get("leader") not in (None, old)
+
+    wait_for("responses by way of the old holder", attempt)
+    print("ok: after a planned move, the old holder keeps its route and clients are served through it")
+
+
+def killed_gateway(lab):
+    old = lab.wait_for_leader()
+    lab.kill(old)
+    wait_for("the withdrawal", lambda: all(old not in lab.announcers(address) for address in ADDRESSES))
+    check("another node serves after a gateway is killed", holds=routed_holder(lab) != old)
+
+
+def main():
+    with tempfile.TemporaryDirectory() as folder, Lab(sys.argv[1], Path(folder)) as lab:
+        lab.write_files(timing="cautious", virtualAddress={"provider": "routed", "convergenceTime": "10s"})
+        lab.start(*lab.nodes)
+        wait_for("a report of the missing daemon", lambda: "has no BGP connection" in lab.run("status")[1])
+        hung_machine(lab)
+        planned_move(lab)
+        killed_gateway(lab)
+
+
+if __name__ == "__main__":
+    main()

@@ -26,7 +26,7 @@ extension GatewayConfiguration {
             "spreadVirtualAddresses", .boolean, default: false,
             "Distribute the virtual addresses across the nodes so that each carries traffic. Each address is still "
                 + "held by one node at a time. If a node fails, the leader takes over its addresses."),
-        .withoutQuorum,
+        .withoutQuorum, .anycast,
         .required(
             "listeners", .array(of: .listener, count: 1...Limit.listeners),
             "Ports that serve clients, on the virtual addresses and on each node's own addresses."
@@ -44,7 +44,8 @@ extension GatewayConfiguration {
             "Request IDs, W3C Trace Context and the export of spans."),
         .parts,
         make: {
-            addresses, spreads, withoutQuorum, listeners, _, limits, providers, _, defaults, routes, upstreams, clients,
+            addresses, spreads, withoutQuorum, isAnycast, listeners, _, limits, providers, _, defaults, routes,
+            upstreams, clients,
             tracing, grants in
             var gateway = GatewayConfiguration(
                 virtualAddresses: addresses, spreadsAddresses: spreads, listeners: listeners, routes: routes,
@@ -52,6 +53,7 @@ extension GatewayConfiguration {
                     + GatewayConfiguration.upstreams(namedByAddressIn: routes, listeners), clients: clients,
                 tracing: tracing.policy, rateLimits: limits, authProviders: providers)
             gateway.withoutQuorum = withoutQuorum
+            gateway.isAnycast = isAnycast
             gateway.partGrants = grants
             gateway.traceExport = tracing.export
             gateway.unmatchedBehavior = defaults.behavior.forUnmatchedRequests
@@ -78,7 +80,7 @@ extension GatewayConfiguration {
                 }
             }
         }, message: "redirectTo names a listener that has no tls", hint: "use the name of a listener with tls"
-    ).withRoutingRules
+    ).withAnycastRules.withRoutingRules
 }
 
 extension Schema where Value == GatewayConfiguration {
@@ -127,6 +129,11 @@ extension Schema where Value == GatewayConfiguration {
             at: "routes", \.restrictsSignInRoutes,
             message: "a route with an \"oidc\" provider would admit everybody who has an account with the issuer",
             hint: "set consumers on the route, or claims or allowAnyUser: true on the provider"
+        ).rule(
+            at: "upstreams", { !$0.isAnycast || $0.upstreams.allSatisfy { $0.sourceAddress == .node } },
+            message:
+                "sourceAddress \"virtual\" cannot be combined with anycast, which sends the backend's packets to any node",
+            hint: "remove sourceAddress"
         ).rule(
             at: "upstreams", \.neverCombinesHedgingWithSticky,
             message: "hedgeDelay and sticky cannot be combined", hint: "remove one of them"

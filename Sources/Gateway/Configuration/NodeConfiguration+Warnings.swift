@@ -48,7 +48,7 @@ extension NodeConfiguration {
     package func conflicts(with gateway: GatewayConfiguration) -> [String] {
         unknownListeners(of: gateway) + unusableVirtualAddresses(of: gateway)
             + gateway.listeners.flatMap { conflicts(of: $0, with: gateway.virtualAddresses) }
-            + refusedFileRoots(of: gateway) + withoutQuorumConflicts(with: gateway)
+            + refusedFileRoots(of: gateway) + withoutQuorumConflicts(with: gateway) + anycastConflicts(with: gateway)
     }
 
     private func unknownListeners(of gateway: GatewayConfiguration) -> [String] {

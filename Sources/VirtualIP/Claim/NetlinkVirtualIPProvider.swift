@@ -15,6 +15,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     /// The nftables rules that drop packets for a virtual address once the lease has expired, or nil if the kernel does
     /// not support or permit them.
     private var gate: NftablesLeaseGate?
+    private var usesGate = true
     private let fallbackFence: VirtualIPFenceKind
     private let claim: NetworkInterfaceLock?
     private var configured: Set<IPAddress> = []
@@ -91,7 +92,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
         Set(try netlink.addresses().filter { $0.interface == attachment.interface }.map(\.address))
     }
 
-    package var fence: VirtualIPFenceKind { gate == nil ? fallbackFence : .kernel }
+    package var fence: VirtualIPFenceKind { gate == nil || !usesGate ? fallbackFence : .kernel }
 
     package var hasCarrier: Bool { attachment.monitor.hasCarrier }
 
@@ -137,16 +138,22 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
         closeGate()
     }
 
+    /// Takes all addresses out of the gate, or puts them back. Its table stays, because removing one blocks.
+    func setUsesGate(_ usesGate: Bool) {
+        self.usesGate = usesGate
+        closeGate()
+    }
+
     /// Puts the configured virtual addresses behind the nftables gate, which drops their packets unless a lease is
     /// valid. The machine's own addresses are exempt.
     private func closeGate() {
         let present = try? netlink.addresses()
         if let present { hostAddresses = present.hostAddresses.intersection(configured) }
-        let virtual = configured.subtracting(hostAddresses)
+        let virtual = usesGate ? configured.subtracting(hostAddresses) : []
         let isClean =
             present?.allSatisfy { $0.interface != attachment.interface || !virtual.contains($0.address) } ?? false
         do throws(SystemError) {
-            try gate?.setGatedAddresses(virtual, keepingOthers: !isClean)
+            try gate?.setGatedAddresses(virtual, keepingOthers: usesGate && !isClean)
             try gate?.ungate(hostAddresses)
         } catch { disableGate(error) }
     }
@@ -202,6 +209,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     /// Lets packets for `addresses` through the nftables gate until `end`. Recreates the gate if a reload of the
     /// machine's firewall has removed it.
     private func openGate(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
+        guard usesGate else { return true }
         do throws(SystemError) { return try gate?.open(addresses, until: end) ?? true } catch {
             guard error.code == ENOENT else { throw error }
             Log.warning("vip: another program removed the kernel fence of \(name); restoring it")
@@ -221,7 +229,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     }
 
     package func blockIngress(_ block: IngressBlockLevel, for addresses: [IPAddress]) throws(VirtualIPError) {
-        guard gate != nil else { return }
+        guard gate != nil, usesGate else { return }
         try Self.mapErrors(name) { () throws(SystemError) in
             switch block {
             case .nothing:
@@ -250,7 +258,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
         do throws(SystemError) {
             for address in addresses { try gate?.close(address) }
         } catch { return false }
-        return gate != nil
+        return gate != nil && usesGate
     }
 
     /// Keeps a machine with IP forwarding from returning packets for a withdrawn address to the router. They would loop

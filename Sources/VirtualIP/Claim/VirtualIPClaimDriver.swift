@@ -18,6 +18,7 @@ package final class VirtualIPClaimDriver: VirtualIPController {
     private var blocked: Set<IPAddress> = []
     /// Whether new connections are blocked because the lease is about to expire.
     private var isBlockingForExpiry = false
+    private var isGated = true
     /// The virtual addresses that this machine should hold but does not, each with the reason.
     private var refusals: [IPAddress: VirtualIPProblem] = [:]
     package private(set) var problems: [VirtualIPProblem] = []
@@ -98,6 +99,11 @@ package final class VirtualIPClaimDriver: VirtualIPController {
     ) -> VirtualIPTurnResult {
         let before = claim.held
         provider.pollChanges()
+        if isGated != (share != .anycast) {
+            isGated.toggle()
+            provider.setGated(isGated)
+            extendedUntil = .zero
+        }
         let conditions = VirtualIPClaimStateMachine.Conditions(
             now: now, lease: lease.map(subtractingMargin), wanted: share.wanted(of: configured), tenure: share.tenure,
             hasCarrier: provider.hasCarrier,

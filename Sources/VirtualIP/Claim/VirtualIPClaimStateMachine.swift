@@ -51,11 +51,13 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         case borrowed
         /// The node has no quorum and renews a local lease, whose term means nothing to Raft.
         case alone
+        /// Every node holds all addresses under a local lease, so there is nothing to resign from.
+        case anycast
 
         package var isLeader: Bool {
             switch self {
             case .sole, .shared: true
-            case .borrowed, .alone: false
+            case .borrowed, .alone, .anycast: false
             }
         }
     }
@@ -79,6 +81,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         case guardLost
         case movedAway
         case loneHoldEnded
+        case withdrawn
 
         package var description: String {
             switch self {
@@ -92,6 +95,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
             case .guardLost: "the guard process does not respond"
             case .movedAway: "it moves to another node"
             case .loneHoldEnded: "this node no longer holds it alone"
+            case .withdrawn: "this node no longer announces it"
             }
         }
     }
@@ -133,7 +137,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         if let reason = reasonToRelease(conditions) { releaseAll(because: reason, at: conditions.now, &actions) }
         if let lease = conditions.lease {
             if let reason = reasonAgainstHolding(lease, conditions) {
-                resign(because: reason, at: conditions.now, &actions)
+                if conditions.tenure != .anycast { resign(because: reason, at: conditions.now, &actions) }
             } else if lease.isHeld(at: conditions.now) {
                 hold(lease, conditions, &actions)
             }
@@ -167,7 +171,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     /// Handles a failure to claim or keep the virtual `address`. The other addresses stay held. If there are none, the
     /// node resigns as leader so that another can try.
     package mutating func refuse(_ address: IPAddress, because reason: Reason, _ conditions: Conditions) -> [Action] {
-        guard held != [address] else {
+        guard held != [address] || conditions.tenure == .anycast else {
             refused = [:]
             return fail(because: reason, conditions)
         }
@@ -182,7 +186,9 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     package mutating func fail(because reason: Reason, _ conditions: Conditions) -> [Action] {
         var actions: [Action] = []
         releaseAll(because: reason, at: conditions.now, &actions)
-        if conditions.lease != nil { resign(because: reason, at: conditions.now, &actions) }
+        if conditions.lease != nil, conditions.tenure != .anycast {
+            resign(because: reason, at: conditions.now, &actions)
+        }
         nextDeadline = deadline(conditions)
         return actions
     }
@@ -190,7 +196,12 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     private func reasonToRelease(_ conditions: Conditions) -> Reason? {
         guard !held.isEmpty else { return nil }
         guard let lease = conditions.lease, isCovered(by: lease, conditions) else {
-            return tenure == .alone ? .loneHoldEnded : tenure == .borrowed ? .leaseExpired : .leadershipLost
+            return switch tenure {
+            case .sole, .shared: .leadershipLost
+            case .borrowed: .leaseExpired
+            case .alone: .loneHoldEnded
+            case .anycast: .withdrawn
+            }
         }
         if conditions.now >= lease.validUntil { return .leaseExpired }
         return blocker(conditions)
@@ -201,8 +212,9 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     private func isCovered(by lease: LeaderLease, _ conditions: Conditions) -> Bool {
         if lease.term == heldTerm { return true }
         switch conditions.tenure {
-        case .sole where tenure != .alone: return false
-        case .sole, .shared, .borrowed, .alone: return conditions.now < heldUntil && lease.isHeld(at: conditions.now)
+        case .sole where tenure != .alone && tenure != .anycast: return false
+        case .sole, .shared, .borrowed, .alone, .anycast:
+            return conditions.now < heldUntil && lease.isHeld(at: conditions.now)
         }
     }
 
@@ -235,7 +247,8 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
 
     private mutating func hold(_ lease: LeaderLease, _ conditions: Conditions, _ actions: inout [Action]) {
         for address in held where !conditions.wanted.contains(address) {
-            let reason: Reason = conditions.tenure == .sole ? .removedFromConfiguration : .movedAway
+            let holdsAll = conditions.tenure == .sole || conditions.tenure == .anycast
+            let reason: Reason = holdsAll ? .removedFromConfiguration : .movedAway
             actions.append(.release(address, because: reason))
         }
         let added = conditions.wanted.filter { !held.contains($0) }
@@ -266,6 +279,8 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
             nextTask = min(nextAnnouncement(conditions), retry)
             return min(lease.validUntil, nextTask)
         }
+        // Each renewal of an anycast lease brings another turn.
+        if conditions.tenure == .anycast { return .distantFuture }
         if reasonAgainstHolding(lease, conditions) != nil { return resignationBackoff.nextAllowedAt }
         let isWaitingToClaim = !conditions.wanted.isEmpty && conditions.now < lease.claimableFrom
         return isWaitingToClaim ? lease.claimableFrom : .distantFuture

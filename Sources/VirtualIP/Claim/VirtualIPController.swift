@@ -57,10 +57,12 @@ package enum VirtualIPsToHold: Equatable, Sendable {
     case borrowed([IPAddress], bootID: UInt64)
     /// The node holds these virtual addresses without a quorum, under a local lease (`LoneHolder`).
     case alone([IPAddress])
+    /// The node holds all virtual addresses, like the other nodes, under a local lease (`AnycastLease`).
+    case anycast
 
     package func wanted(of configuredAddresses: [IPAddress]) -> [IPAddress] {
         switch self {
-        case .all: configuredAddresses
+        case .all, .anycast: configuredAddresses
         case .leader(let addresses), .borrowed(let addresses, _), .alone(let addresses):
             configuredAddresses.filter(addresses.contains)
         }
@@ -72,6 +74,7 @@ package enum VirtualIPsToHold: Equatable, Sendable {
         case .leader: .shared
         case .borrowed: .borrowed
         case .alone: .alone
+        case .anycast: .anycast
         }
     }
 }

@@ -24,6 +24,9 @@ package protocol VirtualIPProvider: AnyObject {
     /// Whether the provider must be called for every lease extension, because `extend` has work to do or other programs
     /// can remove addresses. If false, only the lease's expiry matters.
     var needsLeaseUpdates: Bool { get }
+    /// Sets whether packets for the addresses are dropped unless a lease is valid, which is the default. Only a provider
+    /// that supports anycast can do without.
+    func setGated(_ isGated: Bool)
     /// Announces to the neighbours on the link that `address` is now on this machine.
     func announce(_ address: IPAddress) throws(VirtualIPError)
     /// How long before the lease expires new connections should be held back for the node that takes over the virtual
@@ -48,6 +51,7 @@ extension VirtualIPProvider {
     package var conflicts: [IPAddress: [UInt8]] { [:] }
     package var nextDeadline: Instant { .distantFuture }
     package func pollChanges() {}
+    package func setGated(_ isGated: Bool) {}
 }
 
 /// The inbound traffic that is blocked for virtual addresses before they move to another node.

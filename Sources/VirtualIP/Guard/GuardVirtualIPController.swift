@@ -69,6 +69,9 @@ package final class GuardVirtualIPController: VirtualIPController {
         supervisor.view.state.flatMap { $0.localLease == .inUse ? ($0.held, $0.holdsUntil) : nil }
     }
 
+    /// Whether the guard was last told to use anycast. After an upgrade, that was the previous process's command.
+    package var isAnycast: Bool { supervisor.view.state?.localLease == .anycast }
+
     package var isClear: Bool {
         let view = supervisor.view
         guard let state = view.state else { return view.isCleared }
@@ -132,7 +135,7 @@ package final class GuardVirtualIPController: VirtualIPController {
                 ?? .distantFuture,
             resignation: view.resignation, didHeldAddressesChange: held(in: view) != lastHeld)
         lastHeld = held(in: view)
-        guard let lease, !share.wanted(of: configured).isEmpty, !isShuttingDown else { return turn }
+        guard let lease, share != .anycast, !share.wanted(of: configured).isEmpty, !isShuttingDown else { return turn }
         if isGuardLost(lease, share, view, now) {
             if now >= resignationBackoff.nextAllowedAt {
                 resignationBackoff.record(at: now)

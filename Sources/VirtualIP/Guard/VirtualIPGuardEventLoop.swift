@@ -121,6 +121,8 @@ final class VirtualIPGuardEventLoop {
     /// Tells all peers that this node has released its virtual addresses. For addresses borrowed from the leader, only
     /// the gateway's exit is reported, because after an expiry the leader may have lent them again.
     private func send(_ cause: VirtualIPReleaseNotice.Cause, of term: Term, to noticePeers: ReleaseNoticeRecipients) {
+        // No node waits for an anycast address, and the lease's term means nothing to Raft.
+        if noticeShare == .anycast { return }
         var notice = VirtualIPReleaseNotice(
             node: noticePeers.node, term: term, cause: cause,
             connections: pendingOrphans.map { UInt32(max($0.count, 1)) } ?? 0)
@@ -139,7 +141,12 @@ final class VirtualIPGuardEventLoop {
             holdsUntil: command.lease?.validUntil ?? .zero,
             pendingRemoval: Array(manager.occupied.subtracting(manager.held)), ingressBlock: manager.ingressBlock,
             resignation: resignation)
-        state.localLease = command.share.tenure == .alone ? .inUse : .supported
+        state.localLease =
+            switch command.share.tenure {
+            case .sole, .shared, .borrowed: .supported
+            case .alone: .inUse
+            case .anycast: .anycast
+            }
         guard channel.send(MessageFromVirtualIPGuard.state(state).encoded()) else { return }
         needsReport = false
         resignation = nil

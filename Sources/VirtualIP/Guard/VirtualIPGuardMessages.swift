@@ -128,6 +128,8 @@ package enum MessageFromVirtualIPGuard: Equatable, Sendable {
         case unsupported = 0
         case supported = 0x80
         case inUse = 0x81
+        /// The last command was for anycast, with or without a lease.
+        case anycast = 0x82
     }
 
     package struct State: Equatable, Sendable {
@@ -246,6 +248,7 @@ extension BinaryWriter {
         case .alone(let addresses):
             write(UInt8(3))
             write(list: addresses) { $0.write($1) }
+        case .anycast: write(UInt8(4))
         }
     }
 
@@ -269,6 +272,7 @@ extension BinaryReader {
         case 1: return .leader(try readAddresses("leader addresses"))
         case 2: return .borrowed(try readAddresses("borrowed addresses"), bootID: try read())
         case 3: return .alone(try readAddresses("addresses held alone"))
+        case 4: return .anycast
         default: throw .invalid(label: "share", offset: offset - 1)
         }
     }

@@ -135,12 +135,12 @@ package struct NetlinkSocket: ~Copyable {
         }
     }
 
-    private mutating func nextSequence() -> UInt32 {
+    mutating func nextSequence() -> UInt32 {
         sequence &+= 1
         return sequence
     }
 
-    private borrowing func change(
+    borrowing func change(
         _ operation: String, _ address: IPAddress, _ message: [UInt8]
     ) throws(SystemError) {
         try send(message, operation)

@@ -57,6 +57,12 @@ final class RoutedVirtualIPProvider: VirtualIPProvider {
         try loopback.extend(held, until: end)
     }
 
+    func setGated(_ isGated: Bool) {
+        // Without the gate, an address that is being moved would be served here again.
+        if !isGated { abandonMoves() }
+        loopback.setUsesGate(isGated)
+    }
+
     func announce(_ address: IPAddress) {}
 
     func blockIngress(_ block: IngressBlockLevel, for addresses: [IPAddress]) throws(VirtualIPError) {

@@ -29,8 +29,8 @@ package enum ClientDisruptionWarnings {
         return [
             remaining.count == 1
                 ? "\(names) will be the only node: if it fails, clients get no response"
-                : "\(remaining.count) voters remain (\(names)): if one more fails, there is no quorum, and no node holds "
-                    + "the virtual addresses"
+                : "\(remaining.count) voters remain (\(names)): if one more fails, there is no quorum, and "
+                    + (status.anycast == true ? "changes are refused" : "no node holds the virtual addresses")
         ]
     }
 }

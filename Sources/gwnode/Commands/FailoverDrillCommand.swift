@@ -13,6 +13,12 @@ enum FailoverDrillCommand {
         _ options: DrillClientOptions
     ) throws(CommandError) -> ExitCode {
         let status = try client.status()
+        guard status.anycast != true else {
+            throw CommandError(
+                .failure,
+                "a drill measures the move of an address, and with anycast none moves; to test the routers, use "
+                    + "`gwnode node drain`, or stop a node")
+        }
         let listeners = try listeners(client, status, options)
         try checkPreconditions(kind, status)
         if kind.isFault, !isConfirmed, !isOnOneMachine(status) {

@@ -17,12 +17,25 @@ enum NodeDrainCommands {
         var last: StatusDocument?
         let isDrained = try client.wait(drainTimeout) { status in
             last = status
-            let isHolder = status.virtualAddresses.contains { $0.holder == member.id }
+            let holders = Set(status.virtualAddresses.flatMap(\.allHolders))
+            let isHolder = holders.contains(member.id)
+            if status.anycast == true {
+                let isWithdrawing = isHolder && status.nodes.contains { !$0.drained && holders.contains($0.id) }
+                return !isWithdrawing && status.leader != nil
+                    && (status.leader != member.id || !hasSuccessor(status, of: member.id))
+            }
             let isDrained = status.leader != nil && status.leader != member.id && !isHolder
             return isDrained || !hasSuccessor(status, of: member.id)
         }
         guard isDrained, let last else {
-            throw CommandError(.failure, "\(name) is drained but still leads; see `gwnode status`")
+            throw CommandError(.failure, "\(name) is drained but still leads or holds an address; see `gwnode status`")
+        }
+        if last.anycast == true {
+            let isHolder = last.virtualAddresses.contains { $0.allHolders.contains(member.id) }
+            Terminal.write(
+                isHolder
+                    ? "\(name) announces the virtual addresses until another node does\n"
+                    : "\(name) has withdrawn the virtual addresses\n")
         }
         guard last.leader != member.id else {
             Terminal.write("\(name) is drained, but leads until another healthy voter can take over\n")

@@ -203,11 +203,24 @@ package enum ClusterStatusFormatter {
         for address in status.virtualAddresses {
             let isAlone = status.loneHolders.contains { $0.id == address.holder }
             let holder = address.holder.map {
-                TextTable.Cell("held by \(name(of: $0, status))\(isAlone ? " alone" : "")")
+                TextTable.Cell(
+                    address.holders.map { anycastHolders($0, status) }
+                        ?? "held by \(name(of: $0, status))\(isAlone ? " alone" : "")")
             }
             table.add([.init("virtual address \(address.address)"), holder ?? .init("not held by any node", .bad)])
         }
         return table
+    }
+
+    private static func anycastHolders(_ holders: [UInt64], _ status: StatusDocument) -> String {
+        let (holding, others) = (
+            status.nodes.filter { holders.contains($0.id) },
+            status.nodes.filter { !holders.contains($0.id) && $0.canHoldAddresses != false }
+        )
+        if others.isEmpty, holding.count > 1 { return "anycast, held by all \(holding.count) nodes" }
+        let isException = !others.isEmpty && others.count < holding.count
+        let names = (isException ? others : holding).map(\.name).joined(separator: ", ")
+        return "anycast, held by \(isException ? "all but " : "")\(names)"
     }
 
     private static func nodeTable(_ status: StatusDocument) -> TextTable {

@@ -20,6 +20,7 @@ struct ClusterStateView: Sendable {
     /// The number of peer connections opened so far. A change means that a peer may have missed messages.
     var openedConnections: UInt64
     var heldAddresses: [IPAddress]
+    var isAnycast: Bool
     /// The kind of incoming packets for the virtual addresses that are currently held back while the addresses move to
     /// another node.
     var ingressBlock: IngressBlockLevel
@@ -33,6 +34,9 @@ struct ClusterStateView: Sendable {
     /// The counts of client connections that this node rebuilt after another node died.
     var rebuiltConnections: RebuiltConnectionCounts
     var lastReports: [NodeID: ClusterStatusInputs.LastReport]
+
+    /// The held addresses that no other node holds, and that therefore move with leadership or a loan.
+    var exclusiveAddresses: [IPAddress] { isAnycast ? [] : heldAddresses }
 
     /// The replicated state to show to operators. While the commit index is unknown after a restart, this is the result
     /// of the entire Raft log, which is also what clients are served from.
@@ -63,7 +67,7 @@ final class SharedClusterStateView: Sendable {
             return before.raft.role != view.raft.role || before.raft.term != view.raft.term
                 || before.raft.leader != view.raft.leader || before.raft.hasQuorum != view.raft.hasQuorum
                 || before.connected != view.connected || before.openedConnections != view.openedConnections
-                || before.raft.membership != view.raft.membership
+                || before.raft.membership != view.raft.membership || before.isAnycast != view.isAnycast
                 || before.raft.committedMembership != view.raft.committedMembership
         }
         if hasChanged { wake() }

@@ -107,7 +107,8 @@ final class GatewayNode: Sendable {
         let forwarder = try VirtualAddressSetup.makeForwarder(configuration, key: noticeKey, view, raft, dataPlane)
         let mover = VirtualIPMover(
             raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
-            exporter: migration?.exporter, forwarder: forwarder)
+            exporter: migration?.exporter, forwarder: forwarder,
+            anycast: AnycastSwitch(configuration, virtualIP) { raft.perform { _ in } })
         passGuard = (virtualIP as? GuardVirtualIPController)?.handOffGuard
         let setGuardPeers = (virtualIP as? GuardVirtualIPController)?.setNoticePeers
         let prober = try Self.makeProber(dataPlane, events)

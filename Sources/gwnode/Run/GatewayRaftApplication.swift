@@ -32,6 +32,9 @@ final class GatewayRaftApplication: RaftApplication {
     /// entry.
     private var pendingMove: (move: LeadershipTransferRequest, term: Term)?
     private var spreading = VirtualIPSpreader()
+    /// Nil unless the cluster uses anycast. This lease then replaces all others, even while it is not current.
+    private var anycastLease: AnycastLease?
+    private var addressDeadline = Instant.zero
     /// The subset of the virtual addresses that this node may hold under its current lease.
     private var share = VirtualIPsToHold.all
     /// False once it is known that this node has no virtual address to hold, and therefore needs no lease from Raft.
@@ -133,15 +136,18 @@ final class GatewayRaftApplication: RaftApplication {
     func turn(_ turn: RaftApplicationTurnContext) -> RaftApplicationTurnResult {
         if turn.problems != raftProblems { reportProblems(turn.problems) }
         updateServedState(turn.raft, at: turn.now)
+        updateAnycastLease(turn)
         let plan = spreading.turn(conditions(turn))
         let holding = loneHolder.turn(conditions(turn, plan))
-        share = holding.share
+        // The guard of another provider may be too old to know anycast.
+        share = anycastLease != nil && mover.anycast.isSupported ? .anycast : holding.share
         let deadline = min(holding.deadline, updateAddresses(by: holding.lease, at: turn.now))
         for var change in plan.changes {
             change.at = .now()
             node.propose(ClusterStateCommand.changeLoan(change).encoded(), timeout: Self.loanTimeout) { _ in }
         }
-        let departure = VirtualIPMove(plan.departing.intersection(virtualIP.held), to: plan.nextHolder)
+        let departing = anycastLease == nil ? plan.departing.intersection(virtualIP.held) : []
+        let departure = VirtualIPMove(departing, to: plan.nextHolder)
         if mover.departures.request(departure, held: virtualIP.held) { mover.startPendingDeparture() }
         confirmSurrender()
         moveLeadership(turn.raft)
@@ -154,6 +160,7 @@ final class GatewayRaftApplication: RaftApplication {
                 state: state.cluster, served: served.current, isStale: staleness.isStale, raft: turn.raft,
                 connected: turn.connected,
                 openedConnections: turn.openedConnections, heldAddresses: virtualIP.held,
+                isAnycast: anycastLease != nil,
                 ingressBlock: virtualIP.ingressBlock,
                 fence: virtualIP.fence, guardIdentity: virtualIP.guardIdentity, noticeKey: noticeKey,
                 movedConnections: mover.workers.movedConnectionCounts,
@@ -167,6 +174,16 @@ final class GatewayRaftApplication: RaftApplication {
             // only extend this node's own lease.
             isIdle: surrendered == nil && plan.request == nil && holding.lease == turn.raft.lease,
             needsLease: needsLease, holdsAlone: loneHolder.blocksRaft(at: turn.now))
+    }
+
+    private func updateAnycastLease(_ turn: RaftApplicationTurnContext) {
+        switch mover.anycast.mode {
+        case .off: anycastLease = nil
+        case .withdrawn: anycastLease = AnycastLease()
+        case .announcing, .withdrawing:
+            anycastLease = anycastLease ?? AnycastLease()
+            anycastLease?.renew(in: turn.raft.term, isUpgrading: isPausing, at: turn.now)
+        }
     }
 
     private func updateServedState(_ raft: RaftCoreStatus, at now: Instant) {
@@ -191,13 +208,16 @@ final class GatewayRaftApplication: RaftApplication {
     }
 
     func didExtendLease(_ lease: LeaderLease) -> Instant {
-        let deadline = virtualIP.didExtendLease(to: lease) ?? updateAddresses(by: lease, at: .now())
+        let deadline =
+            anycastLease != nil
+            ? addressDeadline : virtualIP.didExtendLease(to: lease) ?? updateAddresses(by: lease, at: .now())
         view.extend(lease)
         return clusterHasChanged ? .zero : min(deadline, loneHolder.deadline(under: lease))
     }
 
     /// Claims or releases virtual addresses according to `lease`. Returns the deadline for the next call.
     private func updateAddresses(by lease: LeaderLease?, at now: Instant) -> Instant {
+        let lease = anycastLease.map(\.current) ?? lease
         let address = virtualIP.turn(now: now, lease: lease, share: share, isShuttingDown: isShuttingDown)
         if address.didHeldAddressesChange { clusterHasChanged = true }
         if address.resignation != nil {
@@ -205,7 +225,8 @@ final class GatewayRaftApplication: RaftApplication {
             loneHolder.release()
             holdBackoffEnd = now + Self.holdBackoff
         }
-        return address.nextDeadline
+        addressDeadline = min(address.nextDeadline, anycastLease?.nextRenewal ?? .distantFuture)
+        return addressDeadline
     }
 
     private static let holdBackoff = Nanoseconds.seconds(5)
@@ -227,11 +248,13 @@ final class GatewayRaftApplication: RaftApplication {
 
     private func conditions(_ turn: RaftApplicationTurnContext) -> VirtualIPSpreader.Conditions {
         let configuration = state.cluster.configuration
+        // The loans from before a switch to anycast end without moving an address.
+        let isAnycast = anycastLease != nil && mover.anycast.isSupported
         return VirtualIPSpreader.Conditions(
             now: turn.now, raft: turn.raft, addresses: configuration?.virtualAddresses ?? [],
             isSpread: configuration?.spreadsAddresses ?? false, loans: state.cluster.loans.all,
-            drained: avoided, barred: eligibility.outdated, occupied: virtualIP.occupied,
-            evacuated: mover.departures.evacuated,
+            drained: avoided, barred: eligibility.outdated, occupied: isAnycast ? [] : virtualIP.occupied,
+            evacuated: anycastLease == nil ? mover.departures.evacuated : Set(state.cluster.loans.all.keys),
             refused: virtualIP.refused,
             canHold: virtualIP.canHoldAddresses && !isShuttingDown && !isLeaving && turn.now >= holdBackoffEnd
                 && !staleness.isStale,
@@ -288,7 +311,9 @@ final class GatewayRaftApplication: RaftApplication {
 
     func didSurrender(lease term: Term) {
         loneHolder.release()
-        _ = virtualIP.turn(now: .now(), lease: nil, share: .all, isShuttingDown: isShuttingDown)
+        if share != .anycast {
+            _ = virtualIP.turn(now: .now(), lease: nil, share: .all, isShuttingDown: isShuttingDown)
+        }
         surrendered = term
         confirmSurrender()
     }
@@ -296,7 +321,7 @@ final class GatewayRaftApplication: RaftApplication {
     /// Tells Raft that the leader lease that this node gave up is no longer in use, once no virtual address is left on
     /// this machine. Only then may other nodes be told that they can claim the addresses.
     private func confirmSurrender() {
-        guard let term = surrendered, virtualIP.isClear else { return }
+        guard let term = surrendered, share == .anycast || virtualIP.isClear else { return }
         surrendered = nil
         node.didWithdrawLease(term)
     }

@@ -104,7 +104,9 @@ extension RateLimitCoordinator.ClusterSnapshot {
                 .leaderless
             }
         // A lone holder serves all clients, so it keeps no share for the voters that it cannot reach.
-        let voters = raft.holdsAlone && role == .leaderless ? 1 : raft.membership.voters.count
+        // With anycast, learners have as many clients as voters, so the limits are divided among all members.
+        let sharers = view.isAnycast ? raft.membership.allMembers.count : raft.membership.voters.count
+        let voters = raft.holdsAlone && role == .leaderless ? 1 : sharers
         self.init(
             role: role, voters: voters, connectedPeers: view.connected,
             openedConnections: view.openedConnections)

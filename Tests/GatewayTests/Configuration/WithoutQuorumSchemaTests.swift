@@ -30,6 +30,25 @@ import Testing
         #expect(cloud.withoutQuorumConflicts(with: hold).count == 1)
     }
 
+    @Test func anycastNeedsTheProviderRoutedAndExcludesOneHolder() throws {
+        let keys = "virtualAddresses: ['10.9.0.1', '10.9.0.2'], anycast: true"
+        let anycast = try gateway(keys).value
+        #expect(try node("virtualAddress: { provider: 'routed' }").conflicts(with: anycast).isEmpty)
+        #expect(
+            try node("virtualAddress: { provider: 'netlink', interface: 'eth0' }").conflicts(with: anycast).count == 1)
+        for keys in ["anycast: true", keys + ", spreadVirtualAddresses: true", keys + ", withoutQuorum: 'hold'"] {
+            #expect(throws: (any Error).self) { try gateway(keys) }
+        }
+    }
+
+    @Test(arguments: [false, true]) func anycastRefusesAVirtualSourceInAPart(isAnycast: Bool) throws {
+        let main =
+            "{ listeners: [{ name: 'web', port: 80 }], routes: [], virtualAddresses: ['10.9.0.1'], anycast: \(isAnycast) }"
+        let part = "{ upstreams: [{ name: 'db', backends: ['10.0.0.2:80'], sourceAddress: 'virtual' }] }"
+        let files = try AssembledConfiguration(ConfigurationFile.stored([PartName.main: main, "shop": part]))
+        #expect(files.failures.isEmpty != isAnycast)
+    }
+
     @Test func aWitnessHasNoProviderAndNoListener() throws {
         #expect(try node("witness: true").isWitness)
         #expect(throws: (any Error).self) { try node("witness: true, virtualAddress: { provider: 'loopback' }") }

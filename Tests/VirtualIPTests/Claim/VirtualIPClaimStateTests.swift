@@ -35,6 +35,21 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         return claim
     }
 
+    @Test func anycastIsSwitchedWithoutAGapAndNeverResigns() {
+        func anycast(_ now: UInt64, until: UInt64) -> Claim.Conditions {
+            Claim.Conditions(now: at(now), lease: lease(1, until: until), wanted: [one], tenure: .anycast)
+        }
+        var claim = holding()
+        #expect(claim.turn(anycast(110, until: 610)) == [])
+        #expect(claim.turn(anycast(610, until: 610)) == [.release(one, because: .leaseExpired)])
+        #expect(claim.turn(anycast(700, until: 1200)) == claimOne)
+        #expect(claim.refuse(one, because: .claimFailed, anycast(700, until: 1200)).count == 1)
+        #expect(claim.turn(anycast(800, until: 1300)) == [])
+        #expect(claim.turn(anycast(9000, until: 9500)) == claimOne)
+        #expect(claim.turn(.init(9010, lease(4, until: 9050))) == [])
+        #expect(claim.held == [one])
+    }
+
     @Test func followerHoldsNothing() {
         var claim = Claim()
         #expect(claim.turn(.init(100, nil)) == [])

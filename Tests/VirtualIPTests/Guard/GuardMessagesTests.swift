@@ -9,6 +9,7 @@ private let ipv6 = IPAddress("fd00::100")!
 @Suite struct GuardMessagesTests {
     private let commands = [
         MessageToVirtualIPGuard(sequence: 1, lease: nil, isShuttingDown: false),
+        MessageToVirtualIPGuard(sequence: 3, lease: nil, share: .anycast, isShuttingDown: false),
         MessageToVirtualIPGuard(sequence: 2, lease: nil, share: .borrowed([ipv4], bootID: 8), isShuttingDown: false),
         MessageToVirtualIPGuard(
             sequence: .max, lease: LeaderLease(term: Term(7), validUntil: .distantFuture, claimableFrom: .zero),

@@ -7,7 +7,7 @@ const nodesPage = {
     icon: "M6 1.5h4v4H6zM1.5 10.5h4v4h-4zM10.5 10.5h4v4h-4zM7 5.5l-3 5M9 5.5l3 5M5.5 12.5h5",
     problemCount: () => state.status.nodes.filter(node => !node.alive || node.problems.length > 0).length,
     view: () => {
-        const { nodes, term, quorum, featureLevel, olderMembers } = state.status;
+        const { nodes, term, quorum, featureLevel, olderMembers, anycast } = state.status;
         const found = search(nodes, state.location.query, node => [
             node.name,
             node.role,
@@ -33,13 +33,15 @@ const nodesPage = {
                 { "aria-label": "Nodes" },
                 found.map(node => nodeCard(node, nodeDetails(node))),
             ),
-            card("Virtual addresses", null, addressTable()),
+            card(anycast ? "Anycast addresses" : "Virtual addresses", null, addressTable()),
         ];
     },
 };
 
+const holdersOf = ({ holder, holders }) => holders ?? (holder === null ? [] : [holder]);
+
 const heldAddresses = node =>
-    state.status.virtualAddresses.filter(({ holder }) => holder === node.id).map(({ address }) => address);
+    state.status.virtualAddresses.filter(entry => holdersOf(entry).includes(node.id)).map(({ address }) => address);
 
 function nodeCard(node, details) {
     const sample = state.live.latest.nodes.find(({ id, known }) => id === node.id && known);
@@ -106,7 +108,7 @@ function nodeActions({ id, name, role, member, drained, witness }) {
             action(
                 "Make leader",
                 `Make ${name} the leader`,
-                `Make ${name} the leader? Virtual addresses may move to it.`,
+                `Make ${name} the leader?${state.status.anycast ? "" : " Virtual addresses may move to it."}`,
                 "POST",
                 "/v1/leader/transfer",
                 { to: id },
@@ -124,7 +126,7 @@ function nodeActions({ id, name, role, member, drained, witness }) {
 }
 
 function addressTable() {
-    const holder = ({ holder }) => (holder === null ? "no node" : nodeName(holder));
+    const holder = entry => (entry.holder === null ? "no node" : holdersOf(entry).map(nodeName).join(", "));
     return table({
         name: "Virtual addresses",
         items: state.status.virtualAddresses,

@@ -53,6 +53,8 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var isWitness = false
     /// Whether the node cannot announce routed addresses.
     package var lacksBGPConnection = false
+    /// Nil unless the node's provider is `routed`.
+    package var anycastStanding: AnycastStanding?
 
     package init(pid: Int32, newestLevel: UInt8 = FeatureLevel.newest.rawValue) {
         self.pid = pid
@@ -84,6 +86,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case traffic = 115
         case tcpConnections = 123
         case lacksBGPConnection = 145
+        case anycastStanding = 150
     }
 
     package func encoded() -> [UInt8] {
@@ -119,6 +122,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if unreadableSecrets != 0 { write(.unreadableSecrets) { $0.write(unreadableSecrets) } }
         if acmeChallengeMark != 0 { write(.acmeChallengeMark) { $0.write(acmeChallengeMark) } }
         if let holdsAloneSince { write(.holdsAloneSince) { $0.write(holdsAloneSince) } }
+        if let anycastStanding { write(.anycastStanding) { $0.write(anycastStanding.rawValue) } }
         if isWitness { write(.isWitness) { $0.write(true) } }
         if lacksBGPConnection { write(.lacksBGPConnection) { $0.write(true) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
@@ -163,6 +167,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .unreadableSecrets: unreadableSecrets = try attribute.read()
             case .acmeChallengeMark: acmeChallengeMark = try attribute.read()
             case .holdsAloneSince: holdsAloneSince = try attribute.read()
+            case .anycastStanding: anycastStanding = AnycastStanding(rawValue: try attribute.read()) ?? .withdrawn
             case .isWitness: isWitness = try attribute.readBool("is witness")
             case .lacksBGPConnection: lacksBGPConnection = try attribute.readBool("lacks a BGP connection")
             case .cacheSecret:

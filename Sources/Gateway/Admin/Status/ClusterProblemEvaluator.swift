@@ -38,11 +38,12 @@ package enum ClusterProblemEvaluator {
     @Sendable private static func quorum(_ status: StatusDocument) -> [Finding] {
         if status.quorum { return [] }
         let missing = status.nodes.filter { $0.member == .voter && !$0.alive }.map(\.name).joined(separator: ", ")
-        let isServed = !status.loneHolders.isEmpty && status.virtualAddresses.allSatisfy { $0.holder != nil }
+        let needsNoQuorum = status.anycast == true || !status.loneHolders.isEmpty
+        let isServed = needsNoQuorum && status.virtualAddresses.allSatisfy { $0.holder != nil }
         let effect =
             if isServed {
                 "changes are refused"
-            } else if status.withoutQuorum != nil || !status.loneHolders.isEmpty {
+            } else if status.withoutQuorum != nil || needsNoQuorum {
                 "changes are refused, and a virtual address has no holder among the reachable nodes"
             } else {
                 "no node holds the virtual addresses, and changes are refused"
@@ -73,8 +74,10 @@ package enum ClusterProblemEvaluator {
         guard status.quorum, status.leader == nil else { return [] }
         return [
             Finding(
-                subject: "leader", severity: .outage, summary: "the cluster has no leader",
-                effect: "no node holds the virtual addresses until one is elected", command: "gwnode events")
+                subject: "leader", severity: status.anycast == true ? .degraded : .outage,
+                summary: "the cluster has no leader",
+                effect: (status.anycast == true ? "changes wait" : "no node holds the virtual addresses")
+                    + " until one is elected", command: "gwnode events")
         ]
     }
 
@@ -90,7 +93,7 @@ package enum ClusterProblemEvaluator {
     @Sendable private static func addresses(_ status: StatusDocument) -> [Finding] {
         guard status.quorum, status.leader != nil else { return [] }
         let isExternal = status.nodes.allSatisfy { $0.canHoldAddresses == false }
-        let witness = status.nodes.first { $0.id == status.leader && status.isWitness($0) }
+        let witness = status.nodes.first { status.anycast != true && $0.id == status.leader && status.isWitness($0) }
         return status.virtualAddresses.filter { $0.holder == nil }.map { address in
             let subject = "virtual address \(address.address)"
             let summary = "\(subject) is not held by any node"
@@ -132,7 +135,7 @@ package enum ClusterProblemEvaluator {
                 : tolerableFailures > 0
                     ? "the other nodes serve clients; the cluster tolerates \(counted(tolerableFailures, "more failure"))"
                     : "the other nodes serve clients; one more failure "
-                        + (status.withoutQuorum == nil ? "is an outage" : "stops all changes")
+                        + (status.withoutQuorum == nil && status.anycast != true ? "is an outage" : "stops all changes")
             return Finding(
                 subject: "node \(node.name)", severity: .degraded, summary: "\(node.name) is unreachable",
                 effect: effect,

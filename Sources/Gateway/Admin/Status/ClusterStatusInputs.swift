@@ -82,11 +82,15 @@ package struct ClusterStatusInputs: Sendable {
     func documentWithoutProblems() -> StatusDocument {
         let routed = configuration.map { $0.forwardedUpstreams.union($0.routes.flatMap(\.upstreams)) } ?? []
         let reports = aliveReports
+        let isAnycast = configuration?.isAnycast == true
         var document = StatusDocument(
             cluster: cluster, term: localReport.term.number, leader: leader?.number, quorum: hasQuorum,
             stale: isStale, revision: state.revision.number,
             virtualAddresses: (configuration?.virtualAddresses ?? []).map { address in
-                StatusDocument.VirtualAddress(address: address.description, holder: holder(of: address)?.number)
+                StatusDocument.VirtualAddress(
+                    address: address.description, holder: holder(of: address)?.number,
+                    holders: isAnycast
+                        ? reports.filter { $0.report.heldAddresses.contains(address) }.map(\.node.number) : nil)
             },
             nodes: directory.members.map(describe),
             upstreams: (configuration?.upstreams ?? []).map { upstream in
@@ -100,6 +104,7 @@ package struct ClusterStatusInputs: Sendable {
         document.featureLevel = Int(state.level.rawValue)
         document.certificates = certificateDocuments
         document.tcpListeners = tcpListenerDocuments
+        if isAnycast { document.anycast = true }
         if configuration?.withoutQuorum == .hold { document.withoutQuorum = WithoutQuorumPolicy.hold.rawValue }
         return document
     }

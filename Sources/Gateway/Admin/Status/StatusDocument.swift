@@ -30,6 +30,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package var certificates: [Certificate]?
     /// `hold` if a node may hold the virtual addresses without a quorum. Absent with the default, `release`.
     package var withoutQuorum: String?
+    /// True if every fit node holds every virtual address. Absent otherwise.
+    package var anycast: Bool?
     /// The listeners with `forwardTo`. Absent if there are none.
     package var tcpListeners: [TCPListener]?
 
@@ -49,8 +51,13 @@ package struct StatusDocument: Codable, Equatable, Sendable {
 
     package struct VirtualAddress: Codable, Equatable, Sendable {
         package var address: String
-        /// The ID of the node that currently holds this virtual address, or null if none does.
+        /// The ID of the node that currently holds this virtual address, or null if none does. With anycast, it is
+        /// one of `holders`.
         @NullIfAbsent package var holder: UInt64?
+        /// The IDs of all nodes that hold this virtual address. Absent without anycast.
+        package var holders: [UInt64]?
+
+        package var allHolders: [UInt64] { holders ?? holder.map { [$0] } ?? [] }
     }
 
     package struct Node: Codable, Equatable, Sendable {

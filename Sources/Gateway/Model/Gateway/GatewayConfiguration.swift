@@ -8,11 +8,13 @@ import VirtualIP
 /// every number is in range.
 package struct GatewayConfiguration: Equatable, Sendable {
     /// The virtual IP addresses, at most `Limit.virtualAddresses`. Only the Raft leader serves them, unless
-    /// `spreadsAddresses` is set.
+    /// `spreadsAddresses` or `isAnycast` is set.
     package var virtualAddresses: [IPAddress]
     /// Whether the virtual addresses are distributed across the nodes. Each address is still held by only one node.
     package var spreadsAddresses: Bool
     package var withoutQuorum = WithoutQuorumPolicy.release
+    /// Whether every fit node holds every virtual address, and routers distribute the clients.
+    package var isAnycast = false
     /// The ports that serve clients. There is at least one listener, and listener names and ports are unique.
     package var listeners: [Listener]
     /// The routes in file order, which only decides between equally specific ones; see `Route`. Those of the main file

@@ -20,6 +20,7 @@ final class NodeFitnessController {
     private let mover: VirtualIPMover
     private let addressProblems: VirtualIPProblemReporter
     let succession: LeaderEligibilityController
+    private let anycast: AnycastController
     private var evaluator = NodeFitnessEvaluator()
     /// Compares how well the nodes can serve clients, for problem reports only. It includes witness nodes, which cannot
     /// take over the virtual addresses but show that an upstream is reachable.
@@ -32,7 +33,7 @@ final class NodeFitnessController {
 
     init(
         node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, mover: VirtualIPMover,
-        addressProblems: VirtualIPProblemReporter, succession: LeaderEligibilityController,
+        addressProblems: VirtualIPProblemReporter, succession: LeaderEligibilityController, anycast: AnycastController,
         avoid: @escaping (Set<NodeID>) -> Void
     ) {
         self.node = node
@@ -41,6 +42,7 @@ final class NodeFitnessController {
         self.mover = mover
         self.addressProblems = addressProblems
         self.succession = succession
+        self.anycast = anycast
         self.avoid = avoid
         bgp = BGPConnectionMonitor(node)
     }
@@ -65,12 +67,13 @@ final class NodeFitnessController {
         evaluator.evaluate(fitness.nodes, candidates: fitness.candidates, leader: view.raft.leader, at: now)
         reportingEvaluator.evaluate(fitness.nodes, candidates: fitness.voters, leader: view.raft.leader, at: now)
         reportUnreachableUpstreams(view)
+        anycast.update(view, fitness, hasCheckedBackends: !reach.nodes.hasPendingChecks(on: node.node.id), at: now)
         if evaluator.unfit != avoided {
             avoided = evaluator.unfit
             avoid(avoided)
         }
         let isLogFull = dataPlane.reportExtension.current.storage.isLogFull
-        guard view.raft.role == .leader, !view.heldAddresses.isEmpty || isLogFull else { return }
+        guard view.raft.role == .leader, !view.exclusiveAddresses.isEmpty || isLogFull else { return }
         handOver(fitness, at: now)
     }
 

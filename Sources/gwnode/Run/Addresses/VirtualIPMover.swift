@@ -41,12 +41,14 @@ final class VirtualIPMover: Sendable {
     let forwarder: RoutedPacketForwarder?
     private let isMoving = Atomic(false)
     let departures = VirtualIPMoveCoordinator()
+    let anycast: AnycastSwitch
 
     init(
         raft: RaftNode<GatewayRaftApplication>, workers: WorkerPool, view: SharedClusterStateView,
         timeout: Nanoseconds?,
-        exporter: ConnectionExporter?, forwarder: RoutedPacketForwarder?
+        exporter: ConnectionExporter?, forwarder: RoutedPacketForwarder?, anycast: AnycastSwitch
     ) {
+        self.anycast = anycast
         self.raft = raft
         self.workers = workers
         self.view = view
@@ -97,9 +99,10 @@ final class VirtualIPMover: Sendable {
     /// that it has borrowed. Blocks until the move has succeeded or failed.
     func handOverBeforeShutdown() {
         isShuttingDown.store(true, ordering: .relaxed)
-        let deadline = Instant.now() + timeout + Self.maxHoldTime + Self.handoverTimeout
+        let deadline = Instant.now() + timeout + Self.maxHoldTime + Self.handoverTimeout + withdrawalTime
         let isFree = wait(until: deadline) { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
         guard isFree else { return }
+        withdraw()
         if isFollower { return returnBorrowedAddresses() }
         let addresses = Set(view.current?.heldAddresses ?? [])
         move(to: nil)
@@ -176,7 +179,7 @@ final class VirtualIPMover: Sendable {
     func releaseReservation() { isMoving.store(false, ordering: .releasing) }
 
     private func move(to target: NodeID?) {
-        let addresses = Set(view.current?.heldAddresses ?? [])
+        let addresses = Set(view.current?.exclusiveAddresses ?? [])
         if !addresses.isEmpty {
             if migrateConnections(addresses, to: target ?? view.current?.raft.nextLeader, { transfer(to: $0) }) {
                 return

@@ -28,7 +28,13 @@ final class VirtualIPProblemReporter: Sendable {
     func report(_ addressProblems: [VirtualIPProblem]) {
         refused.withLock { $0.formUnion(addressProblems.refused) }
         stuck.withLock { $0 = Set(addressProblems.filter { $0.kind == .notReleased }.map(\.address)) }
-        let problems = addressProblems.map(describe)
+        var problems = addressProblems.map(describe)
+        if reportExtension.current.anycastStanding ?? .withdrawn != .withdrawn {
+            for index in problems.indices {
+                problems[index].severity = .degraded
+                problems[index].effect = "the routers send its clients to the other nodes"
+            }
+        }
         reportExtension.update { $0.problems.replace(Self.subjectPrefix, with: problems) }
         publish()
     }

@@ -165,7 +165,7 @@ final class AutomaticProposalController {
     }
 
     private func addressHolderCommand(_ view: ClusterStateView) -> ClusterStateCommand? {
-        guard view.raft.role == .leader else { return nil }
+        guard view.raft.role == .leader, !view.isAnycast else { return nil }
         let holder = view.heldAddresses.isEmpty ? nil : node.node.id
         let known = view.state.virtualAddressHolder
         if holder == nil && known?.term != view.raft.term { return nil }

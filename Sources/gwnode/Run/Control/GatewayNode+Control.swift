@@ -47,6 +47,7 @@ extension GatewayNode {
         let certificates = ACMECertificateController(
             view: view, reportExtension: dataPlane.reportExtension, keys: encryption,
             tasks: ACMETaskRunner(configuration) { events.post(.perform {}) }, propose: proposer.propose)
+        let anycast = AnycastController(node: configuration, view: view, dataPlane: dataPlane, mover: mover)
         let control = DataPlaneController(
             node: configuration, view: view, dataPlane: dataPlane, workers: workers, prober: prober,
             names: dnsController, kubernetes: kubernetes,
@@ -59,6 +60,7 @@ extension GatewayNode {
             onConfigurationAdopted: { configuration in
                 proposals.replaceBackends(of: configuration)
                 certificates.adopt(configuration)
+                anycast.adopt(configuration)
                 raft.perform { [policy = configuration.withoutQuorum] in $0.loneHolder.adopt(policy) }
             })
         let scaling = ScalingController(node: configuration, services: services, propose: proposer.propose)
@@ -66,7 +68,8 @@ extension GatewayNode {
             node: configuration, view: view, raft: raft, mover: mover, setPeers: setPeers)
         let fitness = NodeFitnessController(
             node: configuration, view: view, dataPlane: dataPlane, mover: mover, addressProblems: addressProblems,
-            succession: LeaderEligibilityController(node: configuration, raft: raft, mover: mover)
+            succession: LeaderEligibilityController(node: configuration, raft: raft, mover: mover),
+            anycast: anycast
         ) { nodes in raft.perform { $0.avoid(nodes) } }
         if isUpgrade { control.waitForQuorum() }
         ControlLoop.run(

@@ -65,6 +65,9 @@ extension NodeAdminServices {
                         },
                         members: MemberDirectory(of: view.current, node))
                     + node.withoutQuorumConflicts(with: configuration)
+                if served?.isAnycast != true {
+                    conflicts += configuration.anycastConflicts(withUnrouted: unroutedMembers)
+                }
             }
             let certificates = own.certificateDiagnostics(replacing: served)
             let paths = misreadPaths(in: file, configuration, replacing: servedFiles?[file.name]?.loaded.value, upload)

@@ -10,17 +10,21 @@ CIPHERS = "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA
 SUITES = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 
 
+def nginx_tls(directory, port, tickets):
+    return (
+        f"listen 127.0.0.1:{port} ssl http2 backlog=4096; ssl_certificate {directory}/bench.crt; "
+        f"ssl_certificate_key {directory}/bench.key; ssl_protocols TLSv1.2 TLSv1.3; ssl_ciphers {CIPHERS}; "
+        f"ssl_session_tickets {tickets}; ssl_session_cache off; ssl_conf_command Ciphersuites {SUITES}; "
+        "ssl_ecdh_curve X25519:prime256v1:secp384r1; ")
+
+
 def nginx(directory, name, port, processor, server, secure_port=None, binary="nginx"):
     """`server` has the parts of its file: `body`, and if there are any `modules`, `upstream` in front of it and `more` behind it."""
     paths = "".join(
         f"{module}_temp_path {directory}/{name}-{module}; "
         for module in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"])
     upstream = server.get("upstream", "")
-    secure = "" if secure_port is None else (
-        f"listen 127.0.0.1:{secure_port} ssl http2 backlog=4096; ssl_certificate {directory}/bench.crt; "
-        f"ssl_certificate_key {directory}/bench.key; ssl_protocols TLSv1.2 TLSv1.3; ssl_ciphers {CIPHERS}; "
-        f"ssl_session_tickets off; ssl_session_cache off; ssl_conf_command Ciphersuites {SUITES}; "
-        "ssl_ecdh_curve X25519:prime256v1:secp384r1; ")
+    secure = "" if secure_port is None else nginx_tls(directory, secure_port, tickets="off")
     open(f"{directory}/{name}.conf", "w").write(
         f"{server.get('modules', '')}daemon off; worker_processes 1; worker_rlimit_nofile 20000; pid {directory}/{name}.pid;\n"
         f"error_log {directory}/{name}.log;\nevents {{ worker_connections 16384; }}\n"
@@ -52,6 +56,7 @@ def start_backend(directory, address=None):
     # From memory, as an application answers. A file's bytes would come in a segment of their own behind the head.
     body = (f"{listen}root {directory}/www; location = / {{ return 200 \"{line}\"; }} "
             f"location /users/ {{ return 200 \"{line}\"; }} "
+            f"location = /cacheable {{ expires 1h; return 200 \"{line}\"; }} "
             f"set $part \"{line * 16}\"; location = /10k {{ return 200 $part$part$part$part$part; }}")
     # A service of gRPC. Its answer is a file, as it has zeros, and nginx gives those out for GET alone.
     open(f"{directory}/www/answer", "wb").write(bytes([0, 0, 0, 0, 16]) + b"0123456789abcdef")
@@ -85,26 +90,32 @@ def start_nginx(directory, backend, modules="", settings="", policy="", binary="
         "proxy_set_header X-Forwarded-Proto $scheme; }")
     if static:
         body += f" location /static/ {{ alias {static}/; open_file_cache max=1000; tcp_nopush on; }}"
-    server = {"modules": modules, "upstream": f"{upstream} {settings}", "body": body}
-    return nginx(directory, "nginx", free_port(), PROXY_PROCESSOR, server, free_port(), binary)
+    resuming_port = free_port()
+    resuming = f"server {{ {nginx_tls(directory, resuming_port, tickets='on')}{body} }}"
+    server = {"modules": modules, "upstream": f"{upstream} {settings}", "body": body, "more": resuming}
+    proxy = nginx(directory, "nginx", free_port(), PROXY_PROCESSOR, server, free_port(), binary)
+    proxy.resuming_port = resuming_port
+    return proxy
 
 
 def start_haproxy(directory, backend, calls, pipe_bytes=None):
     """`pipe_bytes` is the size of the pipes through which it splices; None leaves them as they come."""
     name = "haproxy-pipes" if pipe_bytes else "haproxy"
     pipes = f"  tune.pipesize {pipe_bytes}\n" if pipe_bytes else ""
-    port, secure_port = free_port(), free_port()
+    port, secure_port, resuming_port = free_port(), free_port(), free_port()
+    secure = (f"backlog 4096 ssl crt {directory}/bench.pem ssl-min-ver TLSv1.2 "
+              f"ciphers {CIPHERS} ciphersuites {SUITES} curves X25519:P-256:P-384 alpn h2,http/1.1")
     open(f"{directory}/{name}.cfg", "w").write(
         f"global\n  nbthread 1\n  tune.ssl.cachesize 0\n  maxconn 8000\n  maxpipes 256\n{pipes}"
         "defaults\n  mode http\n  timeout connect 5s\n  timeout client 600s\n  timeout server 60s\n"
         "  option http-keep-alive\n  option forwardfor\n  option splice-response\n  http-reuse always\n"
         f"frontend f\n  bind 127.0.0.1:{port} backlog 4096\n"
-        f"  bind 127.0.0.1:{secure_port} backlog 4096 ssl crt {directory}/bench.pem ssl-min-ver TLSv1.2 "
-        f"ciphers {CIPHERS} ciphersuites {SUITES} curves X25519:P-256:P-384 no-tls-tickets alpn h2,http/1.1\n"
+        f"  bind 127.0.0.1:{secure_port} {secure} no-tls-tickets\n  bind 127.0.0.1:{resuming_port} {secure}\n"
         "  use_backend c if { path_beg /bench.Calls/ }\n  default_backend b\n"
         f"backend c\n  server s 127.0.0.1:{calls} proto h2\n"
         f"backend b\n  server s 127.0.0.1:{backend} check\n")
-    return Server(name, port, PROXY_PROCESSOR, ["haproxy", "-db", "-f", f"{directory}/{name}.cfg"], secure_port)
+    return Server(name, port, PROXY_PROCESSOR, ["haproxy", "-db", "-f", f"{directory}/{name}.cfg"], secure_port,
+                  resuming_port=resuming_port)
 
 
 PLAIN_ROUTE = {"path": "/", "upstream": "app"}
@@ -112,7 +123,7 @@ PLAIN_ROUTE = {"path": "/", "upstream": "app"}
 
 def start_gwnode(
     parent, backend, binary, engine="auto", access_log=False, routes=(PLAIN_ROUTE,), calls=None, more=None, limits=None,
-    static=None
+    static=None, workers=1, processors=PROXY_PROCESSOR
 ):
     """`calls` is the port of a backend for gRPC; without one, HTTP/2 is only there with TLS. `more` are further keys of the
     gateway file, `limits` those of the node file."""
@@ -122,10 +133,12 @@ def start_gwnode(
     directory = f"{parent}/{name}"
     os.mkdir(directory)
     port, secure_port, raft, admin = free_port(), free_port(), free_port(), free_port()
+    resuming_port = free_port()
+    tls = {"certificates": [{"certificate": f"{parent}/bench.crt", "key": f"{parent}/bench.key"}]}
     node = {
-        "cluster": "bench", "node": {"id": 1, "name": "gw1"}, "dataDirectory": "data", "workers": 1, "engine": engine,
-        "listen": {"web": f"127.0.0.1:{port}", "secure": f"127.0.0.1:{secure_port}"}, "admin": f"127.0.0.1:{admin}",
-        "gatewayFile": "gateway.json5",
+        "cluster": "bench", "node": {"id": 1, "name": "gw1"}, "dataDirectory": "data", "workers": workers, "engine": engine,
+        "listen": {"web": f"127.0.0.1:{port}", "secure": f"127.0.0.1:{secure_port}", "resuming": f"127.0.0.1:{resuming_port}"},
+        "admin": f"127.0.0.1:{admin}", "gatewayFile": "gateway.json5",
         "peers": [{"id": 1, "name": "gw1", "raft": f"127.0.0.1:{raft}", "admin": f"127.0.0.1:{admin}"}],
     }
     if access_log:
@@ -133,9 +146,9 @@ def start_gwnode(
     if limits:
         node["limits"] = limits
     gateway = {
-        "listeners": [{"name": "web", "port": port}, {"name": "secure", "port": secure_port, "tls": {
-            "certificates": [{"certificate": f"{parent}/bench.crt", "key": f"{parent}/bench.key"}],
-            "sessionTickets": False}}],
+        "listeners": [
+            {"name": "web", "port": port}, {"name": "secure", "port": secure_port, "tls": {**tls, "sessionTickets": False}},
+            {"name": "resuming", "port": resuming_port, "tls": tls}],
         "routes": [*routes],
         "upstreams": [{"name": "app", "backends": [{"address": f"127.0.0.1:{backend}"}]}],
     } | (more or {})
@@ -151,7 +164,8 @@ def start_gwnode(
     json.dump(node, open(f"{directory}/gw1.json5", "w"))
     json.dump(gateway, open(f"{directory}/gateway.json5", "w"))
     server = Server(
-        name, port, PROXY_PROCESSOR, [binary, "run", "--config", f"{directory}/gw1.json5"], secure_port, streams_port)
+        name, port, processors, [binary, "run", "--config", f"{directory}/gw1.json5"], secure_port, streams_port,
+        resuming_port)
     server.directory, server.admin = directory, f"127.0.0.1:{admin}"
     return server
 

@@ -45,6 +45,11 @@ def report(figures):
         for scenario in TCP:
             ratios[f"{scenario}{engine}_best"] = ratio(figures, ours, scenario, "cpu", TCP_PEERS)
         ratios[f"idle_tcp{engine}_kilobytes"] = median.get((ours, "idle_tcp"), {}).get("rss")
+    for ours, engine in [("gwnode", ""), ("gwnode-epoll", "_epoll")]:
+        rounds = zip(figures.get((ours, "tls"), []), figures.get((ours, "cpu64"), []))
+        costs = [secured["cpu"] / plain["cpu"] for secured, plain in rounds]
+        ratios[f"tls{engine}_plain"] = round(statistics.median(costs), 3) if costs else None
+        ratios[f"idle_tls{engine}_kilobytes"] = median.get((ours, "idle_tls"), {}).get("rss")
     for peer in ["haproxy", "envoy"]:
         ratios[f"floor_grpc_{peer}"] = ratio(figures, "floor-calls", "grpc", "cpu", [peer])
     ratios["floor_body1m_best"] = ratio(figures, "floor-splice", *RATIOS["body1m_best"])

@@ -28,6 +28,7 @@ SCENARIOS = {
     "tls": (64, "/", {}),
     "tls1m": (16, "/1m", {}),
     "handshake": (64, "/", {"Connection": "close"}),
+    "resumed": (64, "/", {"Connection": "close"}),
     "rush": (16, "/", {}),
     "h2": (16, "/", {}),
     "h2_1m": (16, "/1m", {}),
@@ -44,7 +45,7 @@ STREAMS = {"h2": 32, "h2_1m": 4, "grpc": 32}
 # Files that the proxy serves itself.
 STATIC = ["static1k", "static100k"]
 # Memory, with connections that wait.
-IDLE = ["idle", "idle_h2", "idle_tcp"]
+IDLE = ["idle", "idle_h2", "idle_tcp", "idle_tls"]
 # What others do meanwhile.
 BESIDE = {"rush": "handshake"}
 # Loaded by reader.c.
@@ -67,8 +68,10 @@ ONLY = {
 }
 # They do not speak HTTP/1.1.
 STREAMS_ALONE = ["keeper", "floor-calls"]
-# Over TLS, which of the others nginx and HAProxy have. Nobody gives tickets, so that every handshake is a full one.
-SECURED = ["tls", "tls1m", "handshake", *STREAMS]
+# Over TLS, which of the others nginx and HAProxy have. Only "resumed" gets tickets; all other handshakes are full ones.
+SECURED = ["tls", "tls1m", "handshake", "resumed", *STREAMS]
+# These are measured once their connections are open.
+AFTER_HANDSHAKES = ["tls", "tls1m", *STREAMS]
 # It has one call a connection to the backend, and fails some of so many.
 ONLY["nginx"] = [name for name in ONLY["gwnode"] if name != "grpc"]
 ONLY["haproxy"] = [name for name in ONLY["gwnode"] if name not in STATIC]
@@ -94,6 +97,8 @@ RATIOS = {
     "tls1m_haproxy": ("tls1m", "cpu", ["haproxy"]),
     "handshake_nginx": ("handshake", "cpu", ["nginx"]),
     "handshake_haproxy": ("handshake", "cpu", ["haproxy"]),
+    "resumed_nginx": ("resumed", "cpu", ["nginx"]),
+    "resumed_haproxy": ("resumed", "cpu", ["haproxy"]),
     "p99_best": ("cpu64", "p99", ["haproxy", "nginx", "envoy", "caddy"]),
     "rush_best": ("rush", "p99", ["haproxy", "nginx"]),
     "h2_haproxy": ("h2", "cpu", ["haproxy"]),

@@ -22,8 +22,9 @@ def free_port():
 class Server:
     """A process on one processor, and what it has used."""
 
-    def __init__(self, name, port, processor, command, secure_port=None, streams_port=None):
-        """At `streams_port` it speaks HTTP/2 without TLS."""
+    def __init__(self, name, port, processor, command, secure_port=None, streams_port=None, resuming_port=None):
+        """At `streams_port` it speaks HTTP/2 without TLS, and at `resuming_port` it issues session tickets."""
+        self.resuming_port = resuming_port
         self.name, self.port, self.secure_port, self.streams_port = name, port, secure_port, streams_port
         self.process = subprocess.Popen(
             ["taskset", "-c", processor, *command], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)

@@ -99,6 +99,19 @@ static inline void gw_prepare_server(SSL_CTX *context) {
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
 }
 
+/* Selects ciphers in the server's order. ChaCha20 still wins if the client lists it first, as those without AES
+   instructions do. */
+static inline void gw_prefer_own_ciphers(SSL_CTX *context) {
+    SSL_CTX_set_options(context, SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
+}
+
+/* Looks up the issuers of the context's certificate among its trust anchors, and stores whatever part of the chain it
+   finds. For a certificate without a stored chain, OpenSSL repeats this in every handshake, and verifies the result. */
+static inline void gw_store_chain(SSL_CTX *context) {
+    SSL_CTX_build_cert_chain(context, SSL_BUILD_CHAIN_FLAG_IGNORE_ERROR);
+    ERR_clear_error();
+}
+
 static inline void gw_disable_tickets(SSL_CTX *context) {
     SSL_CTX_set_num_tickets(context, 0);
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET);

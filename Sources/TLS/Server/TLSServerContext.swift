@@ -46,6 +46,7 @@ public final class TLSServerContext: @unchecked Sendable {
                 SSL_CTX_set_session_id_context(context, sessionIDContext, UInt32(sessionIDContext.count))
                 guard index < certificates.count else { continue }
                 try certificates[index].certifiedKey.install(in: context)
+                if certificates[index].certifiedKey.chain.count == 1 { gw_store_chain(context) }
                 names.add(certificates[index].names, index: index)
             }
             if acme != nil { contexts.append(try Self.makeContext(settings)) }
@@ -125,6 +126,7 @@ public final class TLSServerContext: @unchecked Sendable {
         guard let context = SSL_CTX_new(TLS_server_method()) else { throw .fromErrorQueue("cannot set up TLS") }
         gw_prepare_server(context)
         if settings.recordLayer == .gwnode { TLSKeyCapture.install(in: context) }
+        gw_prefer_own_ciphers(context)
         let isModern = settings.profile == .modern || settings.minimumVersion == .tls13
         if gw_set_minimum_version(context, isModern ? TLS1_3_VERSION : TLS1_2_VERSION) == 1,
             SSL_CTX_set_cipher_list(context, intermediateCiphers) == 1,
@@ -137,7 +139,8 @@ public final class TLSServerContext: @unchecked Sendable {
     }
 
     /// The ciphers of Mozilla's intermediate profile, except DHE, which needs parameters and costs the server far more
-    /// than the client.
+    /// than the client. AES-128 comes first because it is paired with SHA-256, which makes a handshake a tenth cheaper
+    /// than SHA-384 does.
     private static let intermediateCiphers =
         "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:"
         + "ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305"

@@ -2,14 +2,17 @@
 import json, os, subprocess
 
 from https import PORT, certificate
-from machines import BACKEND_PORTS, CLIENT, VIP, on, wait_for
+from machines import BACKEND_PORTS, CLIENT, VIP, on, sh, wait_for
 from side import Side
+from traffic import ECHO_PORT, TCP_PORT, TLS_PORT
 
 
 class Gwnode(Side):
     talk = "meta l4proto { tcp, udp } th dport 8101"
     transfer_ends = False
     backend_ports = BACKEND_PORTS[:1]
+    # With it, the cluster also forwards TCP, and has what TLS connections and tunnels need in order to move.
+    with_tunnels = False
 
     def __init__(self, lab, directory, name, timing, binary):
         self.name, self.binary = name, binary
@@ -20,16 +23,27 @@ class Gwnode(Side):
         backends = ", ".join(f'{{ address: "{CLIENT}:{port}" }}' for port in self.backend_ports)
         pem = certificate(directory)
         hold = 'withoutQuorum: "hold",' if len(lab.numbers) == 2 else ""
+        tls = f'tls: {{ certificates: [{{ certificate: "{pem}", key: "{pem}" }}] }}'
+        tunnels = echo = ""
+        if self.with_tunnels:
+            tunnels = f"""{{ name: "tcp", port: {TCP_PORT}, forwardTo: "echo" }},
+                {{ name: "tcp-tls", port: {TLS_PORT}, forwardTo: "echo", {tls} }}"""
+            echo = f'{{ name: "echo", backends: ["{CLIENT}:{ECHO_PORT}"], sourceAddress: "virtual" }}'
         with open(f"{directory}/gateway.json5", "w") as file:
             file.write(f"""{{ virtualAddresses: ["{VIP}"], listeners: [{{ name: "web", port: 8080 }},
-                {{ name: "tls", port: {PORT}, tls: {{ certificates: [{{ certificate: "{pem}", key: "{pem}" }}] }} }}],
+                {{ name: "tls", port: {PORT}, {tls} }}, {tunnels}],
                 {hold} routes: [{{ path: "/", upstream: "app" }}],
-                upstreams: [{{ name: "app", backends: [{backends}] }}] }}""")
+                upstreams: [{{ name: "app", backends: [{backends}] }}, {echo}] }}""")
         for n in lab.numbers:
+            identity = f'nodeCertificate: {{ authority: "ca.crt", certificate: "node-{n}.crt", key: "node-{n}.key" }},'
             with open(f"{directory}/m{n}.json5", "w") as file:
                 file.write(f"""{{ cluster: "bench", node: {{ id: {n}, name: "m{n}" }}, dataDirectory: "m{n}",
                     admin: "127.0.0.1:8091", peers: [{peers}], gatewayFile: "gateway.json5", timing: "{timing}", workers: 1,
+                    {identity if self.with_tunnels else ""}
                     virtualAddress: {{ provider: "netlink", interface: "eth0" }} }}""")
+        if self.with_tunnels:
+            sh(binary, "certificates", "init", "--directory", directory)
+            sh(binary, "certificates", "issue", f"{directory}/m1.json5", "--directory", directory)
         super().__init__(lab, directory)
         self.settle()
 

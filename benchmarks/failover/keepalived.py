@@ -4,6 +4,7 @@ import os, time
 from https import PORT, certificate
 from machines import BACKEND_PORTS, CLIENT, VIP
 from side import Side
+from traffic import ECHO_PORT, TCP_PORT, TLS_PORT
 
 
 class Keepalived(Side):
@@ -76,6 +77,11 @@ frontend web
  default_backend app
 backend app
  server b {CLIENT}:{BACKEND_PORTS[0]}
+listen echo
+ mode tcp
+ bind :{TCP_PORT}
+ bind :{TLS_PORT} ssl crt {certificate(directory)}
+ server e {CLIENT}:{ECHO_PORT}
 """)
         super().__init__(lab, directory, name, advert)
 

@@ -74,8 +74,9 @@ class Lab(Machines):
 class Cluster:
     """Three nodes, each with its own copy of the program, as an upgrade replaces it."""
 
-    def __init__(self, lab, directory, binary, timing, spreads, check, additions=None):
-        """`check` raises when there is nothing more to wait for. `additions` extend the lists of the gateway file."""
+    def __init__(self, lab, directory, binary, timing, spreads, check, additions=(), uses_tls=False):
+        """`check` raises when there is nothing more to wait for. Each of `additions` extends the lists of the gateway file.
+        `uses_tls` is about the connections between the nodes."""
         self.lab, self.directory, self.binary, self.spreads, self.check = lab, directory, binary, spreads, check
         self.addresses = SPREAD_ADDRESSES if spreads else ADDRESSES
         # The gateway's process on each machine; and all that were started here, which would be waited for too early else.
@@ -83,8 +84,9 @@ class Cluster:
         gateway = {"virtualAddresses": self.addresses, "spreadVirtualAddresses": spreads,
                    "listeners": [{"name": "web", "port": PORT}], "routes": [{"path": "/", "upstream": "app"}],
                    "upstreams": [{"name": "app", "backends": [{"address": f"{BACKEND[0]}:{BACKEND[1]}"}]}]}
-        for key, entries in (additions or {}).items():
-            gateway[key] += entries
+        for addition in additions:
+            for key, entries in addition.items():
+                gateway[key] += entries
         with open(f"{directory}/gateway.json5", "w") as file:
             json.dump(gateway, file)
         peers = ", ".join(
@@ -92,10 +94,15 @@ class Cluster:
         for n in lab.numbers:
             os.mkdir(f"{directory}/m{n}")
             self.install(n)
+            certificate = f'nodeCertificate: {{ authority: "ca.crt", certificate: "node-{n}.crt", key: "node-{n}.key" }}'
             with open(f"{directory}/m{n}.json5", "w") as file:
                 file.write(f"""{{ cluster: "moves", node: {{ id: {n}, name: "m{n}" }}, dataDirectory: "m{n}/data",
                     admin: "{self.admin(n)}", peers: [{peers}], gatewayFile: "gateway.json5", timing: "{timing}", logLevel: "debug",
-                    virtualAddress: {{ provider: "netlink", interface: "eth0" }}, workers: 2 }}""")
+                    virtualAddress: {{ provider: "netlink", interface: "eth0" }}, workers: 2, {certificate * uses_tls} }}""")
+        if uses_tls:
+            sh(binary, "certificates", "init", "--directory", directory)
+            sh(binary, "certificates", "issue", f"{directory}/m1.json5", "--directory", directory)
+        for n in lab.numbers:
             self.start(n)
 
     def wait_until(self, what, condition, pause=0.1):

@@ -43,7 +43,7 @@ async def read_message(reader):
 
 class Backend:
     def __init__(self, history, dice):
-        self.history, self.dice = history, dice
+        self.history, self.dice, self.endings = history, dice, ENDINGS
 
     async def serve(self, reader, writer):
         try:
@@ -58,7 +58,7 @@ class Backend:
                 answer = Request(number, connection, method == "GET", 0, size).answer
                 head = f"HTTP/1.1 200 OK\r\nContent-Length: {size}\r\nNumber: {number}\r\nClient: {connection}\r\n\r\n"
                 writer.write(head.encode() + answer)
-                if self.dice.random() < ENDINGS:
+                if self.dice.random() < self.endings:
                     return
         except (asyncio.IncompleteReadError, asyncio.CancelledError, ConnectionError):
             pass

@@ -82,7 +82,7 @@ class Run:
         self.options, self.directory = options, directory
         self.dice = random.Random(f"{options.seed} events")
         self.history, self.tally, self.said = History(), Tally(), "at the beginning"
-        self.lab = lab.Lab(f"{options.seed} link", options.buffer_kb << 10 if options.streams else None)
+        self.lab = lab.Lab(f"{options.seed} link", options.buffer_kb << 10 if options.streams or options.tls else None)
         self.load = Load(
             self.history, options.seed, self.make_socket, lab.CLIENTS,
             lab.SPREAD_ADDRESSES if options.spread else lab.ADDRESSES, lab.PORT, lab.BACKEND)
@@ -90,10 +90,16 @@ class Run:
         if options.streams:
             self.streams = streams.Streams(self.load, options.seed, lab.CLIENTS, list(self.load.silences))
             self.load.companions.append(self.streams.run)
+        additions, self.secure = [streams.configuration()] * options.streams, None
+        if options.tls:
+            # Only these clients need a package beyond Python's own.
+            import secure
+            self.secure = secure.Secure(self.load, options.seed, lab.CLIENTS, directory, options.loss_seconds)
+            additions.append(secure.configuration(self.secure.tls))
         self.load.start()
         self.cluster = lab.Cluster(
             self.lab, directory, os.path.abspath(options.binary), options.timing, options.spread, self.check,
-            streams.configuration() if options.streams else None)
+            additions, uses_tls=options.tls)
 
     @staticmethod
     def make_socket(space, address):
@@ -112,6 +118,8 @@ class Run:
         self.settle()
         if self.stream_tally.losses:
             raise lab.Failed(self.stream_tally.losses[0])
+        if self.secure and self.secure.violations:
+            raise lab.Failed(self.secure.violations[0])
 
     def one(self, number):
         event = self.dice.choice(self.options.only or list(Event))
@@ -128,6 +136,8 @@ class Run:
                   if client.connection and client.address in addresses]
         tunnels = self.streams.established(addresses) if self.streams else []
         self.stream_tally.full[event] += sum(stream.is_full for stream in tunnels)
+        if self.secure:
+            self.secure.begin(addresses)
         if event.silences_the_machine:
             self.load.fall_silent(addresses)
         mend = cause(event, n, self.cluster)
@@ -141,6 +151,8 @@ class Run:
         mend()
         self.cluster.wait_until_well()
         self.stream_tally.note(event, tunnels, event.is_planned or bool(has_successor and waits), self.said)
+        if self.secure:
+            self.secure.judge(event, self.said)
         if addresses:
             self.tally.note(event, before, self.load.take_longest())
         else:
@@ -234,6 +246,7 @@ class Run:
         return "\n".join([
             *self.tally.lines(),
             *([*self.stream_tally.lines(), f"streams: {dict(self.streams.counts)}"] if self.streams else []),
+            *(self.secure.lines() if self.secure else []),
             "requests: " + ", ".join(f"{what} {count}" for what, count in sorted(counts.items())),
             f"refused with: {dict(self.load.refusals)}; connections ended by: {dict(self.load.ends)}; known to nobody else "
             f"when their machine fell silent: {self.load.unknown}",
@@ -249,6 +262,8 @@ def main():
     parser.add_argument("--spread", action="store_true", help="the addresses over the machines")
     parser.add_argument("--streams", action="store_true", help="also numbered byte streams through tunnels")
     parser.add_argument("--buffer-kb", type=int, default=128, help="with --streams: of the nodes' sockets, at least 128")
+    parser.add_argument("--tls", action="store_true", help="HTTPS, HTTP/2, wss: and TLS clients, and capture their packets")
+    parser.add_argument("--loss-seconds", type=float, default=1, help="with --tls: from an event until clients know of a loss")
     parser.add_argument("--only", type=Event, action="append", help=", ".join(event.value for event in Event))
     options = parser.parse_args()
     enter_lab(os.path.abspath(__file__))
@@ -269,7 +284,7 @@ def main():
         only = "".join(f" --only '{event.value}'" for event in options.only or [])
         print(f"FAILED: {failure}; again: Tests/Moves/run {options.binary} --seed {options.seed} --count {options.count} "
               f"--timing {options.timing}{' --spread' if options.spread else ''}"
-              f"{f' --streams --buffer-kb {options.buffer_kb}' if options.streams else ''}{only}")
+              f"{f' --streams --buffer-kb {options.buffer_kb}' if options.streams else ''}{' --tls' * options.tls}{only}")
         return 1
     shutil.rmtree(directory)
     print(f"seed {options.seed}: {options.count} moves and kills in {time.monotonic() - began:.0f} s, nothing lost, "

@@ -20,8 +20,8 @@ class Memory:
                     file.write(f"{clock:%H:%M:%S.%f} {segment}, {fate}\n")
 
 
-def described(frame):
-    """A TCP segment in an Ethernet frame: to which machine, from whom to whom, and its header."""
+def parsed(frame):
+    """The source, target, bytes and original size of the TCP segment in an Ethernet frame, or None."""
     if frame[12:14] == b"\x08\x00":
         start, size, ends = 14 + (frame[14] & 15) * 4, int.from_bytes(frame[16:18]), (frame[26:30], frame[30:34])
         family, protocol, size = socket.AF_INET, frame[23], size - (frame[14] & 15) * 4
@@ -32,9 +32,17 @@ def described(frame):
         return None
     if protocol != socket.IPPROTO_TCP:
         return None
-    tcp = frame[start:]
+    tcp = frame[start:start + size]
     ports = int.from_bytes(tcp[:2]), int.from_bytes(tcp[2:4])
-    source, target = (f"{socket.inet_ntop(family, end)} {port}" for end, port in zip(ends, ports))
+    return *((socket.inet_ntop(family, end), port) for end, port in zip(ends, ports)), tcp, size
+
+
+def described(frame):
+    """A TCP segment in an Ethernet frame: to which machine, from whom to whom, and its header."""
+    if not (segment := parsed(frame)):
+        return None
+    *ends, tcp, size = segment
+    source, target = (f"{address} {port}" for address, port in ends)
     flags = "".join(letter for bit, letter in enumerate("FSRPA") if tcp[13] >> bit & 1)
     sequence, acknowledged = int.from_bytes(tcp[4:8]), int.from_bytes(tcp[8:12])
     return (f"to {frame[:6].hex(':')}: {source} > {target} {flags} seq {sequence} ack {acknowledged} "

@@ -41,6 +41,8 @@ package final class ListenerSettings: @unchecked Sendable {
     /// Whether another node can take over this listener's connections from their TCP state alone.
     var allowsMigration: Bool { tlsServer == nil && proxyProtocolSources.isEmpty && !forwardsTCP }
 
+    var allowsMigrationWithKeys: Bool { tlsServer != nil && proxyProtocolSources.isEmpty && !forwardsTCP }
+
     func allowsPeer(_ peer: IPAddress) -> Bool {
         proxyProtocolSources.isEmpty || proxyProtocolSources.contains { $0.contains(peer) }
     }

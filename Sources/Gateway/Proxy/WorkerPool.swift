@@ -218,8 +218,11 @@ package final class WorkerPool: Sendable {
     /// Makes the workers count the in-flight requests on connections to the virtual `addresses`, so that the migration
     /// of those connections to another node can wait for them. Clients whose connections cannot migrate, or all
     /// clients if `migrates` is false, are told to reconnect. The call replaces any earlier one.
-    package func announceDeparture(from addresses: Set<IPAddress>, migrates: Bool = true) -> DepartingConnections {
-        let departing = DepartingConnections(addresses: addresses, workers: workers.count, migrates: migrates)
+    package func announceDeparture(from addresses: Set<IPAddress>, migrates: Bool = true, migratesTLS: Bool = false)
+        -> DepartingConnections
+    {
+        let departing = DepartingConnections(
+            addresses: addresses, workers: workers.count, migrates: migrates, migratesTLS: migratesTLS)
         post(.announceDeparture(departing))
         return departing
     }

@@ -247,7 +247,8 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .perform(let body): body(host)
         case .inspect(let body): body(host, raft.status, raft.unappliedEntries)
         case .publish(let info): transport.publish(info: info)
-        case .peerMessage(let payload, let peer): transport.send(peerMessage: payload, to: peer)
+        case .peerMessage(let payload, let peer, let requiresTLS):
+            transport.send(peerMessage: payload, to: peer, requiresTLS: requiresTLS)
         case .connect(let peers, let removed): transport.connect(to: peers, removed: removed)
         case .secure(let update): transport.apply(update, at: now)
         case .didWithdrawLease(let term): raft.didWithdrawLease(term, at: now)

@@ -19,7 +19,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         case perform(@Sendable (Host) -> Void)
         case inspect(@Sendable (Host, RaftCoreStatus, _ unapplied: [LogEntry]) -> Void)
         case publish([UInt8])
-        case peerMessage([UInt8], NodeID)
+        case peerMessage([UInt8], NodeID, requiresTLS: Bool)
         case connect([PeerAddress], removed: Set<NodeID>)
         case secure(PeerSecurityUpdate)
         case didWithdrawLease(Term)
@@ -128,7 +128,10 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
 
     /// Sends a message of at most `PeerFrameBody.maxPeerMessageBytes` to the application (`RaftApplication`) on one
     /// peer. Messages arrive in order, but one may be lost along with all that follow it until the nodes reconnect.
-    package func send(peerMessage: [UInt8], to peer: NodeID) { post(.peerMessage(peerMessage, peer)) }
+    /// With `requiresTLS`, the message is dropped if the connection is not encrypted.
+    package func send(peerMessage: [UInt8], to peer: NodeID, requiresTLS: Bool = false) {
+        post(.peerMessage(peerMessage, peer, requiresTLS: requiresTLS))
+    }
 
     /// Replaces the list of peer addresses. A node in `removed` that reconnects is notified of its removal and stops.
     package func connect(to peers: [PeerAddress], removed: Set<NodeID> = []) {

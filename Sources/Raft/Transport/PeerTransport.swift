@@ -142,8 +142,10 @@ package final class PeerTransport {
     /// Queues a message for the application (`RaftApplication`) of `peer` on the bulk connection. Returns false if it
     /// was dropped and will certainly not be sent.
     @discardableResult
-    package func send(peerMessage: [UInt8], to peer: NodeID) -> Bool {
-        fits(peerMessage, PeerFrameBody.maxPeerMessageBytes) && send(.peerMessage(peerMessage), to: peer, on: .bulk)
+    package func send(peerMessage: [UInt8], to peer: NodeID, requiresTLS: Bool = false) -> Bool {
+        if requiresTLS, links[peer]?.bulk.openToken.flatMap({ connections[$0] })?.usesTLS != true { return false }
+        return fits(peerMessage, PeerFrameBody.maxPeerMessageBytes)
+            && send(.peerMessage(peerMessage), to: peer, on: .bulk)
     }
 
     /// Checks a payload against its size limit and logs an error if it is too large, because the peer would close the

@@ -15,6 +15,8 @@ public final class TLSServerContext: @unchecked Sendable {
     public let supportsHTTP2: Bool
     public let servesHTTP: Bool
     public let recordLayer: TLSRecordLayer
+    /// Equal for two contexts if they admit the same clients.
+    public let admissionDigest: [UInt8]
     /// The session ticket keys. They are retained here because OpenSSL's ticket callbacks use them for as long as the
     /// `SSL_CTX` objects live.
     private let ticketKeys: SessionTicketKeyRing
@@ -65,6 +67,7 @@ public final class TLSServerContext: @unchecked Sendable {
         supportsHTTP2 = settings.supportsHTTP2
         servesHTTP = settings.servesHTTP
         recordLayer = settings.recordLayer
+        admissionDigest = sessionIDContext
         let userData = Unmanaged.passUnretained(self).toOpaque()
         for context in contexts {
             gw_set_sni_callback(context, Self.selectCertificate, userData)
@@ -96,6 +99,7 @@ public final class TLSServerContext: @unchecked Sendable {
         supportsHTTP2 = false
         servesHTTP = true
         recordLayer = .libssl
+        admissionDigest = []
     }
 
     deinit { for context in contexts { SSL_CTX_free(context) } }

@@ -7,7 +7,7 @@ import Synchronization
 final class ConnectionImporter: Sendable {
     private enum Message: Sendable {
         case offer(ConnectionMigrationOffer, from: NodeID)
-        case tunnels(TunnelOfferChunk, from: NodeID)
+        case tunnels(TunnelOfferChunk, hasKeys: Bool, from: NodeID)
         case withdrawn(move: UInt64, by: NodeID)
         case serve([IPAddress], ports: [UInt16])
         case orphaned(VirtualIPReleaseNotice, ReleaseNoticeSigningKey, ReleaseNoticeListener.ReplyAddress)
@@ -44,7 +44,9 @@ final class ConnectionImporter: Sendable {
 
     func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) { mailbox.post(.offer(offer, from: node)) }
 
-    func handleTunnels(_ chunk: TunnelOfferChunk, by node: NodeID) { mailbox.post(.tunnels(chunk, from: node)) }
+    func handleTunnels(_ chunk: TunnelOfferChunk, hasKeys: Bool, by node: NodeID) {
+        mailbox.post(.tunnels(chunk, hasKeys: hasKeys, from: node))
+    }
 
     /// Discards the client connections that `node` offered in the migration `move`, because it keeps them after all.
     func handleWithdrawal(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
@@ -77,8 +79,9 @@ final class ConnectionImporter: Sendable {
             for message in mailbox.drain() {
                 switch message {
                 case .serve(let newAddresses, let newPorts): (addresses, ports) = (newAddresses, newPorts)
-                case .tunnels(let chunk, let node):
+                case .tunnels(let chunk, let hasKeys, let node):
                     if chunk.offset == 0 {
+                        if hasKeys { imports.expectSessions(of: chunk.move, by: node) }
                         offeredTunnels[node] = chunk
                     } else if offeredTunnels[node]?.append(chunk) != true {
                         continue
@@ -101,7 +104,7 @@ final class ConnectionImporter: Sendable {
                     rebuilder.handleOffer(offer, by: node)
                     acknowledgeOffer(node, offer.move, imports.count(of: offer.move, by: node))
                 case .withdrawn(let move, let node):
-                    imports.drop(move, by: node)
+                    if imports.withdraw(move, by: node) { host.send(.discarded(move: move), to: [node]) }
                     offeredTunnels[node] = nil
                     rebuilder.didCancel(move: move)
                 case .orphaned(let notice, let key, let sender):
@@ -159,9 +162,10 @@ final class ConnectionImporter: Sendable {
         into imports: inout ImportedConnections
     ) -> Bool {
         do throws(BinaryDecodingError) {
-            let images = try encoded.tunnels().filter { offer.addresses.contains($0.address) }
+            let (tunnels, sessions) = try encoded.contents()
+            let images = tunnels.filter { offer.addresses.contains($0.address) }
             tracking.admit(images.flatMap(\.flows))
-            let lost = imports.add(tunnels: images, of: offer.move, by: node, at: .now())
+            let lost = imports.add(tunnels: images, sessions: sessions, of: offer.move, by: node, at: .now())
             if !lost.isEmpty, let view = host.view {
                 rebuilder.resetOnArrival(lost, at: view.raft.id, move: offer.move)
             }
@@ -198,7 +202,7 @@ final class ConnectionImporter: Sendable {
     private func takeOver(_ imports: inout ImportedConnections) {
         let arrived = imports.take(for: Set(host.view?.heldAddresses ?? []))
         adopt(arrived.tunnels.compactMap { $0.resume() }, of: arrived.tunnels.count)
-        if !arrived.sockets.isEmpty, case let count = resume(with: arrived.sockets), count > 0 {
+        if !arrived.sockets.isEmpty, case let count = resume(with: arrived.sockets, arrived.sessions), count > 0 {
             Log.info("vip: took over \(count) open client connections")
         }
         drop(imports.expire(at: .now(), isHeldElsewhere))
@@ -231,8 +235,9 @@ final class ConnectionImporter: Sendable {
 
     /// Takes the sockets out of TCP_REPAIR mode and passes them to the workers. Returns how many were resumed.
     @discardableResult
-    private func resume(with sockets: [TCPRepairSocket]) -> Int {
-        let connections = sockets.compactMap { try? MigratedConnection(resuming: $0) }
+    private func resume(with sockets: [TCPRepairSocket], _ sessions: TunnelOfferChunk.Sessions = [:]) -> Int {
+        var connections = sockets.compactMap { try? MigratedConnection(resuming: $0) }
+        for index in connections.indices { connections[index].socket.tls = sessions[connections[index].flow] }
         host.adopt(connections)
         stats.addMovedHere(connections.count)
         stats.addLost(sockets.count - connections.count)

@@ -42,7 +42,9 @@ package final class ConnectionMigration: Sendable {
     package func handleMessage(_ message: ConnectionMigrationMessage, from node: NodeID) {
         switch message {
         case .offer(let offer): importer.handleOffer(offer, by: node)
-        case .tunnels(let chunk): importer.handleTunnels(chunk, by: node)
+        case .tunnels(let chunk): importer.handleTunnels(chunk, hasKeys: false, by: node)
+        case .tunnelsWithKeys(let chunk): importer.handleTunnels(chunk, hasKeys: true, by: node)
+        case .discarded(let move): exporter.handleDiscard(move: move, by: node)
         case .tunnelsReceived(let move, let bytes): exporter.handleProgress(move: move, by: node, receivedBytes: bytes)
         case .acknowledgement(let move, let count):
             exporter.handleAcknowledgement(move: move, by: node, restoredCount: count)

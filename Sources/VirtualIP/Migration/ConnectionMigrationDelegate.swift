@@ -6,6 +6,7 @@ package protocol ConnectionMigrationDelegate: Sendable {
     /// The current view of the cluster, or nil before the first iteration of the consensus loop.
     var view: ConnectionMigrationContext? { get }
 
+    /// Drops a message that `containsKeys` rather than sending it without TLS.
     func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID])
 
     /// Hands client connections from another node or process to the worker threads, which continue to serve them.

@@ -9,6 +9,8 @@ package struct DetachedSocket: Sendable {
     package var unsent: [UInt8] = []
     /// Whether a send or receive had failed. The socket does not report that error again.
     package var hasFailed = false
+    /// The state of TLS that ends at the gateway. `unread` is then ciphertext, and the session has the unsent output.
+    package var tls: MigratedTLSSession?
 
     package init(descriptor: Int32, unread: [UInt8]) {
         self.descriptor = descriptor
@@ -35,6 +37,15 @@ package struct MigratedConnection: Sendable {
             return nil
         }
         self.init(DetachedSocket(descriptor: descriptor, unread: []), local: local, peer: peer)
+    }
+
+    /// Takes ownership of the socket. Closes it and returns nil if it is no longer connected.
+    package init?(owning socket: DetachedSocket) {
+        guard let connection = Self(describing: socket.descriptor) else {
+            _ = FileDescriptor(owning: socket.descriptor)
+            return nil
+        }
+        self.init(socket, local: connection.local, peer: connection.peer)
     }
 
     init(resuming repaired: TCPRepairSocket) throws(SystemError) {

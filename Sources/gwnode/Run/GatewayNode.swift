@@ -72,6 +72,7 @@ final class GatewayNode: Sendable {
             roundRobinOffset: Int(configuration.node.id.number) - 1, workers: proxy.workers, engine: proxy.engine)
         dataPlane.reportExtension.update { [hasPeerCache = proxy.peerCacheServer != nil] in
             $0.isWitness = configuration.isWitness
+            $0.adoptsTLS = TLSRecordLayer.forThisMachine == .gwnode
             if hasPeerCache, !configuration.isWitness { $0.cacheSecret = cacheSecret }
         }
         let workers = try StartupError.wrap { [proxy] () throws(SystemError) in

@@ -39,7 +39,7 @@ final class TestSocket: @unchecked Sendable {
     private let descriptor: Int32
     private var buffer: [UInt8] = []
     /// Nil for a plain-text connection.
-    private var tls: TLSTestPeer?
+    private(set) var tls: TLSTestPeer?
 
     init(_ descriptor: Int32) {
         self.descriptor = descriptor

@@ -30,7 +30,8 @@ import VirtualIP
     }
 
     private func gateway(
-        _ backend: TestBackend, _ engine: IOEngineKind = .epoll, source: TunnelSourceAddress = .virtual
+        _ backend: TestBackend, _ engine: IOEngineKind = .epoll, source: TunnelSourceAddress = .virtual,
+        isSecure: Bool = false
     ) throws -> TestGateway {
         var configuration = TestGateway.configuration([backend.address])
         configuration.virtualAddresses = [Self.virtualAddress]
@@ -38,7 +39,8 @@ import VirtualIP
         var options = DataPlaneOptions(limits: TestGateway.limits)
         options.engine = engine
         return try TestGateway(
-            configuration, options: options, pki: nil, at: SocketAddress(ip: Self.virtualAddress, port: 0))
+            configuration, options: options, pki: isSecure ? TestPKI() : nil,
+            at: SocketAddress(ip: Self.virtualAddress, port: 0))
     }
 
     private func open(_ gateway: TestGateway) throws -> TestSocket {
@@ -50,7 +52,7 @@ import VirtualIP
 
     /// Takes the tunnel out of the gateway and returns it, by way of the encoding that an upgrade uses.
     private func takeTunnel(from gateway: TestGateway) throws -> [MigratedTunnel] {
-        let departing = gateway.pool.announceDeparture(from: [Self.virtualAddress])
+        let departing = gateway.pool.announceDeparture(from: [Self.virtualAddress], migratesTLS: true)
         gateway.pool.depart(departing)
         try #require(gateway.wait { departing.tunnelFlows.count == 2 })
         gateway.pool.endDeparture()
@@ -72,26 +74,30 @@ import VirtualIP
         #expect(try client.readMessage()["source"] == "127.0.0.9")
     }
 
-    @Test(arguments: [IOEngineKind.epoll, .ioUring]) func aCongestedTunnelMovesWithAllItsBytes(engine: IOEngineKind)
-        throws
-    {
+    @Test(arguments: [IOEngineKind.epoll, .ioUring], [false, true])
+    func aCongestedTunnelMovesWithAllItsBytes(engine: IOEngineKind, isSecure: Bool) throws {
         let backend = try backend()
-        let gateway = try gateway(backend, engine)
+        let gateway = try gateway(backend, engine, isSecure: isSecure)
         let client = try open(gateway)
         let block = (0..<65_521).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8) }
-        var (sent, received) = ([UInt8](), [UInt8]())
+        var (sent, received, pending) = ([UInt8](), [UInt8](), [UInt8]())
         // From the second round on, the tunnel is one that was adopted, and so splices.
         for _ in 0..<3 {
             var refusals = 0
             while refusals < 20 {
-                let count = client.sendSome(block)
-                sent += block[..<count]
+                if pending.isEmpty {
+                    pending = try client.tls?.encrypt(block) ?? block
+                    sent += block
+                }
+                let count = client.sendSome(pending)
+                pending.removeFirst(count)
                 refusals = count == 0 ? refusals + 1 : 0
                 if count == 0 { _ = poll(nil, 0, 1) }
             }
             gateway.pool.adoptTunnels(try takeTunnel(from: gateway))
             while received.count < sent.count - 100_000 { received += try client.readSome() }
         }
+        try client.sendRaw(pending)
         client.shutdownWrite()
         received += try client.readToEnd()
         #expect(received.count == sent.count && memcmp(received, sent, sent.count) == 0)
@@ -116,9 +122,26 @@ import VirtualIP
         #expect(try client.readBytes(count: 10) == Array("still here".utf8))
     }
 
-    @Test func aTunnelFromTheNodesAddressEndsInAMove() throws {
+    @Test func aHalfClosedTLSTunnelMoves() throws {
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            try socket.send("HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+            _ = try socket.readToEnd()
+            try socket.send("a")
+            if backend.waitForRelease() { try socket.send("b") }
+        }
+        let gateway = try gateway(backend, isSecure: true)
+        let client = try open(gateway)
+        client.shutdownWrite()
+        #expect(try client.readBytes(count: 1) == Array("a".utf8))
+        gateway.pool.adoptTunnels(try takeTunnel(from: gateway))
+        backend.release()
+        #expect(try client.readToEnd() == Array("b".utf8))
+    }
+
+    @Test(arguments: [false, true]) func aTunnelFromTheNodesAddressOrWithoutItsKeysEndsInAMove(isSecure: Bool) throws {
         let backend = try backend()
-        let gateway = try gateway(backend, source: .node)
+        let gateway = try gateway(backend, source: isSecure ? .virtual : .node, isSecure: isSecure)
         let client = try open(gateway)
         let departing = gateway.pool.announceDeparture(from: [Self.virtualAddress])
         gateway.pool.depart(departing)

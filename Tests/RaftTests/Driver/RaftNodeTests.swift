@@ -222,6 +222,8 @@ struct RaftNodeTests {
         // Once the info has arrived, the lane that carries peer messages is connected.
         #expect(cluster.waiter.wait { cluster.journals[receiver]!.infos.withLock { $0[sender] == [0] } })
         let messages = (1...3).map { [UInt8](repeating: $0, count: 1 << 20) }
+        // These nodes have no certificates, so this message must not arrive.
+        cluster.nodes[sender]!.send(peerMessage: [9], to: receiver, requiresTLS: true)
         for message in messages { cluster.nodes[sender]!.send(peerMessage: message, to: receiver) }
         #expect(cluster.waiter.wait { cluster.journals[receiver]!.peerMessages.withLock { $0[sender] == messages } })
         for (id, journal) in cluster.journals where id != receiver {

@@ -55,6 +55,8 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var lacksBGPConnection = false
     /// Nil unless the node's provider is `routed`.
     package var anycastStanding: AnycastStanding?
+    /// Whether the node can continue the TLS connections of another.
+    package var adoptsTLS = false
 
     package init(pid: Int32, newestLevel: UInt8 = FeatureLevel.newest.rawValue) {
         self.pid = pid
@@ -85,6 +87,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case unreadableSecrets = 71
         case traffic = 115
         case tcpConnections = 123
+        case adoptsTLS = 140
         case lacksBGPConnection = 145
         case anycastStanding = 150
     }
@@ -125,6 +128,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if let anycastStanding { write(.anycastStanding) { $0.write(anycastStanding.rawValue) } }
         if isWitness { write(.isWitness) { $0.write(true) } }
         if lacksBGPConnection { write(.lacksBGPConnection) { $0.write(true) } }
+        if adoptsTLS { write(.adoptsTLS) { $0.write(true) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
     }
@@ -170,6 +174,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .anycastStanding: anycastStanding = AnycastStanding(rawValue: try attribute.read()) ?? .withdrawn
             case .isWitness: isWitness = try attribute.readBool("is witness")
             case .lacksBGPConnection: lacksBGPConnection = try attribute.readBool("lacks a BGP connection")
+            case .adoptsTLS: adoptsTLS = try attribute.readBool("adopts TLS")
             case .cacheSecret:
                 cacheSecret = PreSharedKey(bytes: try attribute.readBytes("secret", limit: PreSharedKey.byteCount))
             case nil: break

@@ -11,6 +11,9 @@ package enum UpgradeMessage: Equatable, Sendable {
     case consensusStarted
     case serving
     case stable
+    /// Says that the new process can continue TLS connections. It is sent only if the old process asks for it in the
+    /// environment, because older versions abort on a message that they do not know.
+    case adoptsTLS
 
     // During an in-place upgrade, the old process sends the following messages to the new one.
     case offer(UpgradeOffer)
@@ -27,6 +30,8 @@ package enum UpgradeMessage: Equatable, Sendable {
     /// Passes tunnels as attached descriptors: the result of `MigratedTunnel.encodeToFile`, and then their sockets. Only
     /// configurations of feature level 3 have such tunnels, so a process that does not know this message never gets it.
     case tunnels
+    /// Passes TLS connections as attached descriptors: the result of `DetachedSocket.encodeToFile`, and then their sockets.
+    case tlsConnections
 
     /// The protocol version, which must be incremented whenever a message changes. If the two processes' versions
     /// differ, the upgrade is aborted.
@@ -70,6 +75,8 @@ package enum UpgradeMessage: Equatable, Sendable {
             writer.write(UInt8(10))
             writer.write(list: unread) { $0.write(bytes: $1) }
         case .tunnels: writer.write(UInt8(135))
+        case .adoptsTLS: writer.write(UInt8(140))
+        case .tlsConnections: writer.write(UInt8(141))
         }
         return writer.bytes
     }
@@ -96,6 +103,8 @@ package enum UpgradeMessage: Equatable, Sendable {
                     try reader.readBytes("received bytes", limit: DescriptorChannel.maxBytes)
                 })
         case 135: self = .tunnels
+        case 140: self = .adoptsTLS
+        case 141: self = .tlsConnections
         default: throw .invalid(label: "message kind", offset: 1)
         }
         try reader.finish()

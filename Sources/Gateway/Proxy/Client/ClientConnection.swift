@@ -81,6 +81,8 @@ struct ClientConnection {
     /// Whether another node could take over this TCP connection when its virtual address moves. TLS, HTTP/2 and a PROXY
     /// header each rule that out.
     var isMigratable = true
+    /// Whether only TLS rules that out, so that the connection can move if its keys go with it.
+    var isMigratableWithKeys = false
     /// For an HTTP/2 stream, the slot of the connection that it belongs to; otherwise `.none`.
     var parent = ConnectionSlot.none
     var openStreams: UInt32 = 0

@@ -6,7 +6,8 @@ import Posix
 /// requests.
 enum HTTP2FrontendSession {
     /// Sends the gateway's SETTINGS and the initial WINDOW_UPDATE, and prepares to read the client's preface.
-    static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>, limits: HTTP2Limits) {
+    static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>, limits: HTTP2Limits, offersWebSockets: Bool)
+    {
         let maxStreams = limits.streamsPerConnection
         connection.pointee.isActive = true
         connection.pointee.prefaceBytesRemaining = ConnectionPreface.text.utf8CodeUnitCount
@@ -17,7 +18,8 @@ enum HTTP2FrontendSession {
         let connectionWindow = Int32(maxStreams) * ReceiveWindow.defaultSize + connection.pointee.spareWindow
         // The settings are MAX_CONCURRENT_STREAMS (3), MAX_HEADER_LIST_SIZE (6), ENABLE_CONNECT_PROTOCOL (8) for
         // WebSockets, and NO_RFC7540_PRIORITIES (9) from RFC 9218.
-        HTTP2FrameWriter.sendSettings([3: maxStreams, 6: connection.pointee.maxHeadBytes, 8: 1, 9: 1], to: connection)
+        HTTP2FrameWriter.sendSettings(
+            [3: maxStreams, 6: connection.pointee.maxHeadBytes, 8: offersWebSockets ? 1 : 0, 9: 1], to: connection)
         HTTP2FrameWriter.sendWindowUpdate(
             increment: connection.pointee.receiveWindow.grow(to: connectionWindow), 0, connection)
     }

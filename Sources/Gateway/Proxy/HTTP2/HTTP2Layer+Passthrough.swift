@@ -130,6 +130,23 @@ extension HTTP2Layer where Base: ~Copyable {
         base.startTLS(slot, with: server, peer: peer)
     }
 
+    func canMigrateTLS(_ slot: ConnectionSlot, to server: TLSServerContext) -> Bool {
+        base.canMigrateTLS(slot, to: server)
+    }
+    /// Puts back bytes as they came from the socket, so that they pass through TLS if the connection uses it.
+    mutating func unreadFromSocket(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) {
+        base.base.unread(slot, bytes)
+    }
+
+    func isAwaitingHandshake(_ slot: ConnectionSlot) -> Bool { base.isAwaitingHandshake(slot) }
+    func reportHandshake(_ slot: ConnectionSlot) { base.reportHandshake(slot) }
+
+    mutating func continueTLS(
+        _ slot: ConnectionSlot, _ session: MigratedTLSSession, with server: TLSServerContext, peer: SocketAddress
+    ) -> Bool {
+        base.continueTLS(slot, session, with: server, peer: peer)
+    }
+
     func applicationProtocol(_ slot: ConnectionSlot) -> ApplicationProtocol? { base.applicationProtocol(slot) }
 
     // MARK: Backend connections

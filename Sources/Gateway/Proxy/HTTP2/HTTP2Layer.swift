@@ -129,12 +129,13 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     /// Switches a client connection to HTTP/2. `bytes` are the first bytes received on it, starting with the connection
     /// preface.
     mutating func startHTTP2(
-        _ slot: ConnectionSlot, from bytes: UnsafeRawBufferPointer, limits: HTTP2Limits, maxHeadBytes: Int, now: Instant
+        _ slot: ConnectionSlot, from bytes: UnsafeRawBufferPointer, limits: HTTP2Limits, maxHeadBytes: Int,
+        offersWebSockets: Bool, now: Instant
     ) {
         store.pointee.now = now
         let connection = UnsafeMutablePointer<HTTP2Connection>.allocate(capacity: 1)
         connection.initialize(to: HTTP2Connection(slot, isFrontend: true, maxHeadBytes: maxHeadBytes, store: store))
-        HTTP2FrontendSession.start(connection, limits: limits)
+        HTTP2FrontendSession.start(connection, limits: limits, offersWebSockets: offersWebSockets)
         insert(connection)
         read(bytes, on: connection)
     }

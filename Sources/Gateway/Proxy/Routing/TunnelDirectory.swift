@@ -9,10 +9,15 @@ struct TunnelDirectory {
     let continuedWebSockets: TCPListenerState
     /// The upstreams' indices in `RoutingTable.targets`, by the hash of their name.
     let targets: [UInt64: Int32]
+    /// Whether a route leads to an upstream with `sourceAddress: "virtual"`.
+    let hasMovableWebSockets: Bool
 
     init(_ configuration: GatewayConfiguration, _ registry: inout CrossReloadStateRegistry) {
         virtualAddresses = configuration.virtualAddresses
         continuedWebSockets = registry.registerTCPListener("(websocket)")
+        let movable = Set(configuration.upstreams.lazy.filter { $0.sourceAddress == .virtual }.map(\.name))
+        hasMovableWebSockets =
+            !movable.isEmpty && configuration.routes.contains { !movable.isDisjoint(with: $0.upstreams) }
         let indices = registry.targets
         targets = Dictionary(
             configuration.upstreams.map { (StableHash.hash($0.name), indices.index(ofUpstream: $0.name)) }

@@ -56,10 +56,6 @@ extension TLSLayer where Base: ~Copyable {
         return !channel.pointee.unread.isEmpty || !channel.pointee.preamble.isEmpty || base.mayHaveInput(slot)
     }
 
-    /// Detaches the socket from the engine. This is valid only for connections without TLS.
-    mutating func detach(_ slot: ConnectionSlot) { base.detach(slot) }
-    mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { base.takeDetached(slot) }
-
     func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket? { base.bufferedSocket(slot) }
     mutating func markShared(_ slot: ConnectionSlot) { base.markShared(slot) }
     func descriptor(_ slot: ConnectionSlot) -> Int32 { base.descriptor(slot) }

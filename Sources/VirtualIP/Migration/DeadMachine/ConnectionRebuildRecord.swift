@@ -69,7 +69,8 @@ extension ConnectionRebuildRecord {
 
     /// Creates the records needed to rebuild exported connections, which no longer belong to a worker. Their slot
     /// numbers count down from `UInt32.max`, so they cannot collide with those of workers.
-    package static func all(of images: [TCPConnectionImage], _ tunnels: [TunnelImage] = []) -> [ConnectionRebuildRecord]
+    package static func all(of images: [TCPConnectionImage], _ tunnels: [TunnelImage] = [], toReset: [Flow] = [])
+        -> [ConnectionRebuildRecord]
     {
         var records = images.enumerated().map { ConnectionRebuildRecord($1, slot: .max - UInt32($0)) }
         for image in tunnels {
@@ -77,6 +78,9 @@ extension ConnectionRebuildRecord {
                 slot: .max - UInt32(records.count), local: image.client.local, peer: image.client.peer, idleState: nil)
             record.tunnel = TunnelRebuildRecord(image)
             records.append(record)
+        }
+        for flow in toReset {
+            records.append(Self(slot: .max - UInt32(records.count), local: flow.local, peer: flow.peer, idleState: nil))
         }
         return records
     }

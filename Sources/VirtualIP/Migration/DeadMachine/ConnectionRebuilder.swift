@@ -59,8 +59,7 @@ package final class ConnectionRebuilder: Sendable {
     /// Keeps the TCP state of the connections that were handed to `nextHolder`, so that this node can rebuild them if
     /// that machine dies before it has shared them itself.
     func didHandOver(_ exported: ExportedConnections, to nextHolder: NodeID) {
-        let records = ConnectionRebuildRecord.all(of: exported.images, exported.tunnels.map(\.image))
-        mailbox.post(.handedOver(records, nextHolder, move: exported.move))
+        mailbox.post(.handedOver(exported.rebuildRecords, nextHolder, move: exported.move))
     }
 
     /// Resets the peers of those `flows` that no longer exist here, if this node holds their addresses.

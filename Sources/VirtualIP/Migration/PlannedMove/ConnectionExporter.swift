@@ -13,6 +13,10 @@ package final class ConnectionExporter: Sendable {
     private static let timeoutPerConnection = Nanoseconds.microseconds(500)
     /// Further time for each chunk of tunnels, which allows for a link of 100 Mbit/s.
     private static let timeoutPerChunk = Nanoseconds.milliseconds(25)
+    /// How long a cancelled move waits for the confirmation without which its TLS connections are reset.
+    private static let discardTimeout = Nanoseconds.milliseconds(200)
+    /// The part of `TunnelOfferChunk.maxTotalBytes` that the TLS sessions of HTTP connections may take.
+    private static let maxSessionBytes = TunnelOfferChunk.maxTotalBytes / 2
     private static let pollMilliseconds: Int32 = 1
 
     private struct PendingOffer {
@@ -22,6 +26,7 @@ package final class ConnectionExporter: Sendable {
         /// them.
         var restoredCount: Int?
         var receivedTunnelBytes = 0
+        var isDiscarded = false
     }
 
     private let host: any ConnectionMigrationDelegate
@@ -45,11 +50,19 @@ package final class ConnectionExporter: Sendable {
     /// silently if it cannot be moved, because the client has just closed it or has not read what it was sent.
     package func export(_ departing: DepartingConnections) -> ExportedConnections {
         var exported = ExportedConnections(departing.addresses)
+        var sessionBytes = 0
         for socket in departing.take() {
             let hasClientLeft = socket.unread.isEmpty && Self.isClosedWithoutInput(socket.descriptor)
             do throws(SystemError) {
                 let captured = try TCPRepairSocket(capturing: FileDescriptor(owning: socket.descriptor))
-                exported.add(captured, unread: socket.unread)
+                let size = socket.tls?.encodedSize ?? 0
+                guard sessionBytes + size <= Self.maxSessionBytes else {
+                    exported.lostFlows.append(captured.image.flow)
+                    stats.addLost(1)
+                    continue
+                }
+                sessionBytes += size
+                exported.add(captured, unread: socket.unread, tls: socket.tls)
             } catch {
                 if !hasClientLeft { stats.addLost(1) }
                 Log.debug("vip: \(error)")
@@ -57,9 +70,10 @@ package final class ConnectionExporter: Sendable {
         }
         let tunnels = departing.takeTunnels()
         exported.tunnels = RepairedTunnel.limit(
-            tunnels.compactMap { RepairedTunnel(capturing: $0) }, toBytes: TunnelOfferChunk.maxTotalBytes)
+            tunnels.compactMap { RepairedTunnel(capturing: $0) }, toBytes: TunnelOfferChunk.maxTotalBytes - sessionBytes
+        )
         let captured = Set(exported.tunnels.lazy.map(\.image.client.flow))
-        exported.lostTunnelFlows = tunnels.filter { !captured.contains($0.client.flow) }.flatMap(\.flows)
+        exported.lostFlows += tunnels.filter { !captured.contains($0.client.flow) }.flatMap(\.flows)
         stats.addLost(tunnels.count - captured.count)
         return exported
     }
@@ -81,11 +95,12 @@ package final class ConnectionExporter: Sendable {
     {
         pendingOffer.withLock { $0 = PendingOffer(move: exported.move, nextHolder: nextHolder) }
         defer { pendingOffer.withLock { $0 = nil } }
-        let chunks = TunnelOfferChunk.split(move: exported.move, exported.tunnels.map(\.image))
+        let sessions = exported.sessions
+        let chunks = TunnelOfferChunk.split(move: exported.move, exported.tunnels.map(\.image), sessions: sessions)
         let deadline =
             Instant.now() + Self.baseTimeout + Self.timeoutPerConnection * UInt64(exported.flows.count)
             + Self.timeoutPerChunk * UInt64(chunks.count)
-        guard send(chunks, to: nextHolder, until: deadline) else {
+        guard send(chunks, hasKeys: !sessions.isEmpty, to: nextHolder, until: deadline) else {
             Log.warning("vip: node \(nextHolder) did not take over the open tunnels in time")
             return false
         }
@@ -109,14 +124,16 @@ package final class ConnectionExporter: Sendable {
         return false
     }
 
-    private func send(_ chunks: [TunnelOfferChunk], to nextHolder: NodeID, until deadline: Instant) -> Bool {
+    private func send(_ chunks: [TunnelOfferChunk], hasKeys: Bool, to nextHolder: NodeID, until deadline: Instant)
+        -> Bool
+    {
         for chunk in chunks {
             while chunk.offset - pendingOffer.withLock({ $0?.receivedTunnelBytes ?? 0 }) >= TunnelOfferChunk.windowBytes
             {
                 if Instant.now() >= deadline { return false }
                 _ = poll(nil, 0, Self.pollMilliseconds)
             }
-            host.send(.tunnels(chunk), to: [nextHolder])
+            host.send(hasKeys ? .tunnelsWithKeys(chunk) : .tunnels(chunk), to: [nextHolder])
         }
         return true
     }
@@ -129,14 +146,33 @@ package final class ConnectionExporter: Sendable {
 
     /// Tells `nextHolder` to discard the connections that were offered to it, whether or not it acknowledged them,
     /// because they stay on this node.
-    package func withdraw(_ exported: ExportedConnections, from nextHolder: NodeID) {
+    ///
+    /// - Returns: Whether it has confirmed that. Only a move with TLS sessions waits for the confirmation.
+    package func withdraw(_ exported: ExportedConnections, from nextHolder: NodeID) -> Bool {
+        pendingOffer.withLock { $0 = PendingOffer(move: exported.move, nextHolder: nextHolder) }
+        defer { pendingOffer.withLock { $0 = nil } }
         rebuilder?.didCancel(move: exported.move)
         host.send(.withdrawn(move: exported.move), to: [nextHolder])
+        if exported.sessions.isEmpty { return false }
+        let deadline = Instant.now() + Self.discardTimeout
+        while Instant.now() < deadline {
+            if pendingOffer.withLock({ $0?.isDiscarded == true }) { return true }
+            _ = poll(nil, 0, Self.pollMilliseconds)
+        }
+        Log.warning("vip: resetting open TLS connections, because node \(nextHolder) may still have their keys")
+        return false
+    }
+
+    func handleDiscard(move: UInt64, by node: NodeID) {
+        pendingOffer.withLock { pendingOffer in
+            guard pendingOffer?.move == move, pendingOffer?.nextHolder == node else { return }
+            pendingOffer?.isDiscarded = true
+        }
     }
 
     /// Ends a withdrawn move by resetting the peers of the connections that did not resume here.
     package func didResume(_ exported: ExportedConnections) {
-        rebuilder?.resetAbsent(exported.flows + exported.lostTunnelFlows)
+        rebuilder?.resetAbsent(exported.flows + exported.lostFlows)
     }
 
     /// Ends a move during which this node has lost the addresses. Whichever node holds them next, even this one,

@@ -17,9 +17,15 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
     case tunnels(TunnelOfferChunk)
     /// Confirms that the first `bytes` of the tunnels in the connection migration `move` have arrived.
     case tunnelsReceived(move: UInt64, bytes: Int)
+    /// Replaces `tunnels` in a move with TLS sessions. It must not be sent on a connection without TLS.
+    case tunnelsWithKeys(TunnelOfferChunk)
+    /// Confirms that the sender has not continued any TLS session of the withdrawn `move`, and never will.
+    case discarded(move: UInt64)
 
     private static let maxRecordBytes = 512 << 10
     private static let version: UInt8 = 5
+
+    package var containsKeys: Bool { if case .tunnelsWithKeys = self { true } else { false } }
 
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
@@ -48,6 +54,12 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
             writer.write(UInt8(136))
             writer.write(move)
             writer.write(UInt32(clamping: bytes))
+        case .tunnelsWithKeys(let chunk):
+            writer.write(UInt8(140))
+            writer.write(chunk)
+        case .discarded(let move):
+            writer.write(UInt8(141))
+            writer.write(move)
         }
         return writer.bytes
     }
@@ -63,6 +75,8 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         case 5: self = .abandoned(try reader.readBytes("records", limit: Self.maxRecordBytes))
         case 135: self = .tunnels(try reader.read())
         case 136: self = .tunnelsReceived(move: try reader.read(), bytes: Int(try reader.read(UInt32.self)))
+        case 140: self = .tunnelsWithKeys(try reader.read())
+        case 141: self = .discarded(move: try reader.read())
         case _: throw .invalid(label: "message kind", offset: reader.offset - 1)
         }
         try reader.finish()

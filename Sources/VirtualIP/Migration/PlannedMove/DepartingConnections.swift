@@ -11,6 +11,9 @@ package final class DepartingConnections: Sendable {
     package let isUpgrade: Bool
     /// False if no connection can follow the addresses, so that all have to close.
     package let migrates: Bool
+    /// Whether the next holder or the new process can be given the keys of TLS connections.
+    package let migratesTLS: Bool
+    private let leavesTLS = Atomic(false)
     private let sockets = Lock<[DetachedSocket]>([])
     private let tunnels = Lock<[MigratedTunnel]>([])
     private let resets = Lock<[ConnectionRebuildRecord.Flow]>([])
@@ -20,7 +23,8 @@ package final class DepartingConnections: Sendable {
 
     /// Starts collecting the client connections that move to another node with `addresses`. `workers` is the number of
     /// workers that will report their in-flight requests.
-    package init(addresses: Set<IPAddress>, workers: Int, migrates: Bool = true) {
+    package init(addresses: Set<IPAddress>, workers: Int, migrates: Bool = true, migratesTLS: Bool = false) {
+        self.migratesTLS = migratesTLS
         self.addresses = addresses
         self.migrates = migrates
         isUpgrade = false
@@ -29,7 +33,8 @@ package final class DepartingConnections: Sendable {
 
     /// Starts collecting the client connections for an in-place upgrade, in which all of them move to a new process on
     /// this machine.
-    package init() {
+    package init(migratesTLS: Bool = false) {
+        self.migratesTLS = migratesTLS
         addresses = []
         isUpgrade = true
         migrates = true
@@ -90,6 +95,11 @@ package final class DepartingConnections: Sendable {
 
     /// The connections that the workers have reset. The next holder repeats that, because an RST can be lost.
     package var resetFlows: [ConnectionRebuildRecord.Flow] { resets.withLock { $0 } }
+
+    /// Whether a worker has a TLS connection that would have moved with `migratesTLS`.
+    package var hasTLSConnectionsLeftBehind: Bool { leavesTLS.load(ordering: .acquiring) }
+
+    package func recordTLSConnectionLeftBehind() { leavesTLS.store(true, ordering: .releasing) }
 
     package func recordInterruptedRequest() { interruptions.add(1, ordering: .acquiringAndReleasing) }
 

@@ -8,17 +8,34 @@ package struct ExportedConnections {
     private var captured: [(socket: TCPRepairSocket, unread: [UInt8])] = []
     package private(set) var images: [TCPConnectionImage] = []
 
+    /// The TLS sessions of `images`.
+    private var idleSessions: TunnelOfferChunk.Sessions = [:]
+
     var tunnels: [RepairedTunnel] = []
-    /// The connections of the tunnels that could not be captured. They were dropped silently.
-    package internal(set) var lostTunnelFlows: [ConnectionRebuildRecord.Flow] = []
+    /// The connections of the tunnels and TLS sessions that cannot move. They were dropped silently.
+    package internal(set) var lostFlows: [ConnectionRebuildRecord.Flow] = []
 
     /// The number of client connections, including those of tunnels.
     var count: Int { images.count + tunnels.count }
     package var flows: [ConnectionRebuildRecord.Flow] { images.map(\.flow) + tunnels.flatMap(\.image.flows) }
 
+    /// The TLS sessions of all client connections.
+    var sessions: TunnelOfferChunk.Sessions {
+        tunnels.reduce(into: idleSessions) { $0[$1.image.client.flow] = $1.tls }
+    }
+
+    /// The records from which another node rebuilds the connections. With TLS they suffice only for a reset, because
+    /// the next holder may have sent records that nobody but an eavesdropper has seen.
+    package var rebuildRecords: [ConnectionRebuildRecord] {
+        ConnectionRebuildRecord.all(
+            of: images.filter { idleSessions[$0.flow] == nil }, tunnels.filter { $0.tls == nil }.map(\.image),
+            toReset: idleSessions.keys + tunnels.filter { $0.tls != nil }.flatMap(\.image.flows))
+    }
+
     package init(_ addresses: Set<IPAddress>) { self.addresses = Array(addresses) }
 
-    package mutating func add(_ socket: TCPRepairSocket, unread: [UInt8]) {
+    package mutating func add(_ socket: TCPRepairSocket, unread: [UInt8], tls: MigratedTLSSession? = nil) {
+        idleSessions[socket.image.flow] = tls
         captured.append((socket, unread))
         var image = socket.image
         image.prependUnread(unread)
@@ -32,22 +49,33 @@ package struct ExportedConnections {
         for tunnel in tunnels { tunnel.abandon() }
     }
 
-    /// Resumes the tunnels on this node after a cancelled move. Even the other node's copy could not deliver a byte
-    /// twice, because it would send the same bytes with the same sequence numbers.
-    package func resumeTunnelsLocally() -> [MigratedTunnel] { tunnels.compactMap { $0.resume() } }
+    /// Resumes the tunnels on this node after a cancelled move. Without TLS, even the other node's copy could not deliver
+    /// a byte twice, because it would send the same bytes with the same sequence numbers.
+    ///
+    /// - Parameter isOnlyCopy: Whether the other node has confirmed that it will not continue any connection.
+    package func resumeTunnelsLocally(isOnlyCopy: Bool) -> [MigratedTunnel] {
+        tunnels.compactMap { repaired in
+            let tunnel = repaired.resume()
+            if isOnlyCopy || repaired.tls == nil { return tunnel }
+            tunnel?.reset()
+            return nil
+        }
+    }
 
-    /// Resumes the connections on this node after a cancelled move. Those with unprocessed bytes are reset: the other
-    /// node has these bytes too, and would process them again if this node died before the withdrawal arrived.
-    package func resumeLocally() -> [MigratedConnection] {
+    /// Resumes the connections on this node after a cancelled move. Unless this is the only copy, those with TLS or
+    /// unprocessed bytes are reset: the other node would use their nonces or process the bytes again, if this node died
+    /// before the withdrawal arrived.
+    package func resumeLocally(isOnlyCopy: Bool = false) -> [MigratedConnection] {
         captured.compactMap { socket, unread in
             guard let descriptor = try? socket.resume() else { return nil }
-            if !unread.isEmpty || !socket.image.unread.isEmpty {
+            let tls = idleSessions[socket.image.flow]
+            guard isOnlyCopy || tls == nil && unread.isEmpty && socket.image.unread.isEmpty else {
                 Socket.resetOnClose(descriptor.raw)
                 return nil
             }
-            return MigratedConnection(
-                DetachedSocket(descriptor: descriptor.take(), unread: unread), local: socket.image.local,
-                peer: socket.image.peer)
+            var resumed = DetachedSocket(descriptor: descriptor.take(), unread: unread)
+            resumed.tls = tls
+            return MigratedConnection(resumed, local: socket.image.local, peer: socket.image.peer)
         }
     }
 }

@@ -17,6 +17,8 @@ package struct ImportedConnections {
     package struct Arrival {
         package var sockets: [TCPRepairSocket] = []
         package var tunnels: [RepairedTunnel] = []
+        /// The TLS sessions of `sockets`.
+        package var sessions: TunnelOfferChunk.Sessions = [:]
 
         fileprivate var flows: [ConnectionRebuildRecord.Flow] {
             sockets.map(\.image.flow) + tunnels.flatMap(\.image.flows)
@@ -33,6 +35,8 @@ package struct ImportedConnections {
     private static let maxMoves = 64
 
     private var moves: [Move] = []
+    /// Each node's latest move with TLS sessions, for as long as none of its connections has been taken.
+    private var unusedMoves: [NodeID: UInt64] = [:]
 
     package init() {}
 
@@ -54,22 +58,36 @@ package struct ImportedConnections {
         for socket in sockets { moves[index].waiting[socket.image.local.ip, default: Arrival()].sockets.append(socket) }
     }
 
-    /// Restores the tunnels of a migration, after `add` has discarded earlier offers. Returns the connections of those
-    /// that could not be restored.
-    package mutating func add(tunnels: [TunnelImage], of moveID: UInt64, by node: NodeID, at now: Instant)
+    /// Restores the tunnels of a migration and stores its TLS sessions, after `add` has restored its other connections.
+    /// Returns the connections of the tunnels that could not be restored.
+    package mutating func add(
+        tunnels: [TunnelImage], sessions: TunnelOfferChunk.Sessions = [:], of moveID: UInt64, by node: NodeID,
+        at now: Instant
+    )
         -> [ConnectionRebuildRecord.Flow]
     {
         let index = index(of: moveID, by: node, at: now)
         var lost: [ConnectionRebuildRecord.Flow] = []
         for image in tunnels {
-            guard let tunnel = RepairedTunnel(restoring: image) else {
+            guard let tunnel = RepairedTunnel(restoring: image, tls: sessions[image.client.flow]) else {
                 lost += image.flows
                 continue
             }
             moves[index].count += 1
             moves[index].waiting[image.address, default: Arrival()].tunnels.append(tunnel)
         }
+        for flow in moves[index].waiting.values.flatMap({ $0.sockets.map(\.image.flow) }) {
+            moves[index].waiting[flow.local.ip]?.sessions[flow] = sessions[flow]
+        }
         return lost
+    }
+
+    package mutating func expectSessions(of moveID: UInt64, by node: NodeID) { unusedMoves[node] = moveID }
+
+    /// Drops a migration, and returns whether it had TLS sessions of which certainly none has continued here.
+    package mutating func withdraw(_ moveID: UInt64, by node: NodeID) -> Bool {
+        drop(moveID, by: node)
+        return unusedMoves.removeValue(forKey: node) == moveID
     }
 
     private mutating func index(of moveID: UInt64, by node: NodeID, at now: Instant) -> Int {
@@ -96,6 +114,8 @@ package struct ImportedConnections {
                 let waiting = moves[index].waiting.removeValue(forKey: address) ?? Arrival()
                 arrived.sockets += waiting.sockets
                 arrived.tunnels += waiting.tunnels
+                arrived.sessions.merge(waiting.sessions) { first, _ in first }
+                if unusedMoves[moves[index].node] == moves[index].moveID { unusedMoves[moves[index].node] = nil }
             }
         }
         return arrived

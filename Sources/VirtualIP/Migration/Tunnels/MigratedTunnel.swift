@@ -1,10 +1,10 @@
-import CLinux
 import Glibc
 import Posix
 
 /// The two sockets of a tunnel that no worker serves at the moment. The receiver must close them.
 ///
-/// Each socket's `unread` holds all bytes from its peer that the other socket's kernel has not accepted.
+/// Each socket's `unread` holds all bytes from its peer that the other socket's kernel has not accepted. If the client
+/// uses TLS, its session holds those that have already been decrypted or sealed.
 package struct MigratedTunnel: Sendable {
     package var origin: TunnelOrigin
     package var client: MigratedConnection
@@ -52,6 +52,9 @@ extension MigratedTunnel {
                 writer.write(bytes: end.socket.unread)
             }
         }
+        if tunnels.contains(where: { $0.client.socket.tls != nil }) {
+            for tunnel in tunnels { writer.write(optional: tunnel.client.socket.tls) }
+        }
         return writer.bytes
     }
 
@@ -73,6 +76,11 @@ extension MigratedTunnel {
                 let client = try readEnd(descriptors[index])
                 tunnels.append(MigratedTunnel(origin, client: client, backend: try readEnd(descriptors[index + 1])))
             }
+            if reader.offset < bytes.count {
+                for index in tunnels.indices {
+                    tunnels[index].client.socket.tls = try reader.readOptional("TLS session")
+                }
+            }
             try reader.finish()
             return tunnels
         } catch {
@@ -85,21 +93,12 @@ extension MigratedTunnel {
         }
     }
 
-    /// Like `encode`, but into a memfd, because the unread bytes may not fit into a datagram.
+    /// Like `encode`, but into a `MemoryFile`.
     package static func encodeToFile(_ tunnels: some Collection<MigratedTunnel>) -> FileDescriptor? {
-        let raw = clinux_memfd("gwnode-tunnels")
-        guard raw >= 0 else { return nil }
-        let file = FileDescriptor(owning: raw)
-        let bytes = encode(tunnels)
-        guard retryingOnInterrupt({ write(raw, bytes, bytes.count) }) == bytes.count else { return nil }
-        return file
+        MemoryFile.containing(encode(tunnels))
     }
 
     package static func decode(file: consuming FileDescriptor, _ descriptors: [Int32]) -> [MigratedTunnel] {
-        let size = lseek(file.raw, 0, SEEK_END)
-        let capacity = min(max(size, 0), (descriptors.count + 1) * maxUnreadBytes)
-        var bytes = [UInt8](repeating: 0, count: capacity)
-        let count = pread(file.raw, &bytes, capacity, 0)
-        return decode(count == capacity ? bytes : [], descriptors)
+        decode(MemoryFile.contents(of: file, forSockets: descriptors.count), descriptors)
     }
 }

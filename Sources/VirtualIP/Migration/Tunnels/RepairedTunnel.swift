@@ -7,6 +7,7 @@ package struct RepairedTunnel {
     private let backend: TCPRepairSocket
     /// The bytes that a worker had read from the captured sockets. The image includes them, but the sockets do not.
     private var unread: (client: [UInt8], backend: [UInt8]) = ([], [])
+    let tls: MigratedTLSSession?
 
     /// Takes ownership of the tunnel's sockets. Returns nil, and drops both silently, if either cannot be captured.
     package init?(capturing tunnel: MigratedTunnel) {
@@ -19,7 +20,7 @@ package struct RepairedTunnel {
             }
         }
         guard case (let client?, let backend?) = (capture(tunnel.client), capture(tunnel.backend)) else { return nil }
-        (self.client, self.backend) = (client, backend)
+        (self.client, self.backend, tls) = (client, backend, tunnel.client.socket.tls)
         unread = (tunnel.client.socket.unread, tunnel.backend.socket.unread)
         var image = TunnelImage(tunnel.origin, client: client.image, backend: backend.image)
         image.client.prependUnread(unread.client)
@@ -27,7 +28,8 @@ package struct RepairedTunnel {
         self.image = image
     }
 
-    package init?(restoring image: TunnelImage) {
+    package init?(restoring image: TunnelImage, tls: MigratedTLSSession? = nil) {
+        self.tls = tls
         do throws(SystemError) {
             client = try TCPRepairSocket.restored(image.client)
             backend = try TCPRepairSocket.restored(image.backend)
@@ -49,6 +51,7 @@ package struct RepairedTunnel {
             return nil
         }
         (ends[0].socket.unread, ends[1].socket.unread) = unread
+        ends[0].socket.tls = tls
         return MigratedTunnel(image.origin, client: ends[0], backend: ends[1])
     }
 
@@ -58,11 +61,13 @@ package struct RepairedTunnel {
         backend.abandon()
     }
 
+    private var encodedSize: Int { image.encodedSize + (tls?.encodedSize ?? 0) }
+
     /// Returns the tunnels whose images fit into `limit` bytes together, preferring small ones, and abandons the rest.
     static func limit(_ tunnels: [RepairedTunnel], toBytes limit: Int) -> [RepairedTunnel] {
         var bytes = 0
-        return tunnels.sorted { $0.image.encodedSize < $1.image.encodedSize }.filter { tunnel in
-            bytes += tunnel.image.encodedSize
+        return tunnels.sorted { $0.encodedSize < $1.encodedSize }.filter { tunnel in
+            bytes += tunnel.encodedSize
             if bytes > limit { tunnel.abandon() }
             return bytes <= limit
         }

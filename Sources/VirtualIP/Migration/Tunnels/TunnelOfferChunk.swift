@@ -1,7 +1,8 @@
 import Posix
 
 /// A piece of the encoded tunnels of a planned move. The pieces precede the move's `ConnectionMigrationOffer`s, because
-/// a single busy tunnel can exceed the size of a message.
+/// a single busy tunnel can exceed the size of a message. The TLS sessions of tunnels and of other connections follow
+/// the tunnels, if there are any.
 package struct TunnelOfferChunk: Equatable, Sendable {
     package static let maxBytes = 256 << 10
     /// The limit on all tunnels of a move, during whose transfer no client is served.
@@ -9,15 +10,25 @@ package struct TunnelOfferChunk: Equatable, Sendable {
     /// The number of bytes that may be unacknowledged, which is well below what the transport queues.
     static let windowBytes = 4 << 20
     private static let maxTunnels = 200_000
+    /// More sessions cannot fit into `maxTotalBytes`, because the keys of each take more than this divisor.
+    private static let maxSessions = maxTotalBytes / 200
 
     package var move: UInt64
     package var offset: Int
     package var bytes: [UInt8]
 
-    package static func split(move: UInt64, _ tunnels: [TunnelImage]) -> [TunnelOfferChunk] {
-        if tunnels.isEmpty { return [] }
+    package typealias Sessions = [ConnectionRebuildRecord.Flow: MigratedTLSSession]
+
+    package static func split(move: UInt64, _ tunnels: [TunnelImage], sessions: Sessions = [:]) -> [TunnelOfferChunk] {
+        if tunnels.isEmpty, sessions.isEmpty { return [] }
         var writer = BinaryWriter(reserving: tunnels.reduce(0) { $0 + $1.encodedSize })
         writer.write(list: tunnels)
+        if !sessions.isEmpty {
+            writer.write(list: sessions) { writer, entry in
+                writer.write(entry.key)
+                writer.write(entry.value)
+            }
+        }
         return writer.bytes.chunks(of: maxBytes).enumerated().map {
             TunnelOfferChunk(move: move, offset: $0 * maxBytes, bytes: Array($1))
         }
@@ -30,12 +41,17 @@ package struct TunnelOfferChunk: Equatable, Sendable {
         return true
     }
 
-    /// Decodes the tunnels, once all pieces have been appended to the first.
-    package func tunnels() throws(BinaryDecodingError) -> [TunnelImage] {
+    /// Decodes the tunnels and sessions, once all pieces have been appended to the first.
+    package func contents() throws(BinaryDecodingError) -> (tunnels: [TunnelImage], sessions: Sessions) {
         var reader = BinaryReader(bytes)
         let tunnels: [TunnelImage] = try reader.readList("tunnels", limit: Self.maxTunnels)
+        if reader.offset == bytes.count { return (tunnels, [:]) }
+        let sessions = try reader.readList("TLS sessions", limit: Self.maxSessions) {
+            reader throws(BinaryDecodingError) in
+            (try reader.read(ConnectionRebuildRecord.Flow.self), try reader.read(MigratedTLSSession.self))
+        }
         try reader.finish()
-        return tunnels
+        return (tunnels, Dictionary(sessions) { first, _ in first })
     }
 }
 

@@ -80,7 +80,7 @@ struct ConnectionMigrationSetup {
 
         func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID]) {
             let bytes = message.encoded()
-            for node in nodes { raft.send(peerMessage: bytes, to: node) }
+            for node in nodes { raft.send(peerMessage: bytes, to: node, requiresTLS: message.containsKeys) }
         }
 
         func adopt(_ connections: [MigratedConnection]) { workers.adoptConnections(connections) }

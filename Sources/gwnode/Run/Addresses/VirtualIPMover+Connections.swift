@@ -1,3 +1,4 @@
+import Admin
 import Posix
 import Proxy
 import Raft
@@ -32,7 +33,11 @@ extension VirtualIPMover {
         guard let exporter, let nextHolder, let view = view.current, view.fence == .kernel,
             view.connected.contains(nextHolder)
         else { return false }
-        let (departing, startedAt) = awaitRequests(to: addresses, migrates: true)
+        let tlsObstacle = obstacleToMovingTLS(to: nextHolder)
+        let (departing, startedAt) = awaitRequests(to: addresses, migrates: true, migratesTLS: tlsObstacle == nil)
+        if let tlsObstacle, departing.hasTLSConnectionsLeftBehind {
+            Log.warning("vip: TLS connections end in this move, because \(tlsObstacle)")
+        }
         defer { workers.endDeparture() }
         holdNewConnections(departing, announcedAt: startedAt)
         let isComplete = waitUntilIdle(departing)
@@ -44,7 +49,7 @@ extension VirtualIPMover {
         let abandoned = isComplete ? [] : abandonedFlows(to: addresses, excluding: exported)
         reportCutRequests(departing.interruptedCount + abandoned.count)
         let pending = Set(exporter.pendingResets(to: addresses)).subtracting(exported.flows)
-        let flowsToReset = abandoned + exported.lostTunnelFlows + departing.resetFlows + Array(pending)
+        let flowsToReset = abandoned + exported.lostFlows + departing.resetFlows + Array(pending)
         func cancel() {
             if rollBack(exported, addresses, offeredTo: nextHolder, by: exporter) { return }
             exporter.abandon(exported, flowsToReset: flowsToReset, offeredTo: nextHolder)
@@ -61,6 +66,16 @@ extension VirtualIPMover {
         case .refused: cancel()
         }
         return true
+    }
+
+    /// Returns why the keys of TLS connections cannot go to `node`, or nil if they can.
+    private func obstacleToMovingTLS(to node: NodeID) -> String? {
+        if raft.status?.peers.first(where: { $0.id == node })?.usesPlaintext != false {
+            return "their keys need TLS between the nodes; run `gwnode members secure`"
+        }
+        if view.current?.lastReports[node]?.reportExtension.adoptsTLS == true { return nil }
+        return
+            "node \(node) cannot continue them; it runs an older version, or leaves records to libssl as in FIPS mode"
     }
 
     /// Waits until the workers have released all client connections that are about to migrate, and the clients have
@@ -90,13 +105,13 @@ extension VirtualIPMover {
     ) -> Bool {
         func isHeld() -> Bool { addresses.isSubset(of: view.current?.heldAddresses ?? []) }
         let isWithdrawn = isHeld()
-        if isWithdrawn { exporter.withdraw(exported, from: nextHolder) }
+        let isOnlyCopy = isWithdrawn && exporter.withdraw(exported, from: nextHolder)
         setHold(.newConnections, for: addresses)
         workers.endDeparture()
         // If the process was stopped, the view may show the loss only now.
         guard isWithdrawn, isHeld() else { return false }
-        workers.adoptConnections(exported.resumeLocally())
-        workers.adoptTunnels(exported.resumeTunnelsLocally())
+        workers.adoptConnections(exported.resumeLocally(isOnlyCopy: isOnlyCopy))
+        workers.adoptTunnels(exported.resumeTunnelsLocally(isOnlyCopy: isOnlyCopy))
         exporter.didResume(exported)
         return true
     }
@@ -104,15 +119,6 @@ extension VirtualIPMover {
     private func rollBack(_ departing: DepartingConnections) {
         workers.endDeparture()
         workers.adoptTunnels(departing.takeTunnels())
-        workers.adoptConnections(
-            departing.take().compactMap { socket in
-                guard let local = Socket.localAddress(of: socket.descriptor),
-                    let peer = Socket.peerAddress(of: socket.descriptor)
-                else {
-                    _ = FileDescriptor(owning: socket.descriptor)
-                    return nil
-                }
-                return MigratedConnection(socket, local: local, peer: peer)
-            })
+        workers.adoptConnections(departing.take().compactMap(MigratedConnection.init(owning:)))
     }
 }

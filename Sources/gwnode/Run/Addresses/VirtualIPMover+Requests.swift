@@ -13,12 +13,14 @@ extension VirtualIPMover {
 
     /// Announces the move to the workers, and waits for requests in flight without holding anybody back. After a long
     /// wait, it also waits for the requests that have started in the meantime, for `timeout` in total.
-    func awaitRequests(to addresses: Set<IPAddress>, migrates: Bool) -> (DepartingConnections, startedAt: Instant) {
+    func awaitRequests(to addresses: Set<IPAddress>, migrates: Bool, migratesTLS: Bool = false) -> (
+        DepartingConnections, startedAt: Instant
+    ) {
         let startedAt = Instant.now()
         let deadline = startedAt + timeout
         while true {
             let roundStartedAt = Instant.now()
-            let departing = workers.announceDeparture(from: addresses, migrates: migrates)
+            let departing = workers.announceDeparture(from: addresses, migrates: migrates, migratesTLS: migratesTLS)
             _ = wait(until: deadline) {
                 departing.isDrained || addresses.isDisjoint(with: view.current?.heldAddresses ?? [])
             }

@@ -29,7 +29,7 @@ final class VirtualIPMover: Sendable {
     private static let handoverTimeout = Nanoseconds.seconds(1)
     private static let pollIntervalMilliseconds: Int32 = 1
 
-    private let raft: RaftNode<GatewayRaftApplication>
+    let raft: RaftNode<GatewayRaftApplication>
     let workers: WorkerPool
     let view: SharedClusterStateView
     private let configuredTimeout: Nanoseconds?

@@ -28,7 +28,9 @@ final class UpgradeDriver {
     /// The idle client connections that the workers have released, but that have not been sent to the new process of
     /// the upgrade yet.
     private var pendingSockets: [DetachedSocket] = []
+    private var pendingTLSSockets: [DetachedSocket] = []
     private var pendingTunnels: [MigratedTunnel] = []
+    private var newProcessAdoptsTLS = false
     private var outcome: UpgradeStateMachine.Outcome?
     /// The time at which the lease on the virtual addresses expires during an upgrade, so that this process must close
     /// its own listeners on them.
@@ -113,7 +115,10 @@ final class UpgradeDriver {
             consensusPause = suspendedAt.map { .now() - $0 }
             return .serving
         case .stable: return .stable
-        case .offer, .listeners, .state, .connections, .tunnels:
+        case .adoptsTLS:
+            newProcessAdoptsTLS = true
+            return nil
+        case .offer, .listeners, .state, .connections, .tunnels, .tlsConnections:
             return .refused("the new process sent an unexpected message")
         }
     }
@@ -137,6 +142,7 @@ final class UpgradeDriver {
     }
 
     private func start(_ candidate: UpgradeStateMachine.Candidate) {
+        newProcessAdoptsTLS = false
         if candidate == .previous {
             Log.error("upgrade: the new process failed; starting the previous version again")
         }
@@ -194,7 +200,8 @@ final class UpgradeDriver {
 
     private func leaveToNewProcess() {
         guard departing == nil else { return }
-        let departing = DepartingConnections()
+        if !newProcessAdoptsTLS { Log.info("upgrade: the new process cannot continue TLS connections; they end here") }
+        let departing = DepartingConnections(migratesTLS: newProcessAdoptsTLS)
         self.departing = departing
         node.workers.transferToNewProcess(departing, until: .now() + node.configuration.upgradeTimeout)
     }
@@ -202,7 +209,10 @@ final class UpgradeDriver {
     private func transferIdleConnections() {
         guard let departing else { return }
         transferTunnels(departing)
-        pendingSockets += departing.take()
+        for socket in departing.take() {
+            if socket.tls == nil { pendingSockets.append(socket) } else { pendingTLSSockets.append(socket) }
+        }
+        transferTLSConnections()
         while !pendingSockets.isEmpty {
             var batch: [DetachedSocket] = []
             var bytes = 0
@@ -228,9 +238,7 @@ final class UpgradeDriver {
         pendingTunnels += departing.takeTunnels()
         while !pendingTunnels.isEmpty {
             let batch = pendingTunnels.prefix(MigratedTunnel.batchSize)
-            let descriptors = batch.flatMap(\.descriptors)
-            if send(batch, descriptors) {
-                for descriptor in descriptors { close(descriptor) }
+            if handOver(.tunnels, MigratedTunnel.encodeToFile(batch), batch.flatMap(\.descriptors)) {
                 connectionsHandedOver += batch.count
             } else {
                 guard sequence.isFinished else { return }
@@ -240,10 +248,27 @@ final class UpgradeDriver {
         }
     }
 
-    private func send(_ tunnels: ArraySlice<MigratedTunnel>, _ descriptors: [Int32]) -> Bool {
-        guard let file = MigratedTunnel.encodeToFile(tunnels)?.take() else { return false }
+    private func transferTLSConnections() {
+        while !pendingTLSSockets.isEmpty {
+            let batch = pendingTLSSockets.prefix(DetachedSocket.batchSize)
+            if handOver(.tlsConnections, DetachedSocket.encodeToFile(batch), batch.map(\.descriptor)) {
+                connectionsHandedOver += batch.count
+            } else {
+                guard sequence.isFinished else { return }
+                for socket in batch { close(socket.descriptor) }
+            }
+            pendingTLSSockets.removeFirst(batch.count)
+        }
+    }
+
+    /// Sends sockets with the file that describes them, and closes them. If this fails, the new process has got nothing,
+    /// so they may go to another one. Otherwise they must not, because two processes would use the same TLS nonces.
+    private func handOver(_ message: UpgradeMessage, _ file: consuming FileDescriptor?, _ sockets: [Int32]) -> Bool {
+        guard let file = file?.take() else { return false }
         defer { close(file) }
-        return newProcess?.send(.tunnels, [file] + descriptors) == true
+        guard newProcess?.send(message, [file] + sockets) == true else { return false }
+        for socket in sockets { close(socket) }
+        return true
     }
 
     private func closePendingSockets() {

@@ -4,6 +4,7 @@ import Glibc
 import Model
 import Posix
 import Raft
+import TLS
 import VirtualIP
 
 /// The new process's handle on the old process during an upgrade.
@@ -43,6 +44,7 @@ final class UpgradePredecessorProcess: Sendable {
         }
         if let reason = offer.incompatibility(for: localOffer) ?? preflight.blocker(node) { throw StartupError(reason) }
         if !offer.hasRemoteAdmin, let reason = node.newRemoteAdminProblem { throw StartupError(reason) }
+        if preflight.areTLSConnectionsOffered, TLSRecordLayer.forThisMachine == .gwnode { send(.adoptsTLS) }
         send(.prepared(version: version))
         var listeners: [SocketAddress: [Int32]] = [:]
         while true {
@@ -59,7 +61,7 @@ final class UpgradePredecessorProcess: Sendable {
     }
 
     /// Receives a batch of client connections from the old process of an upgrade. Returns nil if none arrived by
-    /// `deadline` or the batch was of tunnels, and an empty list if the old process has closed the channel.
+    /// `deadline` or the batch had no other connections than tunnels, and an empty list if the old process has closed the channel.
     func receiveConnections(until deadline: Instant, adoptTunnels: ([MigratedTunnel]) -> Void) -> [MigratedConnection]?
     {
         switch channel.receive(until: deadline) {
@@ -71,21 +73,17 @@ final class UpgradePredecessorProcess: Sendable {
                 adoptTunnels(MigratedTunnel.decode(file: FileDescriptor(owning: file), Array(descriptors.dropFirst())))
                 return nil
             }
-            guard case .connections(let unread)? = message,
-                unread.count == descriptors.count
-            else {
+            let sockets: [DetachedSocket]
+            if message == .tlsConnections, let file = descriptors.first {
+                sockets = DetachedSocket.decode(file: FileDescriptor(owning: file), Array(descriptors.dropFirst()))
+            } else if case .connections(let unread)? = message, unread.count == descriptors.count {
+                sockets = zip(descriptors, unread).map(DetachedSocket.init(descriptor:unread:))
+            } else {
                 for descriptor in descriptors { close(descriptor) }
                 return nil
             }
-            return zip(descriptors, unread).compactMap { descriptor, unread in
-                guard let local = Socket.localAddress(of: descriptor), let peer = Socket.peerAddress(of: descriptor)
-                else {
-                    close(descriptor)
-                    return nil
-                }
-                return MigratedConnection(
-                    DetachedSocket(descriptor: descriptor, unread: unread), local: local, peer: peer)
-            }
+            let connections = sockets.compactMap(MigratedConnection.init(owning:))
+            return connections.isEmpty ? nil : connections
         }
     }
 

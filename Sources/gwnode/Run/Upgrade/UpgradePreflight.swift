@@ -11,13 +11,22 @@ struct UpgradePreflight {
     /// certificate files. Its value is that process's pid. The first gwnode release does not set it.
     private static let variable = "GWNODE_CERTIFICATES_COMPARED_BY"
 
-    static var environment: [String] { ["\(variable)=\(getpid())"] }
+    /// The variable with which the old process, in the same way, asks for `UpgradeMessage.adoptsTLS`.
+    private static let tlsVariable = "GWNODE_TLS_CONNECTIONS_OFFERED_BY"
+
+    static var environment: [String] { [variable, tlsVariable].map { "\($0)=\(getpid())" } }
+
+    let areTLSConnectionsOffered = Self.isSetByParent(Self.tlsVariable)
 
     private let wereCertificatesChecked: Bool
 
     /// Determines whether the old process of an upgrade has already checked the certificate files. Must be called while
     /// that process is still this one's parent.
-    init() { wereCertificatesChecked = getenv(Self.variable).map { String(cString: $0) } == "\(getppid())" }
+    init() { wereCertificatesChecked = Self.isSetByParent(Self.variable) }
+
+    private static func isSetByParent(_ name: String) -> Bool {
+        getenv(name).map { String(cString: $0) } == "\(getppid())"
+    }
 
     /// Returns the reason why this process must not take over in an in-place upgrade, such as an unusable certificate,
     /// or nil if it may.

@@ -39,3 +39,18 @@ struct ExportedConnectionsTests {
         #expect(try pair.clientReceives() == .failure(ECONNRESET))
     }
 }
+
+extension ExportedConnectionsTests {
+    /// The other node has the keys too, so resuming here could use a nonce twice.
+    @Test(arguments: [false, true]) func tlsConnectionResumesOnlyAsTheOnlyCopy(isOnlyCopy: Bool) throws {
+        let pair = try LoopbackConnection()
+        var exported = ExportedConnections([pair.address.ip])
+        exported.add(
+            try pair.captureServer(), unread: [], tls: MigratedTLSSession(.init([1]), plaintext: [], unsent: []))
+        #expect(exported.rebuildRecords.map(\.idleState) == [nil])
+        let connections = exported.resumeLocally(isOnlyCopy: isOnlyCopy)
+        #expect(connections.map { $0.socket.tls != nil } == (isOnlyCopy ? [true] : []))
+        for connection in connections { close(connection.socket.descriptor) }
+        #expect(try (pair.clientReceives() == .failure(ECONNRESET)) != isOnlyCopy)
+    }
+}

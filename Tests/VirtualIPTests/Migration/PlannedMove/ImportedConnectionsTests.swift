@@ -26,6 +26,20 @@ struct ImportedConnectionsTests {
         #expect(imported.isEmpty)
     }
 
+    @Test(arguments: [false, true]) mutating func withdrawalIsConfirmedUnlessASessionHasContinued(arrives: Bool) throws
+    {
+        let session = MigratedTLSSession(.init([1]), plaintext: [2], unsent: [3])
+        let sessions = try TunnelOfferChunk.split(move: 7, [], sessions: [image.flow: session])[0].contents().sessions
+        imported.expectSessions(of: 7, by: NodeID(1))
+        _ = imported.add(tunnels: [], sessions: sessions, of: 7, by: NodeID(1), at: offeredAt)
+        if arrives {
+            let arrived = imported.take(for: [pair.address.ip]).sessions[image.flow]
+            #expect(arrived?.keys.take { $0 } == [1] && arrived?.plaintext == [2] && arrived?.unsent == [3])
+        }
+        let confirmations = [imported.withdraw(7, by: NodeID(1)), imported.withdraw(8, by: NodeID(1))]
+        #expect(confirmations == [!arrives, false] && imported.isEmpty)
+    }
+
     @Test mutating func expireIfTheAddressDoesNotArrive() {
         #expect(imported.expire(at: offeredAt + .seconds(3)) { _, _, _ in false } == [image.flow])
         #expect(imported.isEmpty && imported.take(for: [pair.address.ip]).sockets.isEmpty)

@@ -43,7 +43,7 @@ import Waiting
         defer { migration.stop() }
         let offers = ConnectionMigrationOffer.split(move: 7, of: [address], [])
         let steps: [() -> Void] = [
-            { migration.exporter.withdraw(ExportedConnections([address]), from: holder) },
+            { _ = migration.exporter.withdraw(ExportedConnections([address]), from: holder) },
             { migration.handleMessage(.offer(offers[0]), from: stalled) },
             { migration.handleMessage(.withdrawn(move: 7), from: stalled) },
             {},

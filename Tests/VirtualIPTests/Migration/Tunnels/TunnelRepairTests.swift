@@ -63,7 +63,7 @@ final class TunnelRepairTests {
             #expect(try ConnectionMigrationMessage(decoding: message.encoded()) == message)
             if received?.append(chunk) == nil { received = chunk }
         }
-        let arrived = try #require(try received?.tunnels().first)
+        let arrived = try #require(try received?.contents().tunnels.first)
         #expect(arrived.offsets == image.offsets)
         return try #require(RepairedTunnel(restoring: arrived)?.resume())
     }

@@ -24,13 +24,21 @@ extension Worker where E: ~Copyable {
         let (head, keepAlive) = (clientTimeouts.requestHead, clientTimeouts.keepAlive)
         setTimer(.keepAlive, slot, isProxy ? max(head, keepAlive) : head)
         if settings.acceptsHTTP2 { clients[slot].pointee.state = .detectingProtocol }
-        if migration.isDeparting { limitWaitIfMoving(slot, clients[slot]) }
+        if migration.isDeparting {
+            limitWaitIfMoving(slot, clients[slot])
+            if clients[slot].pointee.isSecure, isDueToDepart(slot, clients[slot]) {
+                awaitHandshakeToDepart(slot, clients[slot])
+            }
+        }
         engine.receive(slot, limit: ReceiveBufferLayout.headCapacity)
     }
 
     /// Checks the connection limits and gives a client's socket a slot. Returns nil if the connection was refused.
+    ///
+    /// - Parameter session: The TLS session of a connection that has migrated here.
     mutating func admitClient(
-        _ descriptor: Int32, by settings: ListenerSettings, on listener: ListenerID, from peer: SocketAddress
+        _ descriptor: Int32, by settings: ListenerSettings, on listener: ListenerID, from peer: SocketAddress,
+        continuing session: MigratedTLSSession? = nil
     ) -> ConnectionSlot? {
         guard admission.tryAcquire() else {
             refuseConnection(descriptor)
@@ -41,6 +49,7 @@ extension Worker where E: ~Copyable {
         client.redirectPort = settings.redirectPort
         client.listenerNameHash = settings.nameHash
         client.isMigratable = settings.allowsMigration
+        client.isMigratableWithKeys = settings.allowsMigrationWithKeys
         // With the PROXY protocol, the connection is counted against the per-address limit later, using the client
         // address in its header.
         if !settings.proxyProtocolSources.isEmpty {
@@ -61,12 +70,17 @@ extension Worker where E: ~Copyable {
             counters.pointee.connectionsRefused.increase()
             return nil
         }
-        if let server = settings.tlsServer, settings.proxyProtocolSources.isEmpty {
-            engine.startTLS(slot, with: server, peer: peer)
-        }
         counters.pointee.connectionsAccepted.increase()
         counters.pointee.clientConnections.change(by: 1)
-        return slot
+        guard let server = settings.tlsServer else { return slot }
+        guard let session else {
+            if settings.proxyProtocolSources.isEmpty { engine.startTLS(slot, with: server, peer: peer) }
+            return slot
+        }
+        if engine.continueTLS(slot, session, with: server, peer: peer) { return slot }
+        counters.pointee.connectionsRefused.increase()
+        closeClient(slot, .reset)
+        return nil
     }
 
     /// Counts the connection against the limit of its peer's address, and returns false if that limit is reached. A

@@ -10,6 +10,7 @@ extension Worker where E: ~Copyable {
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
         let source = UnsafeRawBufferPointer(bytes)
+        if client.pointee.isSecure, departAfterHandshake(slot, client, source) { return }
         let isNegotiated = client.pointee.isSecure && engine.applicationProtocol(slot) == .http2
         // With TLS, ALPN alone decides. If it selected HTTP/2, a wrong preface is a protocol error that is reported in
         // HTTP/2 frames.
@@ -30,15 +31,18 @@ extension Worker where E: ~Copyable {
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeRawBufferPointer
     ) {
         client.pointee.state = .http2
-        client.pointee.isMigratable = false
+        (client.pointee.isMigratable, client.pointee.isMigratableWithKeys) = (false, false)
         client.pointee.receivedBytes = 0
         withdrawFromStore(slot)
         markIfLateArrival(&client.pointee, engine.descriptor(slot))
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
         if migration.isDeparting { limitWaitIfMoving(slot, client) }
         let policy = tables.current.pointee.clients
+        // Without the offer, browsers open an HTTP/1.1 connection for each WebSocket, which can move.
+        let offersWebSockets = !client.pointee.isSecure || !tunnelDirectory.hasMovableWebSockets
         engine.startHTTP2(
-            slot, from: bytes, limits: policy.http2Limits, maxHeadBytes: policy.requestHeadLimits.bytes, now: now)
+            slot, from: bytes, limits: policy.http2Limits, maxHeadBytes: policy.requestHeadLimits.bytes,
+            offersWebSockets: offersWebSockets, now: now)
     }
 
     mutating func handleHTTP2ClientFinished(_ slot: ConnectionSlot) {

@@ -21,7 +21,8 @@ extension Worker where E: ~Copyable {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
             guard client.pointee.isActive, !departIfDue(slot), request(on: client)?.pointee.exchange.isTunnel != true
             else { continue }
-            if !client.pointee.isMigratable {
+            checkTLSMobility(slot, client)
+            if !migration.migrates(client.pointee) {
                 closeAfterResponse(slot, client)
             } else if client.pointee.isBetweenRequests {
                 detachClient(slot, client)
@@ -40,7 +41,7 @@ extension Worker where E: ~Copyable {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
             guard client.pointee.isActive, client.pointee.request == .none else { continue }
             let leavesAfterSend =
-                migration.isDeparting && client.pointee.isMigratable && client.pointee.afterSend == .nextRequest
+                migration.isDeparting && migration.migrates(client.pointee) && client.pointee.afterSend == .nextRequest
             if !leavesAfterSend { closeWhenIdle(slot, client) }
         }
     }
@@ -50,12 +51,19 @@ extension Worker where E: ~Copyable {
     ///
     /// - Returns: True if the connection is leaving, so that no further request may be read from it.
     mutating func detachIfDeparting(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
+        checkTLSMobility(slot, client)
         // A connection that cannot migrate is awaited until it closes.
         guard migration.migrates(client.pointee) else { return false }
         notifyDepartureOfResponse(client)
-        guard migration.isDeparting, migration.departure?.isUpgrade == true || isMovingAway(slot) else { return false }
+        guard isDueToDepart(slot, client) else { return false }
         detachClient(slot, client)
         return true
+    }
+
+    /// Whether the connection has to leave as soon as it is between requests.
+    func isDueToDepart(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
+        migration.isDeparting && migration.migrates(client.pointee)
+            && (migration.departure?.isUpgrade == true || isMovingAway(slot))
     }
 
     func notifyDepartureOfResponse(_ client: UnsafeMutablePointer<ClientConnection>) {
@@ -65,6 +73,7 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func detachClient(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
+        if engine.isAwaitingHandshake(slot) { return awaitHandshakeToDepart(slot, client) }
         engine.flushSends(slot)
         if engine.unsentBytes(slot) > 0 {
             client.pointee.afterSend = .nextRequest
@@ -97,7 +106,8 @@ extension Worker where E: ~Copyable {
     mutating func handleDetached(_ slot: ConnectionSlot) {
         if takeDetachedTunnelSocket(slot) { return }
         let socket = engine.takeDetached(slot)
-        if let departure = migration.departure {
+        // The departure may have been replaced by one whose recipient must not get keys.
+        if let departure = migration.departure, socket.tls == nil || departure.migratesTLS {
             departure.add(socket)
         } else {
             close(socket.descriptor)
@@ -109,19 +119,22 @@ extension Worker where E: ~Copyable {
     /// a canceled migration.
     mutating func adoptConnections(_ connections: [MigratedConnection]) {
         for connection in connections {
-            let descriptor = connection.socket.descriptor
+            let (descriptor, tls) = (connection.socket.descriptor, connection.socket.tls)
             guard let listener = listeners.listener(onPort: connection.local.port),
-                listeners.settings(listener).allowsMigration
+                case let settings = listeners.settings(listener),
+                tls == nil ? settings.allowsMigration : settings.allowsMigrationWithKeys
             else {
                 refuseConnection(descriptor)
                 continue
             }
-            let settings = listeners.settings(listener)
-            guard let slot = admitClient(descriptor, by: settings, on: listener, from: connection.peer) else {
+            guard let slot = admitClient(descriptor, by: settings, on: listener, from: connection.peer, continuing: tls)
+            else {
                 continue
             }
-            if settings.acceptsHTTP2 { clients[slot].pointee.state = .detectingProtocol }
-            connection.socket.unread.withUnsafeBytes { engine.unread(slot, $0) }
+            if settings.acceptsHTTP2 || tls != nil { clients[slot].pointee.state = .detectingProtocol }
+            connection.socket.unread.withUnsafeBytes { engine.unreadFromSocket(slot, $0) }
+            // The connection has already lasted, so the other nodes learn of it in the next scan.
+            clients[slot].pointee.sharedState.wasBusy = tls != nil
             awaitNextRequest(slot, clients[slot])
         }
     }

@@ -15,9 +15,15 @@ extension Worker where E: ~Copyable {
         for index in clients.touchedSlots {
             let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
             client.pointee.isAwaitedByMigration = false
-            guard isServed(slot), isMovingAway(slot), request(on: client)?.pointee.exchange.isTunnel != true else {
-                continue
-            }
+            guard isServed(slot), isMovingAway(slot) else { continue }
+            let isTunnel = request(on: client)?.pointee.exchange.isTunnel == true
+            let needsKeys =
+                isTunnel
+                ? client.pointee.isSecure && client.pointee.tunnelMobility != .none
+                : client.pointee.isMigratableWithKeys
+            if needsKeys, !departing.migratesTLS { departing.recordTLSConnectionLeftBehind() }
+            if isTunnel { continue }
+            checkTLSMobility(slot, client)
             let mustClose = !migration.migrates(client.pointee)
             if mustClose { announceClose(slot, client) }
             let isBusy =
@@ -67,6 +73,7 @@ extension Worker where E: ~Copyable {
             return perform(request.pointee.exchange.interruptForMove(), request)
         }
         guard client.pointee.isActive else { return }
+        checkTLSMobility(slot, client)
         if migration.migrates(client.pointee) {
             if client.pointee.isBetweenRequests { detachClient(slot, client) }
         } else if isOverdue, client.pointee.hasBeenUsed, client.pointee.openStreams == 0, !client.pointee.isStream {

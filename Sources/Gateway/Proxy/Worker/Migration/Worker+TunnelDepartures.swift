@@ -18,11 +18,13 @@ struct DetachingTunnel {
 extension Worker where E: ~Copyable {
     /// Whether the tunnel moves in the departure that is in progress, provided that its address does.
     func followsDeparture(_ request: UnsafeMutablePointer<Request>) -> Bool {
-        guard let departure = migration.departure, departure.migrates else { return false }
-        guard departure.isUpgrade else { return clients[request.pointee.client].pointee.tunnelMobility == .movable }
+        let client = clients[request.pointee.client]
+        guard let departure = migration.departure, departure.migrates, hasMovableSockets(request),
+            !client.pointee.isSecure || departure.migratesTLS && canMigrateTLS(request.pointee.client)
+        else { return false }
+        guard departure.isUpgrade else { return client.pointee.tunnelMobility != .none }
         // Other WebSockets stay, because the new process may be of a release that cannot adopt tunnels.
-        return isPlainTunnel(request)
-            && (request.pointee.isTCP || request.pointee.upstream?.pointee.sourceAddress == .virtual)
+        return request.pointee.isTCP || request.pointee.upstream?.pointee.sourceAddress == .virtual
     }
 
     /// Detaches the client's tunnel if it has to follow a departure in progress, and returns whether it did.
@@ -77,12 +79,17 @@ extension Worker where E: ~Copyable {
         freeBackendSlot(detaching.backendSlot)
         freeClientSlot(slot)
         var tunnel = detaching.tunnel
-        tunnel.client.socket.unread = backend.unsent + client.unread
+        tunnel.client.socket.tls = client.tls
+        tunnel.client.socket.tls?.plaintext.insert(contentsOf: backend.unsent, at: 0)
+        tunnel.client.socket.unread = client.tls == nil ? backend.unsent + client.unread : client.unread
         tunnel.backend.socket.unread = client.unsent + backend.unread
         let unreadBytes = max(tunnel.client.socket.unread.count, tunnel.backend.socket.unread.count)
-        if client.hasFailed || backend.hasFailed || unreadBytes > MigratedTunnel.maxUnreadBytes {
+        let isTooLarge =
+            unreadBytes > MigratedTunnel.maxUnreadBytes || tunnel.client.socket.tls?.isWithinLimits == false
+        if client.hasFailed || backend.hasFailed || isTooLarge {
             tunnel.reset()
-        } else if migration.isDeparting, let departure = migration.departure {
+        } else if migration.isDeparting, let departure = migration.departure, client.tls == nil || departure.migratesTLS
+        {
             departure.add(tunnel)
         } else {
             adoptTunnel(tunnel)
@@ -124,7 +131,8 @@ extension Worker where E: ~Copyable {
         let connection = backendConnections[backendSlot]
         connection.pointee.request = request.pointee.slot
         connection.pointee.isFromVirtualAddress = virtualAddress(of: slot, toReach: address) == tunnel.backend.local.ip
-        tunnel.client.socket.unread.withUnsafeBytes { engine.unread(slot, $0) }
+        engine.markTunnel(slot)
+        tunnel.client.socket.unread.withUnsafeBytes { engine.unreadFromSocket(slot, $0) }
         tunnel.backend.socket.unread.withUnsafeBytes { engine.unread(backendSlot, $0) }
         if hasLostBackend(request) { return abortTunnel(request, .backendDown) }
         startTCPTunnel(request)
@@ -135,7 +143,9 @@ extension Worker where E: ~Copyable {
     private func listener(for tunnel: MigratedTunnel) -> (ListenerID, Unmanaged<TCPListenerState>)? {
         guard let listener = listeners.listener(onPort: tunnel.client.local.port) else { return nil }
         let settings = listeners.settings(listener)
-        guard settings.tlsServer == nil, settings.forwardsTCP == tunnel.origin.isTCP else { return nil }
+        guard (settings.tlsServer == nil) == (tunnel.client.socket.tls == nil),
+            settings.forwardsTCP == tunnel.origin.isTCP
+        else { return nil }
         guard settings.forwardsTCP else { return (listener, .passUnretained(tunnelDirectory.continuedWebSockets)) }
         return tables.current.pointee.tcpListeners.first { $0.nameHash == settings.nameHash }.map {
             (listener, $0.state)
@@ -144,13 +154,17 @@ extension Worker where E: ~Copyable {
 
     private mutating func admitTunnelClient(_ tunnel: MigratedTunnel, on listener: ListenerID) -> ConnectionSlot? {
         let (descriptor, settings) = (tunnel.client.socket.descriptor, listeners.settings(listener))
-        guard let slot = admitClient(descriptor, by: settings, on: listener, from: tunnel.origin.client) else {
+        guard
+            let slot = admitClient(
+                descriptor, by: settings, on: listener, from: tunnel.origin.client, continuing: tunnel.client.socket.tls
+            )
+        else {
             return nil
         }
         let client = clients[slot]
         if client.pointee.state == .awaitingProxyHeader { _ = acquirePeerLimit(of: &client.pointee) }
         client.pointee.state = .open
-        client.pointee.isMigratable = false
+        (client.pointee.isMigratable, client.pointee.isMigratableWithKeys) = (false, false)
         client.pointee.isContinuedWebSocket = !tunnel.origin.isTCP
         return slot
     }

@@ -25,11 +25,11 @@ extension Worker where E: ~Copyable {
         return local
     }
 
-    /// Whether the tunnel has no state outside its two TCP sockets and the bytes between them.
-    func isPlainTunnel(_ request: UnsafeMutablePointer<Request>) -> Bool {
+    /// Whether the tunnel has no state outside its two TCP sockets, the bytes between them and the client's TLS.
+    func hasMovableSockets(_ request: UnsafeMutablePointer<Request>) -> Bool {
         guard request.pointee.exchange.isTunnel else { return false }
         let (client, backend) = (clients[request.pointee.client], backendConnections[request.pointee.backendConnection])
-        return !client.pointee.isSecure && !client.pointee.isStream && !backend.pointee.isStream
+        return !client.pointee.isStream && !backend.pointee.isStream
             && backend.pointee.tlsClient == nil && backend.pointee.address.socketAddress != nil
     }
 
@@ -41,10 +41,11 @@ extension Worker where E: ~Copyable {
         if backendConnections[backendSlot].pointee.isFromVirtualAddress {
             withdrawFromStore(slot)
             (client.pointee.guardState, client.pointee.sharedState) = (.init(), .init())
-            client.pointee.tunnelMobility = isPlainTunnel(request) ? .movable : .resettable
+            client.pointee.tunnelMobility =
+                hasMovableSockets(request) && !client.pointee.isSecure ? .movable : .resettable
             storeSchedule.recordActivity()
         }
-        if client.pointee.tunnelMobility == .movable {
+        if client.pointee.tunnelMobility != .none {
             // If this process is killed before the guard has the sockets, a FIN would pass for the end of the stream.
             Socket.resetOnClose(engine.descriptor(slot))
             Socket.resetOnClose(engine.descriptor(backendSlot))
@@ -91,7 +92,8 @@ extension Worker where E: ~Copyable {
 enum TunnelMobility {
     /// There is no tunnel, or the connection to its backend comes from the node's own address.
     case none
-    /// The tunnel cannot continue because of TLS, but the next holder can reset both ends.
+    /// The tunnel uses TLS, so the next holder resets both ends after a failure. Only a planned move can take the
+    /// client's TLS along.
     case resettable
     case movable
 }

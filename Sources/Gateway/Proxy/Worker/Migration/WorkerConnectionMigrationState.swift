@@ -20,7 +20,10 @@ struct WorkerConnectionMigrationState {
     mutating func endDeparture() { self = Self() }
 
     /// Whether the connection follows its address or the new process, if it is among those that depart.
-    func migrates(_ client: ClientConnection) -> Bool { client.isMigratable && departure?.migrates == true }
+    func migrates(_ client: ClientConnection) -> Bool {
+        guard let departure, departure.migrates else { return false }
+        return client.isMigratable || client.isMigratableWithKeys && departure.migratesTLS
+    }
 
     /// Whether the socket's virtual address is moving to another node.
     func isMovingAway(_ descriptor: Int32) -> Bool {

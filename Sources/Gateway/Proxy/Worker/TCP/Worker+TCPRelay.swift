@@ -21,7 +21,10 @@ extension Worker where E: ~Copyable {
         prepareTunnelForFailover(request)
         if departIfDue(slot) { return }
         receiveForTunnel(from: slot, request)
-        continueTunnel(request.pointee.backendConnection, request)
+        // A tunnel that has migrated here may have brought sealed records along, which go first.
+        guard engine.unsentBytes(slot) > 0 else { return continueTunnel(request.pointee.backendConnection, request) }
+        client.pointee.afterSend.insert(.resumeResponse)
+        setTimer(.tunnel, request, clientTimeouts.tunnel)
     }
 
     @inline(__always)

@@ -65,17 +65,13 @@ public struct TLSKeyCapture: BitwiseCopyable {
         let isComplete =
             switch version {
             case .tls12: deriveTLS12Keys(&state, session, crypto.derivation)
-            case .tls13: deriveTLS13Keys(&state, crypto.derivation)
+            case .tls13:
+                observations.pointee.readSecretSize == cipher.hashSize
+                    && observations.pointee.writeSecretSize == cipher.hashSize
+                    && state.deriveKeysFromSecrets(using: crypto)
             }
         if !isComplete { state.wipe() }
         return isComplete
-    }
-
-    private func deriveTLS13Keys(_ state: inout TLSRecordState, _ derivation: TLSKeyDerivation) -> Bool {
-        let cipher = state.cipher
-        return observations.pointee.readSecretSize == cipher.hashSize
-            && observations.pointee.writeSecretSize == cipher.hashSize
-            && derivation.deriveKeys(&state.read, cipher) && derivation.deriveKeys(&state.write, cipher)
     }
 
     private func deriveTLS12Keys(

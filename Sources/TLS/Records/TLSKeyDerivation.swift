@@ -71,6 +71,12 @@ struct TLSKeyDerivation {
     }
 }
 
+extension TLSRecordState {
+    package mutating func deriveKeysFromSecrets(using crypto: TLSRecordCrypto) -> Bool {
+        crypto.derivation.deriveKeys(&read, cipher) && crypto.derivation.deriveKeys(&write, cipher)
+    }
+}
+
 /// Calls `body` with temporary memory that is erased afterwards.
 func withWipedBytes<Result>(count: Int, _ body: (UnsafeMutableRawBufferPointer) -> Result) -> Result {
     withUnsafeTemporaryAllocation(byteCount: count, alignment: 1) { bytes in

@@ -14,7 +14,7 @@ public enum TLSRecordLayer: String, CaseIterable, Sendable {
         isFIPSMode: isFIPSMode(kernelFlag: "/proc/sys/crypto/fips_enabled", library: nil))
 
     /// FIPS 140 requires that keys are derived, and the nonces of GCM are made, inside the validated module.
-    init(requested: String?, isFIPSMode: Bool) {
+    package init(requested: String?, isFIPSMode: Bool) {
         let choice = requested.flatMap(Self.init(rawValue:))
         if let requested, choice == nil {
             Log.warning("\(Self.environmentVariable)=\(requested) is not a record layer; use gwnode or libssl")
@@ -26,7 +26,7 @@ public enum TLSRecordLayer: String, CaseIterable, Sendable {
     }
 
     /// `library` is an `OSSL_LIB_CTX`, or nil for the default one.
-    static func isFIPSMode(kernelFlag path: String, library: OpaquePointer?) -> Bool {
+    package static func isFIPSMode(kernelFlag path: String, library: OpaquePointer?) -> Bool {
         if EVP_default_properties_is_fips_enabled(library) == 1 || OSSL_PROVIDER_available(library, "fips") == 1 {
             return true
         }

@@ -62,6 +62,9 @@ extension TLSLayer where Base: ~Copyable {
                 return failConnect(.closed, slot, channel)
             }
             channel.pointee.wasTruncated = channel.pointee.state == .open
+            if case .receivedEOF = completion, channel.pointee.wasTruncated, !channel.pointee.partialRecord.isEmpty {
+                return refuseTruncatedRecord(slot, channel)
+            }
             endReceiving(channel)
             // Many programs half-close without close_notify, and still expect a reply.
             if case .receivedEOF = completion, channel.pointee.isTunnel, channel.pointee.wasTruncated {

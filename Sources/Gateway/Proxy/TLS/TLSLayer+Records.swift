@@ -1,3 +1,4 @@
+import Glibc
 import Model
 import TLS
 
@@ -40,6 +41,16 @@ extension TLSLayer where Base: ~Copyable {
             channel.pointee.state = .failed
         }
         return opened.plaintextCount
+    }
+
+    /// An EOF inside a record has lost data, so it must not look like the end of the client's input.
+    mutating func refuseTruncatedRecord(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+        -> IOCompletion
+    {
+        _ = send(.decodeError, slot, channel)
+        channel.pointee.state = .failed
+        channel.pointee.wantsReceive = false
+        return .receiveFailed(slot, code: EPROTO)
     }
 
     func seal(_ alert: TLSAlert, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)

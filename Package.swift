@@ -125,7 +125,7 @@ let package = Package(
         .executableTarget(
             name: "write-mutants", dependencies: ["Posix"], path: "Tests/Mutants", exclude: ["Hunt"],
             swiftSettings: strict),
-        .testTarget(name: "TLSTests", dependencies: ["TLS", "Posix"], swiftSettings: smallTest),
+        .testTarget(name: "TLSTests", dependencies: ["COpenSSL", "TLS", "Posix"], swiftSettings: smallTest),
         .testTarget(name: "PosixTests", dependencies: ["CLinux", "Posix"], swiftSettings: smallTest),
         .target(
             name: "FuzzTargets", dependencies: ["Raft", "Posix"], path: "Tests/Fuzz/Raft", swiftSettings: strict),

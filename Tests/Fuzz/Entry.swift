@@ -7,6 +7,7 @@ private let target: @Sendable (UnsafePointer<UInt8>, Int) -> Int32 =
     case "chunked": fuzzChunked
     case "introduction": fuzzProxyHeader
     case "client-hello": fuzzClientHello
+    case "records": fuzzTLSRecords
     case "names": fuzzDNS
     case "streams": fuzzHTTP2Frontend
     case "answers": fuzzHTTP2Backend

@@ -74,6 +74,13 @@ REPLIES = [
 CLAIMS = b'{"iss":"https://id","aud":["shop","a"],"exp":1e10,"scope":"a b","realm_access":{"roles":["x"]}}'
 HEADERS = [b'{"alg":"RS256","kid":"1"}', b'{"alg":"none"}', b'{"alg":"HS512","crit":["exp"]}', b'{"alg":"ES256"}']
 TOKENS = [bytes([len(head)]) + head + CLAIMS for head in HEADERS]
+# An encoded TLSRecordState, and then each record's type, padding, length and content.
+RECORDS = [
+    bytes([version, cipher, 14, 0, 0, 0]) + (bytes(range(92)) + bytes(8)) * 2 + records
+    for version in (3, 4) for cipher in range(3)
+    for records in (b"\x17\3\0\2hi\x15\0\0\2\1\0", b"\x16\0\0\5\x18\0\0\1\1\x17\0\x40\0" + bytes(1 << 14),
+                    b"\x16\0\0\4\1\0\0\0\xff\0\0\6\x17\3\3\0\1x")
+]
 METHODS = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "CONNECT", "TRACE", "OTHER"]
 
 
@@ -90,7 +97,7 @@ def main():
     target, folder = sys.argv[1], pathlib.Path(sys.argv[2])
     folder.mkdir(parents=True, exist_ok=True)
     made = {"introduction": INTRODUCTIONS, "names": ANSWERS, "streams": STREAMS, "answers": REPLIES, "probes": REPLIES,
-            "tokens": TOKENS, "client-hello": [client_hello(name) for name in ("db.Example.org", None)]}
+            "records": RECORDS, "tokens": TOKENS, "client-hello": [client_hello(name) for name in ("db.Example.org", None)]}
     if target in made:
         for message in made[target]:
             (folder / hashlib.sha1(message).hexdigest()).write_bytes(message)

@@ -29,6 +29,15 @@ import Testing
         try expectNoAllocation(TestGateway([backend.address], options: options))
     }
 
+    @Test(.enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
+    func recordsDoNotAllocate() throws {
+        let backend = try TestBackend(named: "one")
+        var options = DataPlaneOptions(limits: TestGateway.limits)
+        options.threadName = "counted"
+        try expectNoAllocation(
+            TestGateway(TestGateway.configuration([backend.address]), options: options, pki: TestPKI()))
+    }
+
     /// The route uses match conditions, a rewrite, header templates, an IP allow list, CORS and error pages.
     @Test(
         .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),

@@ -98,6 +98,7 @@ test-faults:
 	Tests/NetworkTests/random-faults $(PRODUCT)
 	Tests/Moves/run $(PRODUCT) --count 8 --seed 49
 	Tests/Moves/run $(PRODUCT) --spread --count 3 --seed 4 --only drain --only kill
+	Tests/Routers/run $(PRODUCT)
 
 test-Upgrade:
 	Tests/Upgrade/run $(PRODUCT) --lab
@@ -137,6 +138,8 @@ interop: setup-interop build mutants
 	Tests/Interop/install-identity-tools .build/identity
 	Tests/apart Tests/Interop/run $(PRODUCT)
 	Tests/Interop/run-dns $(PRODUCT) .build/consul
+	Tests/Routers/install .build/routers
+	ROUTING_DAEMONS=.build/routers Tests/Routers/run $(PRODUCT) failover.py
 	Tests/Examples/install-kubernetes .build/kubernetes
 	Tests/apart Tests/Examples/run $(PRODUCT) --real .build/kubernetes
 	Tests/Moves/run $(PRODUCT) --streams --count 30

@@ -20,7 +20,7 @@ private func bytes(of path: String) -> [UInt8] {
 @Suite struct ShippedConfigurationTests {
     @Test(arguments: [
         "three-node/gw1", "three-node/gw2", "three-node/gw3", "single-node/gw1", "production/gw1", "compose/gw1",
-        "compose/gw2", "compose/gw3",
+        "compose/gw2", "compose/gw3", "routed/gw1",
     ])
     func nodeFileIsValidAndMatchesItsGatewayFile(name: String) throws {
         let path = "\(name).json5"

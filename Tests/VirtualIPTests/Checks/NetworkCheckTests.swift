@@ -16,6 +16,13 @@ import VirtualIP
             InterfaceAddress(IPAddress("10.0.0.8")!, prefixLength: 32, interface: 2, secondsLeft: 3),
         ]
         #expect(VirtualIPPlacementProblem(of: IPAddress(address)!, among: present) == expected)
+        let routed: VirtualIPPlacementProblem? =
+            switch expected {
+            case nil: address == "10.0.0.5" ? nil : .insideLocalNetwork
+            case .outsideLocalNetworks: nil
+            case .insideLocalNetwork, .addedExternally: expected
+            }
+        #expect(VirtualIPPlacementProblem(of: IPAddress(address)!, among: present, isRouted: true) == routed)
     }
 
     @Test func aProbeTellsAnOpenPortFromAClosedOne() throws {

@@ -17,6 +17,7 @@ from process import TIMEOUT, spawn, wait_for
 ADDRESSES = ["192.0.2.10", "2001:db8:ffff::10"]
 CLIENT = "10.0.0.11"
 PORT = 80
+TOKEN = "0123456789abcdef" * 4
 GATEWAY = {
     "virtualAddresses": ADDRESSES,
     "listeners": [{"name": "web", "port": PORT}],
@@ -101,6 +102,8 @@ class Lab(Cluster):
     def write_files(self, gateway=GATEWAY, voters=3, **settings):
         """Writes the gateway file and the node files. Nodes beyond `voters` wait for `gwnode members add`."""
         self.write("gateway.json5", gateway)
+        (self.folder / "admin.token").touch(0o600)
+        (self.folder / "admin.token").write_text(TOKEN)
         peers = [{"id": n, "name": f"gw{n}", "raft": f"10.0.{n}.11:8101", "admin": self.admin(n)} for n in self.nodes]
         for node in self.nodes:
             defaults = {
@@ -108,6 +111,7 @@ class Lab(Cluster):
                 "node": {"id": node, "name": f"gw{node}"},
                 "dataDirectory": f"data{node}",
                 "admin": self.admin(node),
+                "adminToken": "admin.token",
                 "peers": [peer for peer in peers if peer["id"] <= voters or peer["id"] == node],
                 "join": node > voters,
                 "virtualAddress": {"provider": "routed", "requireBGP": bool(self.daemon)},
@@ -128,12 +132,13 @@ class Lab(Cluster):
 
     def run(self, *arguments, via=None, binary=None):
         admin = ",".join(map(self.admin, self.processes if via is None else via))
-        command = [binary or self.binary, *arguments, *(["--admin", admin] if admin else [])]
+        command = [binary or self.binary, *arguments, *(["--admin", admin, "--token-file", "admin.token"] if admin else [])]
         result = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, timeout=TIMEOUT, check=False)
         return result.returncode, result.stdout.strip() or result.stderr.strip()
 
     def get(self, node, path):
-        with urllib.request.urlopen(f"http://{self.admin(node)}{path}", timeout=TIMEOUT) as response:
+        request = urllib.request.Request(f"http://{self.admin(node)}{path}", None, {"Authorization": f"Bearer {TOKEN}"})
+        with urllib.request.urlopen(request, timeout=TIMEOUT) as response:
             return response.read()
 
     @staticmethod

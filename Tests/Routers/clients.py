@@ -30,7 +30,7 @@ class Clients:
     def __init__(self, timeout, per_address=2):
         self.timeout, self.is_done = timeout, threading.Event()
         self.failures, self.successes = [], {address: [] for address in ADDRESSES}
-        self.slowest = 0
+        self.slowest, self.failed_at = 0, []
         self.threads = [threading.Thread(target=self.work, args=[each]) for each in ADDRESSES * per_address]
 
     def __enter__(self) -> Self:
@@ -50,6 +50,7 @@ class Clients:
             start = time.monotonic()
             if failure := fetch(address, self.timeout):
                 self.failures.append(f"{address}: {failure} after {start - self.started:.3f} s")
+                self.failed_at.append(start)
             else:
                 self.successes[address].append(time.monotonic())
                 self.slowest = max(self.slowest, time.monotonic() - start)
@@ -63,3 +64,8 @@ class Clients:
         """The longest time in which one of the addresses served nobody."""
         series = [sorted([self.started, *times, self.ended]) for times in self.successes.values()]
         return max(after - before for times in series for before, after in itertools.pairwise(times))
+
+    @property
+    def outage(self):
+        """Lasts until the last failure, because a router with a dead and a live route still serves some clients."""
+        return max(self.gap, max(self.failed_at, default=0) - min(self.failed_at, default=0))

@@ -66,7 +66,7 @@ def failure(lab, what, limit, rounds, inject):
             time.sleep(0.6)
             wait_for("responses", lambda: is_served(0.1))
             time.sleep(0.1)
-        gaps.append(clients.gap)
+        gaps.append(clients.outage)
         repair()
     median = statistics.median(gaps)
     times = ", ".join(f"{gap * 1000:.0f}" for gap in sorted(gaps))

@@ -82,6 +82,7 @@ def check_libssl(gateway: Gateway, suite: Suite) -> None:
             if suite.is_tls13:
                 call("SSL_key_update", client.ssl, size % 2)
                 call("SSL_set_block_padding", client.ssl, c_size_t(512))
+        client.echo(b"last")
         client.shut_down()
         session = pointer("SSL_get1_session", client.ssl)
     with Client(gateway.tcp, suite, session=session) as client:

@@ -37,3 +37,10 @@ public struct SignalDescriptor: ~Copyable, Sendable {
 
 /// Ignores SIGPIPE, so that a write to a closed connection fails with EPIPE instead of killing the process.
 public func ignoreBrokenPipes() { signal(SIGPIPE, SIG_IGN) }
+
+public func blockSignalOnThisThread(_ signal: Int32) {
+    var set = sigset_t()
+    sigemptyset(&set)
+    sigaddset(&set, signal)
+    pthread_sigmask(SIG_BLOCK, &set, nil)
+}

@@ -17,11 +17,8 @@ struct WorkerLauncher: Sendable {
     let signIn: SignInService
 
     func run<E: Engine & ~Copyable>(_ engine: E.Type, _ result: WorkerStartupResult) {
-        // Block SIGPIPE. Unlike send(2), splice(2) has no flag that suppresses it for a closed socket.
-        var signals = sigset_t()
-        sigemptyset(&signals)
-        sigaddset(&signals, SIGPIPE)
-        pthread_sigmask(SIG_BLOCK, &signals, nil)
+        // Unlike send(2), splice(2) has no flag that suppresses SIGPIPE for a closed socket.
+        blockSignalOnThisThread(SIGPIPE)
         do throws(SystemError) {
             // Each worker needs its own seed, so that their random choices differ.
             let seed = UInt64.random(in: 0 ... .max)

@@ -6,10 +6,13 @@ import TLS
 extension TLSLayer where Base: ~Copyable {
     /// Frees the OpenSSL connection of a client whose handshake is complete, if its keys are known.
     func takeOverRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
-        guard let capture = channel.pointee.keyCapture.take() else { return }
+        guard let capture = channel.pointee.keyCapture else { return }
         let hasKeys = capture.takeOver(into: &channel.pointee.records, using: recordCrypto[Int(slot.index)])
         capture.free()
-        if hasKeys { channel.pointee.link.take()?.free() }
+        channel.pointee.keyCapture = nil
+        guard hasKeys else { return }
+        channel.pointee.link?.free()
+        channel.pointee.link = nil
     }
 
     /// Decrypts received bytes into `plaintextBuffer`, and returns the plaintext length. Only a record that spans

@@ -54,12 +54,14 @@ package struct BackendAvailability: Equatable, Sendable {
         local: [BackendKey: HealthVerdict], hasQuorum: Bool, selected: [String: BackendAddress] = [:]
     ) {
         let forwarded = configuration.forwardedUpstreams
+        usable.reserveCapacity(configuration.upstreams.reduce(0) { $0 + $1.backends.count })
         for upstream in configuration.upstreams {
             let keys = upstream.backends.map { BackendKey(upstream: upstream.name, address: $0.address) }
             for key in keys {
-                avoidanceReasons[key] = Self.avoidanceReason(
+                let reason = Self.avoidanceReason(
                     to: records[key] ?? ReplicatedBackendState(), local: local[key] ?? .unknown,
                     heedsCluster: Self.heedsCluster(on: key, hasQuorum))
+                if let reason { avoidanceReasons[key] = reason }
             }
             if forwarded.contains(upstream.name), upstream.algorithm != .failover,
                 let check = upstream.health, check.probe != .tcp || check.port != nil

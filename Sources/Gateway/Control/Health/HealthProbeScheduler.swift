@@ -50,9 +50,10 @@ package struct HealthProbeScheduler: Sendable {
         var nextStart: Instant
     }
 
+    private var targets: [HealthProbeTarget] = []
     /// The state of each probe target. Targets that differ only in their upstream share one entry.
     private var targetStates: [HealthProbeTarget: TargetState] = [:]
-    /// The next start time of each target that has no probe in flight. Each such target appears once.
+    /// The next start time of each target that has no probe in flight. Outdated entries are removed lazily.
     private var starts = DeadlineQueue<HealthProbeTarget>()
     /// The deadlines of the probes in flight. Entries of finished probes are removed lazily.
     private var timeouts = DeadlineQueue<HealthProbeID>()
@@ -74,25 +75,41 @@ package struct HealthProbeScheduler: Sendable {
 
     /// Replaces all probe targets. Unchanged targets keep their verdict and their schedule.
     package mutating func replaceTargets(_ targets: [HealthProbeTarget], at now: Instant) -> [Action] {
-        let previous = targetStates
-        targetStates = [:]
-        starts = DeadlineQueue()
-        for target in targets {
+        let difference = BackendListDifference(from: self.targets, to: targets, backend: { $0.backend }) {
+            $0.sharingKey == $1.sharingKey
+        }
+        self.targets = targets
+        // Additions come first, so that a probe keeps its state if it passes from one upstream to another.
+        var created: Set<HealthProbeTarget> = []
+        for target in difference.added {
             let key = target.sharingKey
-            let known = previous[key]
-            var state = targetStates[key] ?? known ?? initialState(target, at: now)
-            if targetStates[key] == nil { state.backends = [] }
-            state.backends.append(target.backend)
-            if let known, !known.backends.contains(target.backend) {
+            let known = targetStates[key]
+            var state = known ?? initialState(target, at: now)
+            if known == nil { created.insert(key) }
+            if !created.contains(key), !state.backends.contains(target.backend) {
                 state.unnotifiedBackends.append(target.backend)
                 state.nextStart = min(state.nextStart, firstStart(target, at: now))
             }
+            state.backends.append(target.backend)
             targetStates[key] = state
+            if state.running == nil, state.nextStart != known?.nextStart { starts.insert(key, at: state.nextStart) }
         }
-        for (key, state) in targetStates where state.running == nil { starts.insert(key, at: state.nextStart) }
-        let obsolete = running.filter { probe, key in targetStates[key]?.running != probe }.keys
-        for probe in obsolete { running[probe] = nil }
+        let obsolete = difference.removed.compactMap { remove($0) }
+        while let key = starts.first, targetStates[key] == nil { starts.removeFirst() }
         return obsolete.sorted { $0.number < $1.number }.map { .abandon($0) }
+    }
+
+    /// Returns the probe in flight if no other backend needs it.
+    private mutating func remove(_ target: HealthProbeTarget) -> HealthProbeID? {
+        let key = target.sharingKey
+        guard var state = targetStates[key], let index = state.backends.firstIndex(of: target.backend) else {
+            return nil
+        }
+        state.backends.remove(at: index)
+        targetStates[key] = state.backends.isEmpty ? nil : state
+        guard state.backends.isEmpty, let probe = state.running else { return nil }
+        running[probe] = nil
+        return probe
     }
 
     private mutating func initialState(_ target: HealthProbeTarget, at now: Instant) -> TargetState {
@@ -118,7 +135,7 @@ package struct HealthProbeScheduler: Sendable {
             actions += finish(probe, partialResult(probe) ?? .timedOut(after: timeout), at: now).map { .report($0) }
         }
         while running.count < HealthProbeScheduler.maximumRunning, let key = starts.popDue(at: now) {
-            guard let state = targetStates[key] else { continue }
+            guard let state = targetStates[key], state.running == nil, state.nextStart <= now else { continue }
             lastNumber += 1
             let probe = HealthProbeID(lastNumber)
             targetStates[key]?.running = probe

@@ -22,6 +22,7 @@ package struct HealthReporter: Sendable {
     /// This node's verdict on each backend. A checked backend has no entry until its first verdict, so that the report
     /// from before a restart remains valid.
     private var localVerdicts: [BackendKey: HealthVerdict] = [:]
+    private var backends: [(key: BackendKey, isChecked: Bool)] = []
     private var checked: Set<BackendKey> = []
     /// The time at which to recheck each backend whose verdict may differ from the replicated state.
     private var pending: [BackendKey: Instant] = [:]
@@ -43,11 +44,19 @@ package struct HealthReporter: Sendable {
 
     /// Switches to the backends of a new configuration, keeping the verdicts on those that are still checked.
     package mutating func replaceBackends(of configuration: GatewayConfiguration) {
-        checked = Set(configuration.probeTargets().map(\.backend))
-        let previous = localVerdicts
-        localVerdicts = [:]
-        for backend in configuration.backendKeys {
-            localVerdicts[backend] = checked.contains(backend) ? previous[backend] : .unknown
+        let previous = backends
+        backends = configuration.upstreams.flatMap { upstream in
+            let isChecked = upstream.health != nil
+            return upstream.backends.map { (BackendKey(upstream: upstream.name, address: $0.address), isChecked) }
+        }
+        let difference = BackendListDifference(from: previous, to: backends, backend: { $0.key }) {
+            $0.isChecked == $1.isChecked
+        }
+        let removed = Set(difference.removed.map(\.key))
+        checked.subtract(removed)
+        for backend in removed.subtracting(difference.added.map(\.key)) { localVerdicts[backend] = nil }
+        for (backend, isChecked) in difference.added {
+            if isChecked { checked.insert(backend) } else { localVerdicts[backend] = .unknown }
         }
         pending = pending.filter { localVerdicts[$0.key] != nil }
         nextSweep = .zero

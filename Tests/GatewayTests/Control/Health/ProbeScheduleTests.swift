@@ -30,6 +30,23 @@ private func started(_ actions: [HealthProbeScheduler.Action]) -> [(id: HealthPr
         #expect(early + started(schedule.turn(at: epoch + .seconds(1))).count == 100)
     }
 
+    @Test func everyTargetIsProbedOnceAnIntervalAfterAnyReplacements() {
+        var (schedule, random, now) = (HealthProbeScheduler(seed: 1), RandomSource(seed: 2), epoch)
+        for _ in 0..<100 {
+            var targets: [HealthProbeTarget] = []
+            for _ in 0..<3 {
+                targets = ["b", "a"].flatMap { name in (1...6).map { target($0, of: name) } }
+                targets.removeAll { _ in random.below(3) == 0 }
+                if random.below(2) == 0 { targets.shuffle(using: &random) }
+                _ = schedule.replaceTargets(targets, at: now)
+            }
+            now = now + .seconds(1)
+            let results = started(schedule.turn(at: now)).flatMap { schedule.finish($0.id, .connected, at: now) }
+            #expect(results.map(\.backend).sorted() == targets.map(\.backend).sorted())
+            #expect(schedule.turn(at: now + .milliseconds(999)).isEmpty)
+        }
+    }
+
     @Test func probesStartEachInterval() {
         var schedule = HealthProbeScheduler(seed: 1)
         _ = schedule.replaceTargets([target(1)], at: epoch)

@@ -13,7 +13,7 @@ import Testing
           routeDefaults: { \(defaults) },
           parts: [
             { name: "shop", hosts: ["*.example.org"], backends: ["10.1.0.0/16"], secrets: ["shop-key"],
-              upstreams: ["shared"], policies: ["public"] },
+              upstreams: ["shared"], policies: ["public"], namespaces: ["shop"] },
             { name: "api", hosts: ["shop.example.org"], paths: ["/api"] },
             { name: "docs", paths: ["/docs"] },
           ] }
@@ -24,6 +24,16 @@ import Testing
         _ parts: [String: String], main: String = main(), reusing previous: AssembledConfiguration? = nil
     ) throws -> AssembledConfiguration {
         try AssembledConfiguration(ConfigurationFile.stored(parts.merging(["main": main]) { $1 }), reusing: previous)
+    }
+
+    @Test func partUsesOnlyGrantedKubernetesNamespaces() throws {
+        func failure(_ service: String, in part: String) throws -> String {
+            let text = "{ routes: [], upstreams: [{ name: 'a', backends: [{ kubernetes: '\(service)' }] }] }"
+            return try assemble([part: text]).failures[part].map { "\($0)" } ?? ""
+        }
+        #expect(try failure("shop/orders", in: "shop") == "")
+        #expect(try failure("bank/orders", in: "shop").contains("the namespace bank is not granted"))
+        #expect(try failure("shop/orders", in: "docs").contains("parts[].backends"))
     }
 
     @Test func partCannotDisplaceTheACMECertificatesOfOtherFiles() throws {

@@ -25,8 +25,9 @@ enum Kubeconfig {
         /// Returns what is embedded as `KEY-data`, or else the contents of the file that `key` names.
         func pem(_ key: String) throws(KubernetesError) -> [UInt8]? {
             guard let text = self["\(key)-data"] else { return try contents(ofFileAt: key) }
-            guard let bytes = Base64.standard.decode(text.utf8.filter { $0 > 0x20 }) else {
-                throw KubernetesError("\(key)-data is not Base64; `kubectl config view` needs --raw to write it")
+            guard text != "DATA+OMITTED", let bytes = Base64.standard.decode(text.utf8.filter { $0 > 0x20 }) else {
+                throw KubernetesError(
+                    "\(key)-data is omitted or not Base64; `kubectl config view` needs --raw to write it")
             }
             return bytes
         }

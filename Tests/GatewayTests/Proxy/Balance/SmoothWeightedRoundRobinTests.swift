@@ -1,3 +1,4 @@
+import Posix
 import Proxy
 import Testing
 
@@ -6,6 +7,22 @@ import Testing
         // nginx's own example: weights 5, 1, 1 give a a b a c a a.
         #expect(SmoothWeightedRoundRobin.period(weights: [5, 1, 1]) == [0, 0, 1, 0, 2, 0, 0])
         #expect(SmoothWeightedRoundRobin.period(weights: [1, 1, 1]) == [0, 1, 2])
+    }
+
+    @Test func backendsOfEqualWeightKeepTheOrderOfThePlainAlgorithm() {
+        var random = RandomSource(seed: 1)
+        for count in 1...40 {
+            let weights = [1] + (0..<count).map { _ in Int(random.below(5)) }
+            let total = weights.reduce(0, +)
+            var current = weights.map { _ in 0 }
+            for picked in SmoothWeightedRoundRobin.period(weights: weights) {
+                current = zip(current, weights).map(+)
+                #expect(Int(picked) == current.firstIndex(of: current.max()!))
+                current[Int(picked)] -= total
+            }
+            #expect(current.allSatisfy { $0 == 0 })
+        }
+        #expect(SmoothWeightedRoundRobin.period(weights: Array(repeating: 1, count: 10_000)) == Array(0..<10_000))
     }
 
     @Test func commonDivisorShortensThePeriod() {

@@ -10,4 +10,7 @@ package struct GuardPIDAndVersion: Codable, Equatable, Sendable {
         self.pid = pid
         self.version = version
     }
+
+    /// Whether the guard can hand the tunnels of a killed gateway to the next holder, which began with version 0.2.0.
+    package var keepsTunnels: Bool { !version.hasPrefix("0.1.") }
 }

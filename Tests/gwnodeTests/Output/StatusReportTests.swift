@@ -63,6 +63,18 @@ import gwnode
         #expect(ClusterStatusFormatter.text(status, coloured: false).contains("\nfeature level 2\n"))
     }
 
+    @Test func warnsOfAGuardThatCannotKeepTunnels() throws {
+        func severities(_ version: String, _ sourceAddress: String?) throws -> [String]? {
+            var status = try SampleStatus.healthy()
+            status.nodes[0].guard = GuardPIDAndVersion(pid: 4711, version: version)
+            status.upstreams[0].sourceAddress = sourceAddress
+            return withProblems(status).problems?.filter { $0.what.contains("tunnels") }.map(\.severity)
+        }
+        #expect(try severities("0.1.0", "virtual") == ["warning"])
+        #expect(try severities("0.1.0", nil) == [])
+        #expect(try severities("0.10.0", "virtual") == [])
+    }
+
     @Test func reportsGuardWithDifferentVersion() throws {
         var status = try SampleStatus.healthy()
         status.nodes[0].guard = GuardPIDAndVersion(pid: 4711, version: "0.0.9")

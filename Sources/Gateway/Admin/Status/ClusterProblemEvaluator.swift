@@ -4,6 +4,7 @@ import Model
 import Posix
 import Raft
 import State
+import VirtualIP
 
 /// Derives the cluster's problems from its status. This is the single source of health for `gwnode status` and its exit
 /// code, the dashboard, the API and the metrics.
@@ -12,7 +13,7 @@ import State
 /// here, which can inspect the whole status.
 package enum ClusterProblemEvaluator {
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
-        quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, certificateFiles,
+        quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, outdatedGuards, certificateFiles,
         managedCertificates,
         unavailableUpstreams, upstreamsWithoutSelection, downBackends,
     ]
@@ -122,6 +123,20 @@ package enum ClusterProblemEvaluator {
                 effect: "it skips newer changes, so it serves clients with outdated routes and access rules; "
                     + "install the current version on \(node.name) and upgrade it",
                 command: "gwnode upgrade --config NODEFILE")
+        }
+    }
+
+    @Sendable private static func outdatedGuards(_ status: StatusDocument) -> [Finding] {
+        guard status.upstreams.contains(where: { $0.sourceAddress != nil }) else { return [] }
+        return status.nodes.compactMap { node in
+            guard node.alive, let identity = node.guard, !identity.keepsTunnels else { return nil }
+            return Finding(
+                subject: "guard of \(node.name)", severity: .warning,
+                summary:
+                    "the guard process of \(node.name) still has version \(identity.version) and cannot keep tunnels",
+                effect: "if the gateway on \(node.name) is killed, its TCP connections and WebSockets are reset; "
+                    + "restart the node once, which moves them to another node first",
+                command: (host(of: node).map { "ssh \($0) " } ?? "") + "systemctl restart gwnode")
         }
     }
 

@@ -99,7 +99,8 @@ package struct ClusterStatusInputs: Sendable {
                     backends: upstream.backends.map { describe($0, of: upstream, reports) },
                     queue: queue(of: upstream), scaling: scalingDocument(of: upstream),
                     routed: routed.contains(upstream.name), names: dnsNameDocuments(of: upstream),
-                    kubernetes: kubernetesDocuments(of: upstream))
+                    kubernetes: kubernetesDocuments(of: upstream),
+                    sourceAddress: upstream.sourceAddress == .node ? nil : upstream.sourceAddress.rawValue)
             })
         document.featureLevel = Int(state.level.rawValue)
         document.certificates = certificateDocuments

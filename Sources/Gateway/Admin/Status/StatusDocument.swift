@@ -118,6 +118,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var names: [Name]?
         /// The Kubernetes Services among the upstream's backends. Absent if there are none.
         package var kubernetes: [KubernetesService]?
+        /// The address from which tunnels connect to the backends. Absent if it is the node's own.
+        package var sourceAddress: String?
     }
 
     package struct KubernetesService: Codable, Equatable, Sendable {

@@ -128,7 +128,8 @@ let package = Package(
         .testTarget(name: "TLSTests", dependencies: ["COpenSSL", "TLS", "Posix"], swiftSettings: smallTest),
         .testTarget(name: "PosixTests", dependencies: ["CLinux", "Posix"], swiftSettings: smallTest),
         .target(
-            name: "FuzzTargets", dependencies: ["Raft", "Posix"], path: "Tests/Fuzz/Raft", swiftSettings: strict),
+            name: "FuzzTargets", dependencies: ["Raft", "Posix", "VirtualIP"], path: "Tests/Fuzz/Raft",
+            swiftSettings: strict),
         .testTarget(
             name: "RaftTests", dependencies: ["FuzzTargets", "Simulation", "Raft", "TLS", "Ports", "Posix"],
             swiftSettings: smallTest),

@@ -17,7 +17,7 @@ private let selected: FuzzTarget = {
     return target
 }()
 
-/// The Raft decoders that read untrusted bytes. No input may make them trap, hang or allocate disproportionate memory.
+/// The decoders of what nodes exchange and store. No input may make them trap, hang or allocate disproportionate memory.
 package enum FuzzTarget: String, CaseIterable, Sendable {
     /// The byte stream between two nodes, and the body of a single frame.
     case frames
@@ -25,12 +25,18 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case log
     /// A snapshot file.
     case snapshot
+    /// Connections and tunnels in a move or an upgrade, in records and in a guard's list.
+    case migration
+    /// The records of a dead machine's tunnels, and then the segments with which their ends answer probes.
+    case tunnels
 
     package func run(_ input: [UInt8]) {
         switch self {
         case .frames: Self.runFrames(input)
         case .log: Self.runLog(input)
         case .snapshot: Self.runSnapshot(input)
+        case .migration: Self.runMigration(input)
+        case .tunnels: Self.runTunnels(input)
         }
     }
 

@@ -61,29 +61,7 @@ extension MigratedTunnel {
     /// Pairs the result of `encode` with the tunnels' `descriptors`, and takes ownership of them. If the two do not
     /// match, it resets all connections and returns no tunnel.
     package static func decode(_ bytes: [UInt8], _ descriptors: [Int32]) -> [MigratedTunnel] {
-        var reader = BinaryReader(bytes)
-        func readEnd(_ descriptor: Int32) throws(BinaryDecodingError) -> MigratedConnection {
-            let flow = try reader.read(ConnectionRebuildRecord.Flow.self)
-            let unread = try reader.readBytes("unread bytes", limit: maxUnreadBytes)
-            return MigratedConnection(
-                DetachedSocket(descriptor: descriptor, unread: unread), local: flow.local, peer: flow.peer)
-        }
-        do throws(BinaryDecodingError) {
-            guard descriptors.count.isMultiple(of: 2) else { throw .invalid(label: "number of sockets", offset: 0) }
-            var tunnels: [MigratedTunnel] = []
-            for index in stride(from: 0, to: descriptors.count, by: 2) {
-                let origin = try reader.read(TunnelOrigin.self)
-                let client = try readEnd(descriptors[index])
-                tunnels.append(MigratedTunnel(origin, client: client, backend: try readEnd(descriptors[index + 1])))
-            }
-            if reader.offset < bytes.count {
-                for index in tunnels.indices {
-                    tunnels[index].client.socket.tls = try reader.readOptional("TLS session")
-                }
-            }
-            try reader.finish()
-            return tunnels
-        } catch {
+        do throws(BinaryDecodingError) { return try read(bytes, descriptors) } catch {
             Log.error("proxy: cannot read the tunnels of the previous process: \(error)")
             for descriptor in descriptors {
                 Socket.abort(descriptor)
@@ -91,6 +69,29 @@ extension MigratedTunnel {
             }
             return []
         }
+    }
+
+    /// Like `decode`, but never touches the descriptors.
+    package static func read(_ bytes: [UInt8], _ descriptors: [Int32]) throws(BinaryDecodingError) -> [MigratedTunnel] {
+        var reader = BinaryReader(bytes)
+        func readEnd(_ descriptor: Int32) throws(BinaryDecodingError) -> MigratedConnection {
+            let flow = try reader.read(ConnectionRebuildRecord.Flow.self)
+            let unread = try reader.readBytes("unread bytes", limit: maxUnreadBytes)
+            return MigratedConnection(
+                DetachedSocket(descriptor: descriptor, unread: unread), local: flow.local, peer: flow.peer)
+        }
+        guard descriptors.count.isMultiple(of: 2) else { throw .invalid(label: "number of sockets", offset: 0) }
+        var tunnels: [MigratedTunnel] = []
+        for index in stride(from: 0, to: descriptors.count, by: 2) {
+            let origin = try reader.read(TunnelOrigin.self)
+            let client = try readEnd(descriptors[index])
+            tunnels.append(MigratedTunnel(origin, client: client, backend: try readEnd(descriptors[index + 1])))
+        }
+        if reader.offset < bytes.count {
+            for index in tunnels.indices { tunnels[index].client.socket.tls = try reader.readOptional("TLS session") }
+        }
+        try reader.finish()
+        return tunnels
     }
 
     /// Like `encode`, but into a `MemoryFile`.

@@ -7,12 +7,12 @@ import TLS
 
 /// The files with which a node authenticates itself and its peers in a cluster that manages its own certificates. They
 /// are in the data directory, because the service cannot write anywhere else.
-struct NodeTrustFiles {
+package struct NodeTrustFiles {
     /// The content of the file `peers`.
-    struct Settings: Equatable {
+    package struct Settings: Equatable {
         /// False while a node that was set up by hand still presents the certificate from its node file.
-        var usesIssuedCertificate = true
-        var policy: PeerPolicy
+        package var usesIssuedCertificate = true
+        package var policy: PeerPolicy
     }
 
     /// The number under which the key of a node is kept while it joins. Rotations count from 1.
@@ -25,7 +25,7 @@ struct NodeTrustFiles {
 
     let directory: String
 
-    init(dataDirectory: String) { directory = "\(dataDirectory)/\(Self.directoryName)" }
+    package init(dataDirectory: String) { directory = "\(dataDirectory)/\(Self.directoryName)" }
 
     /// The certificate and its key share a file, so that both are replaced at once.
     var issued: NodeCertificateFiles {
@@ -81,7 +81,7 @@ struct NodeTrustFiles {
     }
 
     /// Returns nil if the cluster has never given this node a certificate.
-    func loadSettings() throws(TLSError) -> Settings? {
+    package func loadSettings() throws(TLSError) -> Settings? {
         let path = "\(directory)/peers"
         guard access(path, F_OK) == 0 || errno != ENOENT else { return nil }
         do {

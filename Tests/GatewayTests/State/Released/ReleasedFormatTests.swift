@@ -11,22 +11,10 @@ import VirtualIP
 /// Tests that data from released versions stays readable, and is written in the same format until the cluster's feature
 /// level rises.
 @Suite struct ReleasedFormatTests {
-    /// The samples in formats.txt, which has one line per message or record: its kind and its bytes in hexadecimal.
-    private static let samples: [(kind: String, bytes: [UInt8])] = {
-        let file = ReleasedFiles.path("formats.txt")
-        guard let text = try? readFile(file, limit: 1 << 20) else { return [] }
-        return String(decoding: text, as: UTF8.self).split(separator: "\n").map { line in
-            let parts = line.split(separator: " ")
-            let digits = Array(parts[1].utf8)
-            let bytes = stride(from: 0, to: digits.count, by: 2).map { index in
-                UInt8(String(decoding: digits[index...index + 1], as: UTF8.self), radix: 16)!
-            }
-            return (String(parts[0]), bytes)
-        }
-    }()
+    private static let samples = ReleasedFiles.samples()
 
     /// For each kind of sample, a function that decodes the bytes and encodes them again.
-    private static let formats: [String: @Sendable ([UInt8]) throws -> [UInt8]] = [
+    static let formats: [String: @Sendable ([UInt8]) throws -> [UInt8]] = [
         "command": { try ClusterStateCommand(decoding: $0).encoded() },
         "change": { try ReplicatedState.Change(decoding: $0).encoded() },
         "state": { try ReplicatedState(decoding: $0).encoded() },
@@ -85,11 +73,24 @@ import VirtualIP
     }
 }
 
-/// Files written by the first release, whose commit is listed in `docs/formats.md`.
+/// Files in the formats of a commit, by default that of the first release.
 enum ReleasedFiles {
-    static func path(_ name: String) -> String {
+    /// The samples in formats.txt, which has one line per message or record: its kind and its bytes in hexadecimal.
+    static func samples(of commit: String = "55494ed") -> [(kind: String, bytes: [UInt8])] {
+        guard let text = try? readFile(path("formats.txt", of: commit), limit: 1 << 20) else { return [] }
+        return String(decoding: text, as: UTF8.self).split(separator: "\n").map { line in
+            let parts = line.split(separator: " ")
+            let digits = Array(parts[1].utf8)
+            let bytes = stride(from: 0, to: digits.count, by: 2).map { index in
+                UInt8(String(decoding: digits[index...index + 1], as: UTF8.self), radix: 16)!
+            }
+            return (String(parts[0]), bytes)
+        }
+    }
+
+    static func path(_ name: String, of commit: String = "55494ed") -> String {
         let tests = #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
-        return "/\(tests)/Corpus/released/55494ed/\(name)"
+        return "/\(tests)/Corpus/released/\(commit)/\(name)"
     }
 
     /// Extracts the archive into a new temporary directory and returns its path.

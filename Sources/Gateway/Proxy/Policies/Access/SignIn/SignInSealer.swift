@@ -4,23 +4,23 @@ import Posix
 import TLS
 
 /// One visit of a browser to the issuer. It travels sealed in `state`, so that any node can complete it.
-struct SignInAttempt: BinaryCodable {
+package struct SignInAttempt: BinaryCodable {
     static let lifetime = Nanoseconds.seconds(3600)
     static let maxTargetBytes = 1024
 
     var browserID: String
     /// The path and query to which the browser returns.
-    var target: String
+    package var target: String
     var startedAt: WallTime
     var nonce = SignInSealer.randomText()
     /// The code verifier of PKCE (RFC 7636).
-    var verifier = SignInSealer.randomText()
+    package var verifier = SignInSealer.randomText()
 
     init(browserID: String, target: String, at time: WallTime) {
         (self.browserID, self.target, startedAt) = (browserID, target, time)
     }
 
-    init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         browserID = try reader.readString("browser", limit: SignInSealer.randomTextBytes)
         target = try reader.readString("target", limit: Self.maxTargetBytes)
         startedAt = try reader.read()
@@ -28,7 +28,7 @@ struct SignInAttempt: BinaryCodable {
         verifier = try reader.readString("verifier", limit: SignInSealer.randomTextBytes)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(browserID)
         writer.write(target)
         writer.write(startedAt)
@@ -38,17 +38,17 @@ struct SignInAttempt: BinaryCodable {
 }
 
 /// The content of a session cookie.
-struct SignInSession: BinaryCodable {
-    var identity: AuthenticatedIdentity
+package struct SignInSession: BinaryCodable {
+    package var identity: AuthenticatedIdentity
     var startedAt: WallTime
     /// The serial number of the latest sign-out when the session began; see `SignOuts`.
-    var signOutSerial: Int64
+    package var signOutSerial: Int64
 
     init(_ identity: AuthenticatedIdentity, at time: WallTime, signOutSerial: Int64) {
         (self.identity, startedAt, self.signOutSerial) = (identity, time, signOutSerial)
     }
 
-    init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let name = try reader.readString("consumer", limit: SignOuts.Limit.subjectBytes)
         let groups = try reader.readList("groups", limit: AuthenticatedIdentity.Limit.groups) {
             reader throws(BinaryDecodingError) in
@@ -60,7 +60,7 @@ struct SignInSession: BinaryCodable {
         signOutSerial = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(identity.name)
         writer.write(list: identity.groups) { $0.write($1) }
         writer.write(identity.headerLines)
@@ -71,8 +71,8 @@ struct SignInSession: BinaryCodable {
 
 /// Encrypts and authenticates what a browser keeps for the gateway. A value opens only for the same provider, the same
 /// rules for claims, and the same scope.
-struct SignInSealer {
-    enum Scope {
+package struct SignInSealer {
+    package enum Scope {
         case attempt(origin: String)
         /// Browsers send cookies to all ports of a host.
         case session(host: String, isSecure: Bool)
@@ -86,7 +86,7 @@ struct SignInSealer {
     private let settingsDigest: String
 
     /// Returns nil if this node lacks the cluster's key.
-    init?(provider: String, _ settings: OIDCSettings) {
+    package init?(provider: String, _ settings: OIDCSettings) {
         guard let key = settings.sessionKey.value else { return nil }
         let rules = settings.idToken
         let names = [rules.consumerClaim, rules.groupsClaim ?? "", rules.groupSeparators ?? ""]
@@ -117,7 +117,7 @@ struct SignInSealer {
         return Base64.url.encode(salt + sealed.bytes)
     }
 
-    func open<Value: BinaryCodable>(_: Value.Type, _ text: some Sequence<UInt8>, for scope: Scope) -> Value? {
+    package func open<Value: BinaryCodable>(_: Value.Type, _ text: some Sequence<UInt8>, for scope: Scope) -> Value? {
         guard let bytes = Base64.url.decode(text), let key = key(for: Array(bytes.prefix(Self.saltBytes))),
             let plain = key.open(
                 SealedSecret(keyID: key.id, bytes: Array(bytes.dropFirst(Self.saltBytes))), for: purpose(scope))

@@ -12,6 +12,7 @@ import itertools
 import random
 import socket
 import ssl
+import struct
 
 from load import SILENCE_SECONDS, UNKNOWN_SECONDS
 
@@ -19,6 +20,9 @@ CELL_BYTES = 24
 # Both buffers of each end. With the kernel's own limits, megabytes would have to arrive after each event.
 END_BUFFER_BYTES = 32 << 10
 STALL_BYTES = 128 << 10
+# A rebuilt tunnel waits 3 s for a retransmission. Idle clients send only during outages, which would lengthen their
+# retransmission timeout from event to event, so they go on talking until it is down to this.
+SETTLED_TIMEOUT_SECONDS = 0.5
 # The other nodes know a tunnel of this age.
 KNOWN_SECONDS = 0.2
 BACKENDS = {4: ("10.78.0.254", 9004), 6: ("fd78::fe", 9006)}
@@ -59,6 +63,11 @@ def content(name, start, size):
 def limit_buffers(connection):
     for option in (socket.SO_SNDBUF, socket.SO_RCVBUF):
         connection.setsockopt(socket.SOL_SOCKET, option, END_BUFFER_BYTES)
+
+
+def retransmission_timeout(connection):
+    """In seconds, from tcpi_rto."""
+    return struct.unpack_from("I", connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 12), 8)[0] / 1e6
 
 
 def client_hello(name):
@@ -319,7 +328,8 @@ class Streams:
                 self.load.history.problems.append(f"{problem}; {stream}")
                 raise ConnectionAbortedError
             self.counts["bytes"] += len(data)
-            if pattern is IDLE and end is stream.backend and not end.is_waiting:
+            has_turn = pattern is IDLE and not end.is_waiting
+            if has_turn and (end is stream.backend or retransmission_timeout(connection) > SETTLED_TIMEOUT_SECONDS):
                 await self.send(stream, end, connection)
             if before // STALL_BYTES != end.received // STALL_BYTES:
                 await self.stall(end, pattern.stall)

@@ -106,6 +106,22 @@ import VirtualIP
         #expect(gateway.failures(backend.address) == 0)
     }
 
+    @Test func requestsToALostAddressAreNotBlamedOnTheirClients() throws {
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            _ = try socket.readToEnd()
+        }
+        let log = try TestLog(.json)
+        let gateway = try TestGateway([backend.address], options: log.options, acceptsHTTP2: true)
+        let (client, multiplexed) = (try gateway.connect(), try HTTP2TestPeer(gateway))
+        try client.send(TestSocket.get)
+        try multiplexed.sendRequest(1, HTTP2TestPeer.get())
+        #expect(gateway.wait { backend.requests.count == 2 })
+        gateway.pool.dropConnections([gateway.address.ip])
+        #expect(try log.lines(2, gateway).allSatisfy { $0.contains("address-moved") })
+        withExtendedLifetime((client, multiplexed)) {}
+    }
+
     @Test func overdueStreamIsEndedAfterGoAway() throws {
         let backend = try TestBackend { socket, backend in
             backend.record(try socket.readMessage())

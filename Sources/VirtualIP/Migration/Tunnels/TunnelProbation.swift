@@ -49,6 +49,7 @@ struct TunnelProbation: ~Copyable {
             if entry.awaited.allSatisfy(Self.isReadable) {
                 complete.append(entry.tunnel)
             } else if now >= entry.deadline {
+                Log.debug("vip: the tunnel of \(entry.tunnel.client.peer) lacks bytes that were not retransmitted")
                 entry.tunnel.reset()
                 failed += entry.tunnel.flows
             } else {

@@ -87,20 +87,24 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func dropConnections(_ addresses: Set<IPAddress>) {
-        for index in clients.touchedSlots {
-            let slot = ConnectionSlot(index)
-            // HTTP/2 streams are skipped, because they end with their connection.
-            guard clients[slot].pointee.isActive, !clients[slot].pointee.isStream,
-                let local = engine.localAddress(slot), addresses.contains(local.ip)
-            else { continue }
+        let slots = clients.touchedSlots.map { ConnectionSlot($0) }.filter { slot in
+            clients[slot].pointee.isActive && engine.localAddress(slot).map { addresses.contains($0.ip) } == true
+        }
+        let connections = slots.filter { !clients[$0].pointee.isStream }
+        for slot in connections {
             TCPRepairSocket.abandon(engine.descriptor(slot))
             if let backend = request(on: clients[slot])?.pointee.backendConnection, backend != .none,
                 backendConnections[backend].pointee.isFromVirtualAddress
             {
                 TCPRepairSocket.abandon(engine.descriptor(backend))
             }
-            handleClientLost(slot)
         }
+        // If these requests counted as ones whose clients gave up, the node would report an outage of their upstream.
+        for slot in slots where clients[slot].pointee.state == .open {
+            guard let request = request(on: clients[slot]), !request.pointee.exchange.isFinished else { continue }
+            perform(request.pointee.exchange.abandonForMove(), request)
+        }
+        for slot in connections where clients[slot].pointee.isActive { handleClientLost(slot) }
     }
 
     mutating func handleDetached(_ slot: ConnectionSlot) {

@@ -37,7 +37,7 @@ def start_daemon(daemon, machine, text, folder):
 
 
 def prepare_frr(folder):
-    """FRR refuses a user outside its group frrvty, and writes to /var/tmp. Both changes stay in this mount namespace."""
+    """FRR refuses a user outside its group frrvty, and writes to /var/tmp. Only this mount namespace changes."""
     (folder / "group").write_text("root:x:0:\nfrrvty:x:0:root\n")
     subprocess.run(["mount", "--bind", folder / "group", "/etc/group"], check=True)
     if Path("/var/tmp") not in folder.parents:

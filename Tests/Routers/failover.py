@@ -13,6 +13,8 @@ from process import check, wait_for
 
 # BFD starts with one packet a second, and speeds up only once the session is established.
 BFD_SETTLING_SECONDS = 2.5
+# FRR needs longer than BIRD to pass a new route on.
+KILL_LIMITS = {"bird": 0.1, "frr": 0.25}
 
 
 def wait_for_holder(lab, other_than=None):
@@ -144,7 +146,7 @@ def main():
                 slow_router(lab)
                 continue
             planned_moves(lab, options.rounds)
-            failure(lab, "a killed gateway", 0.1 * options.slack, options.rounds, kill_gateway)
+            failure(lab, "a killed gateway", KILL_LIMITS[daemon] * options.slack, options.rounds, kill_gateway)
             failure(lab, "a hung gateway", 0.5 * options.slack, options.rounds, stop_gateway)
             failure(lab, "a dead machine", 0.5 * options.slack, options.rounds, kill_machine)
             dead_daemon(lab)

@@ -132,7 +132,11 @@ class Lab(Cluster):
 
     def run(self, *arguments, via=None, binary=None):
         admin = ",".join(map(self.admin, self.processes if via is None else via))
-        command = [binary or self.binary, *arguments, *(["--admin", admin, "--token-file", "admin.token"] if admin else [])]
+        command = [
+            binary or self.binary,
+            *arguments,
+            *(["--admin", admin, "--token-file", "admin.token"] if admin else []),
+        ]
         result = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, timeout=TIMEOUT, check=False)
         return result.returncode, result.stdout.strip() or result.stderr.strip()
 

@@ -11,11 +11,11 @@ from lab import ADDRESSES, PORT, Lab, on
 from process import check, wait_for
 
 
-def routed_holder(lab):
+def routed_holder(lab, other_than=None):
     """Waits until a node serves all addresses, and sends them there."""
 
     def attempt():
-        for node in lab.announcers(ADDRESSES[0]):
+        for node in set(lab.announcers(ADDRESSES[0])) - {other_than}:
             lab.route(node)
             if is_served():
                 return node
@@ -39,8 +39,8 @@ def accepts(address):
     """A stopped gateway's kernel would still complete the handshake."""
     try:
         socket.create_connection((address, PORT), 0.2).close()
-    except TimeoutError:
-        return False
+    except OSError as error:
+        return isinstance(error, ConnectionRefusedError)
     return True
 
 
@@ -50,7 +50,8 @@ def hung_machine(lab):
     for address in ADDRESSES:
         # The kernel must not remove the address, because only the gate is under test.
         on(f"gw{old}", f"ip address replace {address} dev lo")
-    wait_for("another holder", lambda: all(set(lab.announcers(address)) - {old} for address in ADDRESSES))
+    routed_holder(lab, other_than=old)
+    lab.route(old)
     check("a hung holder accepts nothing from its router", holds=not any(map(accepts, ADDRESSES)))
     use_second_uplink(old)
     check("nor on another uplink", holds=not any(map(accepts, ADDRESSES)))
@@ -79,7 +80,8 @@ def killed_gateway(lab):
     old = lab.wait_for_leader()
     lab.kill(old)
     wait_for("the withdrawal", lambda: all(old not in lab.announcers(address) for address in ADDRESSES))
-    check("another node serves after a gateway is killed", holds=routed_holder(lab) != old)
+    routed_holder(lab, other_than=old)
+    print("ok: a killed gateway's addresses are withdrawn, and another node serves them")
 
 
 def main():

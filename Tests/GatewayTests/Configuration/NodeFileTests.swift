@@ -146,7 +146,7 @@ private func problems(in text: String) -> [String] {
         ),
         (
             file(rest: "virtualAddress: {interface: 'lo'}"),
-            "virtualAddress.provider: missing; use one of \"loopback\", \"netlink\", \"exec\", \"none\""
+            "virtualAddress.provider: missing; use one of \"loopback\", \"netlink\", \"routed\", \"exec\", \"none\""
         ),
         (
             file(rest: "virtualAddress: {provider: 'netlin', interface: 'eth0'}"),

@@ -99,6 +99,7 @@ test-faults:
 	Tests/Moves/run $(PRODUCT) --count 8 --seed 49
 	Tests/Moves/run $(PRODUCT) --spread --count 3 --seed 4 --only drain --only kill
 	Tests/Routers/run $(PRODUCT)
+	Tests/Routers/run $(PRODUCT) anycast_safety.py
 
 test-Upgrade:
 	Tests/Upgrade/run $(PRODUCT) --lab
@@ -140,6 +141,8 @@ interop: setup-interop build mutants
 	Tests/Interop/run-dns $(PRODUCT) .build/consul
 	Tests/Routers/install .build/routers
 	ROUTING_DAEMONS=.build/routers Tests/Routers/run $(PRODUCT) failover.py
+	ROUTING_DAEMONS=.build/routers Tests/Routers/run $(PRODUCT) anycast.py
+	ROUTING_DAEMONS=.build/routers Tests/Routers/run $(PRODUCT) anycast_scale.py
 	Tests/Examples/install-kubernetes .build/kubernetes
 	Tests/apart Tests/Examples/run $(PRODUCT) --real .build/kubernetes
 	Tests/Moves/run $(PRODUCT) --streams --count 30

@@ -131,7 +131,8 @@ def failures(lab, slack):
 def unfit_node(lab):
     """Only gw1 cannot reach the backend, which runs on the clients' machine."""
     backend = spawn([lab.binary, "demo-backend", "--listen", "10.0.0.11:9000", "--name", "b"], lab.folder / "b.log")
-    upstream = {"name": "app", "backends": ["10.0.0.11:9000"], "health": {"type": "tcp", "interval": "200ms"}}
+    health = {"type": "tcp", "interval": "500ms", "timeout": "500ms"}
+    upstream = {"name": "app", "backends": ["10.0.0.11:9000"], "health": health}
     apply(lab, GATEWAY | {"upstreams": [upstream], "routes": [*GATEWAY["routes"], {"path": "/app", "upstream": "app"}]})
     chain = "chain out { type filter hook output priority 0; tcp dport 9000 reject; }"
     on("gw1", "nft -f -", f"table inet backend {{\n{chain}\n}}\n")

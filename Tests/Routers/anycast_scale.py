@@ -119,7 +119,8 @@ def run(options, count):
         lab.wait_for_status(0)
         for node in lab.nodes[VOTERS:]:
             member = ["--id", str(node), "--name", f"gw{node}", "--raft", f"10.0.{node}.11:8101", "--learner"]
-            lab.check_output("members", "add", *member, "--admin", lab.admin(node), "--ask", lab.admin(1), via=[])
+            connection = ["--ask", lab.admin(1), "--token-file", "admin.token"]
+            lab.check_output("members", "add", *member, "--admin", lab.admin(node), *connection, via=[])
             lab.start(node)
         wait_for_routes(lab, lab.nodes)
         lab.wait_for_status(0)

@@ -249,6 +249,9 @@ package struct NodeMetrics: Sendable {
             (status.configuration?.virtualAddresses ?? []).map { address in
                 .init(held.contains(address) ? 1 : 0, ("address", address.description))
             })
+        page.gauge(
+            "gwnode_anycast", "1 if the cluster uses anycast, so that several nodes hold each virtual address.",
+            status.configuration?.isAnycast == true ? 1 : 0)
         page.gauge("gwnode_config_revision", "Revision of the active configuration.", status.state.revision.number)
         let problems = status.currentProblems().all
         page.family(

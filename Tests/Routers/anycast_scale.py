@@ -25,7 +25,8 @@ del os.environ["GWNODE_ASSERTIONS"]
 
 VOTERS, NODES = 3, 9
 CONNECTIONS = 180
-REQUESTS_PER_SECOND = 2000
+# The load grows with the cluster, as it does where nodes are added for capacity.
+REQUESTS_PER_SECOND_AND_NODE = 200
 BATCH = 4
 
 
@@ -73,7 +74,7 @@ def children(task):
     return (task / "children").read_text().split()
 
 
-def send_requests(connections, path, seconds):
+def send_requests(connections, path, rate, seconds):
     """Returns the number of requests, each of which has a new key."""
     start, sent, order = time.monotonic(), 0, itertools.cycle(connections)
     while time.monotonic() < start + seconds:
@@ -85,7 +86,7 @@ def send_requests(connections, path, seconds):
             response = connection.getresponse()
             if response.read() != b"ok":
                 raise RuntimeError(f"a request got {response.status}")
-        time.sleep(max(0, start + sent / REQUESTS_PER_SECOND - time.monotonic()))
+        time.sleep(max(0, start + sent / rate - time.monotonic()))
     return sent
 
 
@@ -102,9 +103,10 @@ def costs(lab, seconds):
     found = {"idle, % of a processor": idle * 100}
     with contextlib.ExitStack() as stack:
         connections = [connect(stack, ADDRESSES[0]) for _ in range(CONNECTIONS)]
-        send_requests(connections, "/one", 0.5)
+        rate = REQUESTS_PER_SECOND_AND_NODE * lab.count
+        send_requests(connections, "/one", rate, 1)
         for name, path in (("one key", "/one"), ("a new key each", "/many")):
-            used, elapsed, sent = measure(lambda path=path: send_requests(connections, path, seconds))
+            used, elapsed, sent = measure(lambda path=path: send_requests(connections, path, rate, seconds))
             found[f"us per request, {name}"] = (used - idle * elapsed) / sent * 1e6
             print(f"{lab.count} nodes, {name}: {sent / elapsed:.0f} requests a second", flush=True)
     check(f"gw{leader} has led throughout", holds=lab.wait_for_leader() == leader)

@@ -23,14 +23,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The cluster has no quorum"
-          description: "The virtual addresses are down. Each node still serves its own address with the last configuration."
+          description: "The virtual addresses are down, unless they are anycast or held alone. Each node still serves its own address with the last configuration."
       - alert: GatewayAddressNotHeld
         expr: sum by (address) (gwnode_virtual_address_held) == 0
         for: 5s
         labels: { severity: critical }
         annotations: { summary: "No node holds {{ $labels.address }}" }
       - alert: GatewayAddressHeldTwice
-        expr: sum by (address) (gwnode_virtual_address_held) > 1
+        expr: sum by (address) (gwnode_virtual_address_held) > 1 unless on () gwnode_anycast == 1
         for: 30s
         labels: { severity: critical }
         annotations:

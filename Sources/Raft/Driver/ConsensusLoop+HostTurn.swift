@@ -21,6 +21,15 @@ extension ConsensusLoop {
         publish(RaftStatus(at: now, raft: status, transport: peers))
     }
 
+    /// Returns false if the application needs its turn. A turn costs in proportion to the number of nodes, and so does the
+    /// number of rate limit messages, so a turn for each would make the leader's cost quadratic.
+    func skipHostTurn() -> Bool {
+        let lease = raft.heartbeatState().lease
+        guard heartbeatLoop.hostScheduler.canSkipTurn(lease, transport.connectionChanges, at: now) else { return false }
+        heartbeatLoop.hostScheduler.extendLease(lease, host.didExtendLease)
+        return true
+    }
+
     /// Runs the once-per-second work: checking for problems and free disk space, and recording commit indexes.
     private func runPeriodicChecks(_ status: RaftCoreStatus, _ peers: [PeerTransport.PeerState]) {
         problemMonitor.check(

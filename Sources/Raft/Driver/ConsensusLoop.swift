@@ -41,6 +41,8 @@ final class ConsensusLoop<Host: RaftApplication> {
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
     var canApply = true
     var isCheckingDiskSpace = false
+    /// Whether this iteration has done nothing but pass on the application's own messages.
+    private var hasOnlyPeerMessages = false
     var now: Instant
     private let lock: DirectoryLock
     private let requests: Mailbox<RaftNode<Host>.Request>
@@ -138,6 +140,7 @@ final class ConsensusLoop<Host: RaftApplication> {
 
     private func turn(_ events: [HeartbeatFastPathLoop.Event]) {
         now = Instant.now()
+        hasOnlyPeerMessages = !hasPendingWork
         for event in events {
             switch event.token {
             case Token.requests:
@@ -145,6 +148,7 @@ final class ConsensusLoop<Host: RaftApplication> {
                 now = Instant.now()
                 for request in drained { handle(request) }
             case Token.helperEvents:
+                hasOnlyPeerMessages = false
                 for helperEvent in helperEvents.drain() { handle(helperEvent) }
             default: break
             }
@@ -154,18 +158,21 @@ final class ConsensusLoop<Host: RaftApplication> {
         handle(events, .bulk)
         transport.tick(at: now)
         handleTransportEvents()
+        if raft.hasPendingOutput || now >= min(raft.nextDeadline, nextTimer) { hasOnlyPeerMessages = false }
         runTimers()
         processPendingWork()
         transport.flush(at: now)
-        runHostTurn()
+        if !hasOnlyPeerMessages || !skipHostTurn() { runHostTurn() }
         transport.serveUnauthenticated(events, at: .now())
         hasPendingWork = hasPendingWork || transport.hasEvents
         transport.lastLogIndex = raft.last.index
-        heartbeatLoop.endTurn(
-            at: now,
-            next: min(
-                transport.nextDeadline, proposals.nextDeadline, reads.nextDeadline, writes.nextDeadline,
-                problemMonitor.nextCheck, stopDeadline ?? .distantFuture))
+        heartbeatLoop.endTurn(at: now, next: min(transport.nextDeadline, nextTimer))
+    }
+
+    private var nextTimer: Instant {
+        min(
+            proposals.nextDeadline, reads.nextDeadline, writes.nextDeadline, problemMonitor.nextCheck,
+            stopDeadline ?? .distantFuture)
     }
 
     private func handle(_ events: [HeartbeatFastPathLoop.Event], _ priority: PeerTransport.Priority) {
@@ -233,6 +240,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     }
 
     private func handle(_ request: RaftNode<Host>.Request) {
+        if case .peerMessage = request {} else { hasOnlyPeerMessages = false }
         switch request {
         case .propose(let command, let deadline, let completion):
             guard let id = proposals.add(command, deadline: deadline, completion) else {
@@ -302,6 +310,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         if events.isEmpty { return }
         now = Instant.now()
         for event in events {
+            if case .peerMessage = event {} else { hasOnlyPeerMessages = false }
             switch event {
             case .message(.proposal(let proposal), let sender) where (try? Host.validate(proposal.command)) == nil:
                 // Drop a forwarded proposal that cannot be decoded. Once in the log, it would stop every node that

@@ -33,7 +33,8 @@ package protocol RaftApplication: AnyObject, SendableMetatype {
     func didSurrender(lease term: Term)
     /// Delivers the latest data that another node published with `RaftNode.publish(info:)`.
     func didReceive(info: [UInt8], from node: NodeID, at now: Instant)
-    /// Delivers a message that another node sent with `RaftNode.send(peerMessage:to:)`.
+    /// Delivers a message that another node sent with `RaftNode.send(peerMessage:to:)`. An idle application gets no
+    /// `turn` for it, unless it calls `RaftNode.perform`.
     func didReceive(peerMessage: [UInt8], from node: NodeID)
     /// Passes the application an unauthenticated connection to the Raft port that is not meant for consensus, such as a
     /// peer cache fetch (see `NonRaftConnectionPreface`). The application takes ownership of the descriptor.

@@ -353,6 +353,8 @@ final class GatewayRaftApplication: RaftApplication {
                 if lastReports[node]?.report.pid == reportExtension.pid {
                     lastReports[node]?.reportExtension = reportExtension
                 }
+                // Only a turn publishes it.
+                self.node.perform { _ in }
             case nil: migration?.handleMessage(try ConnectionMigrationMessage(decoding: peerMessage), from: node)
             }
         } catch {

@@ -38,9 +38,10 @@ public final class Certificate {
     var notBeforeSeconds: Int { Self.seconds(X509_get0_notBefore(raw)) }
 
     private static func seconds(_ asn1Time: UnsafePointer<ASN1_TIME>?) -> Int {
-        var time = tm()
-        guard ASN1_TIME_to_tm(asn1Time, &time) == 1 else { return 0 }
-        return timegm(&time)
+        // In whole-module builds, the initializer of `tm` belongs to a C module that this one cannot import.
+        withUnsafeTemporaryAllocation(of: tm.self, capacity: 1) { time in
+            ASN1_TIME_to_tm(asn1Time, time.baseAddress) == 1 ? timegm(time.baseAddress) : 0
+        }
     }
 
     public var pem: [UInt8] { MemoryBIO.bytes { PEM_write_bio_X509($0, raw) } }

@@ -16,12 +16,13 @@ swift_flags=(-swift-version 6 -wmo -parse-as-library -package-name gwnode -I "$c
 
 # compile_posix FLAG…
 compile_posix() {
-    local source
+    local source sources
+    mapfile -t sources < <(find Sources/Posix -name '*.swift')
     for source in Sources/CLinux/*.c; do
         clang -O1 -g -I Sources/CLinux/include -c "$source" -o "$compiled/$(basename "$source").o"
     done
     swiftc "${swift_flags[@]}" "$@" -module-name Posix -emit-module \
-        -emit-module-path "$compiled/modules/Posix.swiftmodule" -c Sources/Posix/{,Coding/,Text/}*.swift -o "$compiled/Posix.o"
+        -emit-module-path "$compiled/modules/Posix.swiftmodule" -c "${sources[@]}" -o "$compiled/Posix.o"
 }
 
 # compile_tls FLAG…

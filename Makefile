@@ -145,6 +145,7 @@ interop: setup-interop build mutants
 	ROUTING_DAEMONS=.build/routers Tests/Routers/run $(PRODUCT) anycast_scale.py
 	Tests/Examples/install-kubernetes .build/kubernetes
 	Tests/apart Tests/Examples/run $(PRODUCT) --real .build/kubernetes
+	Tests/Examples/run-kubernetes $(PRODUCT) .build/kubernetes
 	Tests/Moves/run $(PRODUCT) --streams --count 30
 
 # This is a separate target, because two builds in one folder would wait for each other.

@@ -24,17 +24,17 @@ class Example:
         text = (EXAMPLES / name / "gateway.json5").read_text()
         written = sorted(set(map(int, re.findall(r"port: (\d+)", text))))
         self.ports = dict(zip(written, free_ports(len(written)), strict=True))
-        text = re.sub(r"(?<=[: ])\d{4}\b", lambda port: str(self.ports[int(port[0])]), text)
+        text = re.sub(r"(?<=[: ])\d{4}\b|(?<=port: )80\b", lambda port: str(self.ports[int(port[0])]), text)
         text = text.replace("192.0.2.", "127.0.0.").replace("10.0.0.", "127.0.0.")
         self.text = text.replace("/etc/gwnode", str(folder))
         self.cluster = Cluster(binary, folder)
 
     @contextlib.contextmanager
-    def running(self, secrets: Mapping[str, str] | None = None) -> Iterator[None]:
+    def running(self, secrets: Mapping[str, str] | None = None, **settings: object) -> Iterator[None]:
         cluster = self.cluster
         listeners = re.findall(r'name: "([\w-]+)", port: (\d+)', self.text)
         listen = [{name: f"{address}:{port}" for name, port in listeners} for address in NODE_ADDRESSES]
-        cluster.configure(listen, gatewayFile=None, encryptionKey="encryption.key")
+        cluster.configure(listen, gatewayFile=None, encryptionKey="encryption.key", **settings)
         (cluster.folder / "gateway.json5").write_text(self.text)
         with cluster:
             try:
@@ -57,6 +57,11 @@ class Example:
         upstreams = json.loads(self.cluster.get(node, "/v1/status?stale"))["upstreams"]
         found = [backend for entry in upstreams if entry["name"] == upstream for backend in entry["backends"]]
         return {backend["address"].partition(":")[0]: backend for backend in found}
+
+    def problem(self, text: str) -> dict[str, str] | None:
+        """Returns a problem in the status whose description contains the text."""
+        problems = self.cluster.status(next(iter(self.cluster.processes))).get("problems", [])
+        return next((problem for problem in problems if text in problem["what"]), None)
 
     def wait_for_backend(self, upstream: str, server: str, **expected: object) -> None:
         def is_so(node: int) -> bool:

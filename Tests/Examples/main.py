@@ -8,13 +8,19 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import kubernetes_api
+import kubernetes_replay
 import patroni_cluster
 import redis_pair
 import stand_ins
 from harness import ending_descendants
 
 Scenario = Callable[[str, Path], None]
-QUICK: dict[str, Scenario] = {"patroni": stand_ins.patroni, "redis": redis_pair.run, "kubernetes": stand_ins.kubernetes}
+QUICK: dict[str, Scenario] = {
+    "patroni": stand_ins.patroni,
+    "redis": redis_pair.run,
+    "kubernetes": stand_ins.kubernetes,
+    "services": kubernetes_replay.run,
+}
 REAL: dict[str, Scenario] = {"patroni": patroni_cluster.run, "redis": redis_pair.run, "kubernetes": kubernetes_api.run}
 
 

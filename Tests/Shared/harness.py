@@ -11,6 +11,8 @@ from pathlib import Path
 
 # Nodes under test check their assertions and reach no real ACME server, even if make did not start the test.
 os.environ.update(GWNODE_ASSERTIONS="1", GWNODE_ACME_LOOPBACK_ONLY="1")
+# If the tests run in a pod, their nodes must not use its service account.
+os.environ.pop("KUBERNETES_SERVICE_HOST", None)
 
 PR_SET_CHILD_SUBREAPER = 36
 # These lie below the ephemeral range, so no outgoing connection takes one before its server listens.

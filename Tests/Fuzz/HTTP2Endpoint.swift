@@ -20,7 +20,8 @@ struct HTTP2Endpoint: ~Copyable {
         connection.initialize(
             to: HTTP2Connection(ConnectionSlot(0), isFrontend: isFrontend, maxHeadBytes: 4096, store: store))
         if isFrontend {
-            HTTP2FrontendSession.start(connection, limits: HTTP2Limits(streamsPerConnection: 10))
+            HTTP2FrontendSession.start(
+                connection, limits: HTTP2Limits(streamsPerConnection: 10), offersWebSockets: true)
         } else {
             HTTP2BackendSession.configure(connection, .standard)
             HTTP2BackendSession.start(connection)

@@ -32,9 +32,9 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     /// This node lacks a secret that the probe must send, so the probe says nothing about the backend.
     case missingSecret
 
-    fileprivate static let statusPrefix = "status "
-    fileprivate static let unexpectedReplyPrefix = "unexpected reply"
-    fileprivate static let notServing = "not serving"
+    static let statusPrefix = "status "
+    static let unexpectedReplyPrefix = "unexpected reply"
+    static let notServing = "not serving"
 
     /// Classifies the errno of a failed system call on a probe's socket.
     package init(failure code: Int32) {
@@ -80,16 +80,5 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
         case .closedWithoutResponse: "closed without a response"
         case .notHTTP: "no HTTP response"
         }
-    }
-}
-
-extension HealthVerdict {
-    /// Whether the backend responds to its health checks, but declines traffic. Nodes replicate only the description of
-    /// a probe's result, so this depends on its wording.
-    package var isDeclining: Bool {
-        let prefixes = [
-            HealthProbeResult.statusPrefix, HealthProbeResult.unexpectedReplyPrefix, HealthProbeResult.notServing,
-        ]
-        return status == .down && prefixes.contains(where: reason.hasPrefix)
     }
 }

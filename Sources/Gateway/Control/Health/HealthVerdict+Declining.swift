@@ -1,0 +1,12 @@
+import Model
+
+extension HealthVerdict {
+    /// Whether the backend responds to its health checks, but declines traffic. Nodes replicate only the description of
+    /// a probe's result, so this depends on its wording.
+    package var isDeclining: Bool {
+        let prefixes = [
+            HealthProbeResult.statusPrefix, HealthProbeResult.unexpectedReplyPrefix, HealthProbeResult.notServing,
+        ]
+        return status == .down && prefixes.contains(where: reason.hasPrefix)
+    }
+}

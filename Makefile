@@ -147,6 +147,8 @@ interop: setup-interop build mutants
 	Tests/apart Tests/Examples/run $(PRODUCT) --real .build/kubernetes
 	Tests/Examples/run-kubernetes $(PRODUCT) .build/kubernetes
 	Tests/Moves/run $(PRODUCT) --streams --count 30
+	Tests/Moves/run $(PRODUCT) --tls --count 30
+	Tests/Moves/run-planned $(PRODUCT)
 
 # This is a separate target, because two builds in one folder would wait for each other.
 write-mutants: setup-build

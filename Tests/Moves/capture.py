@@ -56,7 +56,7 @@ class Ledger:
         self.ports, self.directions, self.initial_sequences = ports, collections.defaultdict(Direction), {}
         self.counts, self.conflicts = collections.Counter(), []
 
-    def add(self, source, target, flags, sequence, data, now=0.0):
+    def add(self, source, target, flags, sequence, data):
         if source[1] not in self.ports and target[1] not in self.ports:
             return
         is_clients_syn = flags & (SYN | ACK) == SYN and target[1] in self.ports
@@ -67,7 +67,7 @@ class Ledger:
         if not data:
             return
         direction = self.directions[source, target]
-        direction.seen_at = now
+        direction.seen_at = time.monotonic()
         repeated, conflict = direction.add(sequence, data)
         self.counts.update({"segments": 1, "bytes": len(data), "bytes seen again": repeated})
         if conflict is not None and len(self.conflicts) < 10:
@@ -108,18 +108,17 @@ def listen(interface, ledger, control):
     while True:
         # Reading in batches saves a wakeup for each packet.
         is_asked = select.select([control], [], [], 0.01)[0]
-        now = time.monotonic()
         try:
             while True:
                 if segment := parsed(packets.recv(1 << 17)):
                     source, target, tcp, _ = segment
-                    ledger.add(source, target, tcp[13], int.from_bytes(tcp[4:8]), tcp[(tcp[12] >> 4) * 4 :], now)
+                    ledger.add(source, target, tcp[13], int.from_bytes(tcp[4:8]), tcp[(tcp[12] >> 4) * 4 :])
         except BlockingIOError:
             pass
         if is_asked:
             if not control.recv(1):
                 return
-            ledger.forget_idle(now)
+            ledger.forget_idle(time.monotonic())
             missed += struct.unpack("II", packets.getsockopt(SOL_PACKET, PACKET_STATISTICS, 8))[1]
             problems = ledger.conflicts + [f"the capture has missed {missed} packets"] * (missed > 0)
             control.send(json.dumps([ledger.counts, problems]).encode())

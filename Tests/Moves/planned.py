@@ -5,7 +5,6 @@ import asyncio
 import base64
 import contextlib
 import hashlib
-import os
 import re
 import socket
 import ssl
@@ -14,6 +13,7 @@ import sys
 import tempfile
 import threading
 import time
+from pathlib import Path
 
 import lab
 import secure
@@ -65,7 +65,14 @@ class Moves:
         threading.Thread(target=lambda: asyncio.run(run_backends()), daemon=True).start()
         self.context = ssl.create_default_context(cafile=tls["certificates"][0]["certificate"])
         self.cluster = lab.Cluster(
-            machines, directory, binary, "cautious", False, lambda: None, [secure.configuration(tls)], uses_tls=True
+            machines,
+            directory,
+            binary,
+            "cautious",
+            spreads=False,
+            check=lambda: None,
+            additions=[secure.configuration(tls)],
+            uses_tls=True,
         )
         self.cluster.wait_until_well()
 
@@ -105,7 +112,9 @@ class Moves:
         return longest
 
     def check_delay(self, count):
-        pairs = [(self.longest_request(False), self.longest_request(True)) for _ in range(count)]
+        pairs = [
+            (self.longest_request(has_streams=False), self.longest_request(has_streams=True)) for _ in range(count)
+        ]
         alone, beside = (statistics.median(times) for times in zip(*pairs, strict=True))
         print(f"slowest request, median of {count} moves: {alone * 1000:.0f} ms, {beside * 1000:.0f} ms beside streams")
         if beside - alone > MAX_DELAY_SECONDS:
@@ -136,9 +145,9 @@ def main():
     parser.add_argument("binary")
     parser.add_argument("--count", type=int, default=10, help="of moves in each check")
     options = parser.parse_args()
-    enter_lab(os.path.abspath(__file__))
+    enter_lab(str(Path(__file__).resolve()))
     with tempfile.TemporaryDirectory(prefix="gwnode-moves-", dir="/var/tmp") as directory, ending_descendants():
-        moves = Moves(os.path.abspath(options.binary), directory)
+        moves = Moves(str(Path(options.binary).resolve()), directory)
         try:
             with Browser(f"{directory}/browser") as browser:
                 moves.check_browser(browser, options.count)

@@ -7,6 +7,7 @@ killed or its machine falls silent, no connection continues, and each client lea
 import asyncio
 import collections
 import itertools
+import logging
 import random
 
 from capture import Capture
@@ -96,6 +97,8 @@ class Secure:
         load.companions.append(self.run)
 
     async def run(self):
+        # After `start_tls`, asyncio warns of every EOF.
+        logging.getLogger("asyncio").setLevel(logging.ERROR)
         for address in ECHO_BACKENDS.values():
             await asyncio.start_server(echo, *address)
         while True:
@@ -147,6 +150,8 @@ class Secure:
         for event in sorted({event for event, _ in self.all}, key=lambda event: event.value):
             counts = "".join(f"{self.kept[event, kind]} of {self.all[event, kind]}".rjust(16) for kind in kinds)
             waits = sorted(self.waits[event])
-            yield f"{event.value:26}{counts}" + (f"  {waits[len(waits) // 2]:.2f} s, {waits[-1]:.2f} s" if waits else "")
+            yield f"{event.value:26}{counts}" + (
+                f"  {waits[len(waits) // 2]:.2f} s, {waits[-1]:.2f} s" if waits else ""
+            )
         yield f"captured: {self.capture.report()[0]}; too young when their machine fell silent: {self.young_count}"
         yield from self.violations

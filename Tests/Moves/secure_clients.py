@@ -33,7 +33,9 @@ class Connection:
 
     def __str__(self):
         client = self.client
-        return f"{client.kind}, {client.temper.name}, {self.version}, {client.space}, {client.address}, port {self.port}"
+        return (
+            f"{client.kind}, {client.temper.name}, {self.version}, {client.space}, {client.address}, port {self.port}"
+        )
 
     def is_open(self):
         if self.ended_at is None and (

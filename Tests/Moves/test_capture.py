@@ -15,17 +15,17 @@ class LedgerTests(unittest.TestCase):
         return [int(conflict.split()[-1]) for conflict in ledger.conflicts]
 
     def test_retransmissions_may_be_cut_differently(self):
-        self.assertEqual(self.conflicts((12, b"cd"), (10, b"abcdef"), (11, b"b"), (15, b"fg")), [])
+        assert self.conflicts((12, b"cd"), (10, b"abcdef"), (11, b"b"), (15, b"fg")) == []
 
     def test_one_other_byte_is_found_across_pages_and_wraps(self):
-        self.assertEqual(self.conflicts((PAGE_BYTES - 2, b"abcd"), (PAGE_BYTES, b"cX")), [PAGE_BYTES + 1])
-        self.assertEqual(self.conflicts(((1 << 32) - 1, b"ab"), (0, b"X")), [0])
+        assert self.conflicts((PAGE_BYTES - 2, b"abcd"), (PAGE_BYTES, b"cX")) == [PAGE_BYTES + 1]
+        assert self.conflicts(((1 << 32) - 1, b"ab"), (0, b"X")) == [0]
 
     def test_only_a_new_connection_starts_afresh(self):
         first, second = ((CLIENT, GATEWAY, SYN, sequence, b"") for sequence in (1, 2))
         probe = (GATEWAY, CLIENT, SYN, 3, b"")
-        self.assertEqual(self.conflicts(first, (5, b"a"), second, (5, b"b")), [])
-        self.assertEqual(self.conflicts(first, (5, b"a"), first, probe, (5, b"b")), [5])
+        assert self.conflicts(first, (5, b"a"), second, (5, b"b")) == []
+        assert self.conflicts(first, (5, b"a"), first, probe, (5, b"b")) == [5]
 
 
 if __name__ == "__main__":

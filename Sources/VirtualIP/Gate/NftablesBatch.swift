@@ -212,7 +212,11 @@ package struct NftablesBatch {
     /// the `alive` set, and SYNs for blocked addresses.
     package mutating func addGateRules() {
         let arpTarget: (offset: UInt32, length: UInt32) = (24, 4)
-        addRule(protocolNumber: UInt16(ETH_P_ARP), field: arpTarget, .virtual4, .alive4)
+        // A gratuitous ARP has the address as its sender and its target. It must pass, or this machine would keep
+        // sending to the previous holder. The kernel does not answer a request from an address that it has itself.
+        let isFromOtherAddress: [NftablesAttribute] =
+            .payload(offset: 14, length: 4) + .lookup(AddressSet.virtual4.rawValue, inverted: true)
+        addRule(protocolNumber: UInt16(ETH_P_ARP), with: isFromOtherAddress, field: arpTarget, .virtual4, .alive4)
         // A neighbour solicitation (RFC 4861, section 4.3) is sent to a multicast group, so match the target address in
         // its body.
         let icmpv6: [NftablesAttribute] = .payload(offset: 6, length: 1) + .compare([58])

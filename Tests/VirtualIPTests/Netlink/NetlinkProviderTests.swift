@@ -137,6 +137,28 @@ struct NetlinkAsRoot {
         #expect(try VethPair.openAddresses() == ["fd00:9::7"])
     }
 
+    /// Programs on a node reach the address through the kernel's neighbour cache, like any other client.
+    @Test func aClosedGateLetsTheKernelLearnOfANewHolder() throws {
+        let veth = try VethPair()
+        veth.provider.configure(addresses: [ipv4], ports: [])
+        try VethPair.ip("address", "add", "10.9.8.1/24", "dev", "near0")
+        try VethPair.ip("neighbour", "add", "10.9.8.7", "lladdr", "02:00:00:00:00:08", "nud", "stale", "dev", "near0")
+        try veth.listen(ETH_P_ARP)
+        /// The reply to a probe for the machine's own address shows that the kernel has seen the earlier packets.
+        func firstAnsweredAddress(after packets: [UInt8]...) throws -> [UInt8] {
+            let last = NeighbourPacket.arpProbe(IPAddress("10.9.8.1")!, mac: [2, 0, 0, 0, 0, 9])
+            for packet in packets + [last] { try veth.send(packet, ETH_P_ARP) }
+            return Array(try veth.receive { $0.count >= 28 && $0[7] == 2 }[14..<18])
+        }
+        let announcement = NeighbourPacket.gratuitousARP(ipv4, mac: [2, 0, 0, 0, 0, 9])
+        #expect(try firstAnsweredAddress(after: announcement) == [10, 9, 8, 1])
+        #expect(try Program.run("ip", ["neighbour", "show", "10.9.8.7"]).output.contains("02:00:00:00:00:09"))
+        // A hung holder still has the address.
+        try VethPair.ip("address", "add", "10.9.8.7/32", "dev", "near0")
+        let probe = NeighbourPacket.arpProbe(ipv4, mac: [2, 0, 0, 0, 0, 9])
+        #expect(try firstAnsweredAddress(after: announcement, probe) == [10, 9, 8, 1])
+    }
+
     /// A timeout that the kernel could only enforce late leaves the gate closed, until the next extension opens it.
     @Test func nearlyExpiredLeaseDoesNotOpenTheGate() throws {
         let veth = try VethPair()

@@ -234,10 +234,11 @@ package struct RateLimitCoordinator {
             for waiter in remaining { outputs.append(.decided(waiter, .refused(response.retryAfter))) }
             remaining = []
         }
+        // A worker may have read its clock before `now`, so only a refusal gets a time.
         let lease = RateLimitShard.QuotaLease(
             settings: entry.settings, remaining: response.lent - UInt32(admitted), used: UInt32(admitted),
             expiresAt: entry.startedAt + Self.leaseDuration,
-            refusedUntil: now + response.retryAfter)
+            refusedUntil: response.retryAfter > .zero ? now + response.retryAfter : .zero)
         store.withShard(of: response.key) { $0.storeLease(lease, of: response.key) }
         nextSync = min(nextSync, now + Self.syncInterval)
         if remaining.isEmpty { return }

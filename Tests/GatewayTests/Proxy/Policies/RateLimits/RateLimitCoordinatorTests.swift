@@ -53,25 +53,42 @@ import Testing
         expectLimitsHold(&cluster)
     }
 
-    @Test func borrowerExpiresRejectionsQuickly() {
-        let (limiter, owner, start) = (RateLimiter(), NodeID(2), Instant(nanoseconds: 1 << 40))
-        let settings = GCRAParameters(RateLimit.Rate(requests: 1, period: .seconds(3600)))
+    private let start = Instant(nanoseconds: 1 << 40)
+    private let hourly = GCRAParameters(RateLimit.Rate(requests: 1, period: .seconds(3600)))
+
+    /// Returns a borrower that has asked for one request with the key 7, and got the owner's response at `start`.
+    private func borrower(_ limiter: RateLimiter, lent: UInt32, retryAfter: Nanoseconds) -> RateLimitCoordinator {
+        let owner = NodeID(2)
         var coordinator = RateLimitCoordinator(limiter)
         let snapshot = RateLimitCoordinator.ClusterSnapshot(
             role: .borrower(of: owner), voters: 3, connectedPeers: [owner], openedConnections: 1)
         coordinator.update(snapshot, at: start)
         let waiter = SuspendedRequestHandle(worker: 0, request: RequestSlot(0), suspensionID: 1)
-        coordinator.check(PendingRateLimitCheck(key: 7, settings: settings, waiter: waiter), at: start)
+        coordinator.check(PendingRateLimitCheck(key: 7, settings: hourly, waiter: waiter), at: start)
         _ = coordinator.advance(at: start)
-        coordinator.handle(
-            .quotaResponses([RateLimitQuotaResponse(key: 7, lent: 0, retryAfter: .seconds(3600))]), from: owner,
-            at: start)
+        let response = RateLimitQuotaResponse(key: 7, lent: lent, retryAfter: retryAfter)
+        coordinator.handle(.quotaResponses([response]), from: owner, at: start)
+        return coordinator
+    }
+
+    @Test func borrowerExpiresRejectionsQuickly() {
+        let limiter = RateLimiter()
+        var coordinator = borrower(limiter, lent: 0, retryAfter: .seconds(3600))
         var needsSync = false
         _ = coordinator.advance(at: start + .seconds(1))
-        let soon = limiter.store.acquire(7, settings, at: start + .seconds(1), needsSync: &needsSync)
+        let soon = limiter.store.acquire(7, hourly, at: start + .seconds(1), needsSync: &needsSync)
         _ = coordinator.advance(at: start + .seconds(2))
-        let later = limiter.store.acquire(7, settings, at: start + .seconds(2), needsSync: &needsSync)
+        let later = limiter.store.acquire(7, hourly, at: start + .seconds(2), needsSync: &needsSync)
         #expect(soon == .refused(.seconds(3599)) && later == .unknown)
+        withExtendedLifetime(limiter) {}
+    }
+
+    @Test func usedUpQuotaIsNoRefusalForWorkerWithEarlierClock() {
+        let limiter = RateLimiter()
+        _ = borrower(limiter, lent: 1, retryAfter: .zero)
+        var needsSync = false
+        let decision = limiter.store.acquire(7, hourly, at: start - .milliseconds(1), needsSync: &needsSync)
+        #expect(decision == .unknown)
         withExtendedLifetime(limiter) {}
     }
 

@@ -71,6 +71,18 @@ struct TCPRepairSocketTests {
         withExtendedLifetime(pair) {}
     }
 
+    /// A clock of microseconds would be far ahead of the next holder's, and wrap around in an idle connection.
+    @Test(arguments: [1000, 1001, UInt32.max])
+    func timestampsCountMilliseconds(timestamp: UInt32) throws {
+        let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
+        var image = try image(of: pair)
+        image.options.timestamp = timestamp
+        let restored = try TCPRepairSocket(restoring: image).resume()
+        let microsecondsOption: UInt8 = 64
+        #expect(try tcpInfo(restored).tcpi_options & microsecondsOption == 0)
+        withExtendedLifetime(pair) {}
+    }
+
     @Test func connectionClosedByTheClientCannotBeCaptured() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         shutdown(pair.client.raw, Int32(SHUT_WR))

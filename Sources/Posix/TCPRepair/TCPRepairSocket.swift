@@ -277,7 +277,8 @@ public final class TCPRepairSocket {
         }
         if let timestamp = options.timestamp {
             list.append(tcp_repair_opt(opt_code: UInt32(TCPOPT_TIMESTAMP), opt_val: 0))
-            try set(raw, TCP_TIMESTAMP, timestamp)
+            // Since Linux 6.7, an odd value selects a clock that counts microseconds.
+            try set(raw, TCP_TIMESTAMP, (timestamp &+ 1) & ~1)
         }
         let result = list.withUnsafeBytes {
             setsockopt(raw, Int32(IPPROTO_TCP), TCP_REPAIR_OPTIONS, $0.baseAddress!, socklen_t($0.count))

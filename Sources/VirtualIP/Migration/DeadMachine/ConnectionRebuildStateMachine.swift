@@ -178,8 +178,11 @@ extension TCPConnectionImage {
         after reply: TCPSegmentHeader
     ) {
         var options = state.options
-        // The echoed timestamp is the newest that the peer has seen from the dead machine, so continue right after it.
-        if let timestamps = reply.timestamps, options.timestamp != nil { options.timestamp = timestamps.echo &+ 1 }
+        // The peer drops segments that are older than the newest that it has seen, which it echoes. After a long
+        // silence, the record is closer to the clock of the former holder, whose kernel may yet send a segment.
+        if let echoed = reply.timestamps?.echo, let recorded = options.timestamp {
+            options.timestamp = (Int32(bitPattern: recorded &- echoed) > 0 ? recorded : echoed) &+ 1
+        }
         let window = UInt32(reply.window) << UInt32(options.windowScales?.sending ?? 0)
         self.init(
             local: flow.local, peer: flow.peer, options: options,

@@ -112,6 +112,17 @@ private func response(
         #expect(mixed.isFinished && mixed.outcome.ended == 1 && mixed.outcome.restored == 1)
     }
 
+    @Test(arguments: [(900, 777, 901), (5, .max, 6), (.max, 5, 6)] as [(UInt32, UInt32, UInt32)])
+    func clockContinuesFromTheLaterTimestamp(recorded: UInt32, echoed: UInt32, expected: UInt32) {
+        let one = record(1, timestamp: recorded)
+        var rebuild = ConnectionRebuildStateMachine([one], at: start)
+        _ = rebuild.turn(at: start)
+        let action = deliver(&rebuild, response(one, timestamps: .init(value: 9, echo: echoed)), of: one)
+        var timestamp: UInt32?
+        if case .restore(let image, _) = action { timestamp = image.options.timestamp }
+        #expect(timestamp == expected)
+    }
+
     @Test func missingTimestampOrFINCausesAReset() {
         let records = [record(1, timestamp: 5), record(2)]
         var rebuild = ConnectionRebuildStateMachine(records, at: start)

@@ -116,10 +116,12 @@ def run(binary: str, folder: Path) -> None:
             return all(example.backends(n, name).keys() == pods for n in nodes for name in ["orders", "catalog"])
         return False
 
-    def responder() -> str:
-        with contextlib.closing(http.client.HTTPConnection(NODE_ADDRESSES[0], example.ports[80], TIMEOUT)) as client:
+    def responder() -> str | None:
+        client = http.client.HTTPConnection(NODE_ADDRESSES[0], example.ports[80], TIMEOUT)
+        with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(client):
             client.request("GET", "/orders")
             return client.getresponse().read().decode()
+        return None
 
     with example.running(kubernetes={"kubeconfig": "kubeconfig"}, timing="cautious"):
         old = api.ready()

@@ -70,9 +70,14 @@ def run(plane: ControlPlane, binary: str) -> None:
             backends = [b for upstream in cluster.status(node).get("upstreams", []) for b in upstream["backends"]]
             return sum(backend["healthy"] and backend["reason"] != "not checked" for backend in backends) == total
 
-        wait_for(f"{total} healthy backends", lambda: all(map(is_checked, cluster.nodes)), 2 * TIMEOUT)
         clients = [http.client.HTTPConnection(address, port, timeout=TIMEOUT) for address in NODE_ADDRESSES]
-        seconds = measure(plane, clients)
+        try:
+            wait_for(f"{total} healthy backends", lambda: all(map(is_checked, cluster.nodes)), 2 * TIMEOUT)
+            seconds = measure(plane, clients)
+        except Exception as error:
+            error.add_note(cluster.log_tails(15))
+            raise
+    print("seconds to remove and to add a pod, in turn:", *(f"{value:.2f}" for value in seconds))
     summary = f"median {statistics.median(seconds):.3f} s, at most {max(seconds):.3f} s"
     check(f"with {total} endpoints, a change is in force on all nodes after: {summary}", holds=max(seconds) < 0.5)
 

@@ -29,6 +29,8 @@ package final class VirtualIPMoveCoordinator: Sendable {
 
     package init() {}
 
+    package var isInProgress: Bool { state.withLock { $0.isInProgress } }
+
     /// The addresses whose clients have been migrated, or were told to reconnect and had time to do so.
     package var evacuated: Set<IPAddress> { state.withLock { $0.evacuated } }
 

@@ -148,7 +148,9 @@ final class GatewayRaftApplication: RaftApplication {
         }
         let departing = anycastLease == nil ? plan.departing.intersection(virtualIP.held) : []
         let departure = VirtualIPMove(departing, to: plan.nextHolder)
-        if mover.departures.request(departure, held: virtualIP.held) { mover.startPendingDeparture() }
+        if mover.departures.request(departure, held: virtualIP.held), pendingMove == nil {
+            mover.startPendingDeparture()
+        }
         confirmSurrender()
         moveLeadership(turn.raft)
         updateLastResorts(turn.raft)
@@ -298,7 +300,8 @@ final class GatewayRaftApplication: RaftApplication {
     /// Executes a pending leadership transfer request, but only on the leader of the request's term. A request that is
     /// replayed after a restart, or applied by a later leader, is obsolete.
     private func moveLeadership(_ raft: RaftCoreStatus) {
-        guard let (move, term) = pendingMove else { return }
+        // The mover does one thing at a time, so the request waits for an address that is on its way to a borrower.
+        guard let (move, term) = pendingMove, !mover.departures.isInProgress else { return }
         pendingMove = nil
         guard raft.role == .leader, raft.term == term, move.target != raft.id else { return }
         // Check the target of the leadership transfer again, because a node that runs the first gwnode release accepts

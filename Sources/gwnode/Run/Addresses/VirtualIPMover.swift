@@ -144,8 +144,8 @@ final class VirtualIPMover: Sendable {
         do throws(SystemError) {
             let thread = try Posix.Thread(name: "mover", stackBytes: 256 << 10) { [self] in
                 performDeparture(departure)
-                departures.finish()
                 endMove()
+                departures.finish()
             }
             thread.detach()
         } catch {

@@ -76,6 +76,21 @@ def planned_move(lab):
     print("ok: after a planned move, the old holder keeps its route and clients are served through it")
 
 
+def stopped_gateway(lab):
+    def attempt():
+        old = lab.wait_for_leader()
+        lab.route(old)
+        lab.processes[old].terminate()
+        wait_for("the end of Raft", lambda: ":8101 " not in on(f"gw{old}", "ss -Htln"))
+        keeps_route = is_served() and all(old in lab.announcers(address) for address in ADDRESSES)
+        lab.kill(old)
+        lab.start(old)
+        return keeps_route
+
+    wait_for("responses by way of a holder that stops", attempt)
+    print("ok: so does a holder that stops")
+
+
 def killed_gateway(lab):
     old = lab.wait_for_leader()
     lab.kill(old)
@@ -91,6 +106,7 @@ def main():
         wait_for("a report of the missing daemon", lambda: "has no BGP connection" in lab.run("status")[1])
         hung_machine(lab)
         planned_move(lab)
+        stopped_gateway(lab)
         killed_gateway(lab)
 
 

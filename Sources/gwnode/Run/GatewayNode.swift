@@ -30,6 +30,8 @@ final class GatewayNode: Sendable {
     let notices: ReleaseNoticeListener?
     private let loopbackLink: LoopbackPeerLink?
     private let network: NetworkMonitor?
+    /// Set only with the provider `routed`. The consensus thread owns it, and the guard exits when it is freed.
+    private nonisolated(unsafe) weak var routeController: (any VirtualIPController)?
     private let events: Mailbox<ControlLoop.Event>
     private let control: Posix.Thread
     private let failure = Lock<RaftNodeError?>(nil)
@@ -137,6 +139,7 @@ final class GatewayNode: Sendable {
         self.migration = migration
         self.loopbackLink = loopbackLink
         self.network = network
+        routeController = forwarder == nil ? nil : virtualIP
         self.limits = limits
         self.events = events
         notices = VirtualAddressSetup.makeNoticeListener(
@@ -240,10 +243,13 @@ final class GatewayNode: Sendable {
         if dataPlane.configuration?.withoutQuorum == .hold { mover.waitUntilAnotherNodeHolds(held) }
         limits.stop()
         raft.perform { $0.shutDown() }
-        raft.stop(graceful: true)
-        migration?.stop()
-        workers.stop(drainingUntil: .now() + timeout)
-        mover.forwarder?.finish()
+        // The guard has to keep announcing a moved address until the routers know its new route.
+        withExtendedLifetime(routeController) {
+            raft.stop(graceful: true)
+            migration?.stop()
+            workers.stop(drainingUntil: .now() + timeout)
+            mover.forwarder?.finish()
+        }
         stopControl()
         prober.stop()
         names.stop()

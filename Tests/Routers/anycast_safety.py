@@ -1,5 +1,6 @@
 """What holds for anycast however slow the machine is. The test changes the router's routes itself."""
 
+import json
 import signal
 import sys
 import tempfile
@@ -10,6 +11,8 @@ from lab import ADDRESSES, GATEWAY, Lab, on
 from process import check, wait_for
 
 ANYCAST = GATEWAY | {"anycast": True}
+# A slow machine needs time to send requests between a withdrawal and its end.
+ROUTED = {"provider": "routed", "requireBGP": False, "convergenceTime": "3s"}
 
 
 def apply(lab, gateway):
@@ -32,7 +35,8 @@ def drain(lab):
         lab.run("node", "undrain", "gw3")
         wait_for("gw3's return", lambda: 3 in lab.announcers(ADDRESSES[0]))
         is_drained = lab.run("node", "drain", "gw3")[0] == 0
-        return is_drained and not any(3 in lab.announcers(address) for address in ADDRESSES) and is_served()
+        held = on("gw3", "ip address show dev lo")
+        return is_drained and not any(address in held for address in ADDRESSES) and is_served()
 
     lab.route(3)
     wait_for("responses from a node that has withdrawn", is_served_after_withdrawal)
@@ -43,18 +47,21 @@ def drain(lab):
 
 def other_provider(lab):
     """Without anycast, gw3 would hold the addresses as the leader."""
-    routed = (lab.folder / "gw3.json5").read_text()
+
+    def leads():
+        return lab.run("leader", "transfer", "--to", "gw3")[0] == 0 or lab.status(3).get("leader") == 3
+
+    routed = json.loads((lab.folder / "gw3.json5").read_text())
     lab.kill(3)
-    netlink = '{"provider": "netlink", "interface": "eth0"}'
-    (lab.folder / "gw3.json5").write_text(routed.replace('{"provider": "routed", "requireBGP": false}', netlink))
+    lab.write("gw3.json5", routed | {"virtualAddress": {"provider": "netlink", "interface": "eth0"}})
     lab.start(3)
     wait_for("a report of the provider", lambda: "needs the provider" in lab.run("status", "--format", "json")[1])
-    wait_for("gw3 as the leader", lambda: lab.run("leader", "transfer", "--to", "gw3")[0] == 0)
+    wait_for("gw3 as the leader", leads)
     # A leader commits only once it may claim addresses.
     apply(lab, ANYCAST | {"upstreams": []})
     check("a node with another provider holds nothing", holds=ADDRESSES[0] not in on("gw3", "ip address"))
     lab.kill(3)
-    (lab.folder / "gw3.json5").write_text(routed)
+    lab.write("gw3.json5", routed)
 
 
 def without_quorum(lab):
@@ -70,25 +77,28 @@ def without_quorum(lab):
 
 
 def switch_off(lab):
-    def fenced_holder():
+    def has_fenced_holder():
         holders = lab.announcers(ADDRESSES[0])
-        return len(holders) == 1 and serves(lab, holders[0]) and holders[0]
+        if len(holders) != 1:
+            return False
+        gated = on(f"gw{holders[0]}", "nft list set inet gwnode-routed virtual4")
+        return ADDRESSES[0] in gated and serves(lab, holders[0])
 
     apply(lab, GATEWAY)
-    holder = wait_for("a single holder", fenced_holder)
-    gated = on(f"gw{holder}", "nft list set inet gwnode-routed virtual4")
-    check("without anycast, one node holds the addresses behind its gate", holds=ADDRESSES[0] in gated)
+    wait_for("a single holder behind its gate", has_fenced_holder)
+    print("ok: without anycast, one node holds the addresses behind its gate")
 
 
 def main():
     with tempfile.TemporaryDirectory() as folder, Lab(sys.argv[1], Path(folder)) as lab:
-        lab.write_files(timing="cautious")
+        lab.write_files(timing="cautious", virtualAddress=ROUTED)
         lab.start(*lab.nodes)
         wait_for("a holder", lambda: lab.announcers(ADDRESSES[0]))
         apply(lab, ANYCAST)
         wait_for_announcers(lab, "with anycast, every node holds the addresses", [1, 2, 3])
         for node in lab.nodes:
             wait_for(f"responses from gw{node}", lambda node=node: serves(lab, node))
+        wait_for("the drill's refusal", lambda: "with anycast none moves" in lab.run("drill")[1])
         drain(lab)
         other_provider(lab)
         without_quorum(lab)

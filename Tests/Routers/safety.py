@@ -1,5 +1,6 @@
 """What holds for routed addresses however slow the machine is. The test changes the router's routes itself."""
 
+import re
 import signal
 import socket
 import sys
@@ -103,7 +104,8 @@ def main():
     with tempfile.TemporaryDirectory() as folder, Lab(sys.argv[1], Path(folder)) as lab:
         lab.write_files(timing="cautious", virtualAddress={"provider": "routed", "convergenceTime": "10s"})
         lab.start(*lab.nodes)
-        wait_for("a report of the missing daemon", lambda: "has no BGP connection" in lab.run("status")[1])
+        outage = r"outage: gw\d: gw\d has no BGP connection"
+        wait_for("a report of the missing daemon", lambda: re.search(outage, lab.run("status")[1]))
         hung_machine(lab)
         planned_move(lab)
         stopped_gateway(lab)

@@ -1,6 +1,7 @@
 import Admin
 import Model
 import Posix
+import Raft
 import VirtualIP
 
 /// Reports that this machine has no BGP connection, so that routed addresses move to a node that can announce them.
@@ -9,7 +10,7 @@ struct BGPConnectionMonitor {
 
     private let name: String
     private var finder = BGPConnectionFinder()
-    private var isReported = false
+    private var reported: ClusterProblem.Severity?
 
     /// Returns nil unless the node file asks for the check.
     init?(_ node: NodeConfiguration) {
@@ -17,23 +18,32 @@ struct BGPConnectionMonitor {
         name = node.node.name
     }
 
-    mutating func update(_ dataPlane: DataPlaneState) {
+    mutating func update(_ dataPlane: DataPlaneState, _ view: ClusterStateView, at now: Instant) {
         let isNeeded = dataPlane.configuration?.virtualAddresses.isEmpty == false
         // A kernel without sock_diag cannot tell, which is no reason to move addresses.
         let isMissing = isNeeded && (try? finder.hasConnection()) == false
-        guard isMissing != isReported else { return }
-        isReported = isMissing
+        let severity = isMissing ? Self.severity(view, at: now) : nil
+        guard severity != reported else { return }
+        let wasMissing = reported != nil
+        reported = severity
         dataPlane.reportExtension.update { $0.lacksBGPConnection = isMissing }
-        guard isMissing else {
+        guard let severity else {
             Log.info("vip: this machine has a BGP connection again")
             return dataPlane.reportExtension.resolveProblem(Self.subject)
         }
         let summary =
             "\(name) has no BGP connection; check BIRD or FRR there, or set virtualAddress.requireBGP to false"
-        Log.warning("vip: \(summary)")
+        if !wasMissing { Log.warning("vip: \(summary)") }
         dataPlane.reportExtension.recordProblem(
-            Self.subject, .degraded, summary: summary,
+            Self.subject, severity, summary: summary,
             effect: "no router learns of the virtual addresses that \(name) holds",
             command: "ss -tn 'sport = 179 or dport = 179'")
+    }
+
+    /// Clients cannot reach an address of this node unless a node with a BGP connection holds it too.
+    private static func severity(_ view: ClusterStateView, at now: Instant) -> ClusterProblem.Severity {
+        let peers = view.reachable(at: now).compactMap { view.lastReports[$0] }
+        let announced = peers.filter { !$0.reportExtension.lacksBGPConnection }.flatMap(\.report.heldAddresses)
+        return view.heldAddresses.allSatisfy(announced.contains) ? .degraded : .outage
     }
 }

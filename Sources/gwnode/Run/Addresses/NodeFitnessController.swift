@@ -56,7 +56,7 @@ final class NodeFitnessController {
         guard now >= nextEvaluation else { return }
         nextEvaluation = now + Self.interval
         checkForSkippedChanges(view)
-        bgp?.update(dataPlane)
+        bgp?.update(dataPlane, view, at: now)
         addressProblems.update(held: view.heldAddresses, configured: dataPlane.configuration?.virtualAddresses ?? [])
         if reach.applied != view.raft.applied {
             reach = (

@@ -42,6 +42,8 @@ extension Schema where Value == Upstream {
             guard var upstream = read(node, &reader) else { return nil }
             if node["health"] == nil, !upstream.kubernetes.isEmpty, upstream.backends.isEmpty, upstream.names.isEmpty {
                 upstream.health?.interval = .seconds(10)
+                // A new pod can be ready before the network reaches it, and must not wait for two more checks.
+                upstream.health?.rise = 1
             }
             return upstream
         }

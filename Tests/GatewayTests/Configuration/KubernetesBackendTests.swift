@@ -23,7 +23,8 @@ import Testing
     }
 
     @Test func podsAreCheckedLessOftenUnlessHealthIsSet() throws {
-        #expect(try load("{ kubernetes: 'a/b' }").value.upstreams[0].health?.interval == .seconds(10))
+        let health = try load("{ kubernetes: 'a/b' }").value.upstreams[0].health
+        #expect(health?.interval == .seconds(10) && health?.rise == 1)
         #expect(try load("{ kubernetes: 'a/b' }", "health: { interval: '1s' }").value.upstreams[0].health == .standard)
     }
 

@@ -34,7 +34,8 @@ package enum KubernetesRequestFailure: Error, Equatable, Sendable {
 }
 
 /// Keeps a copy of the objects of a query current: it lists them, watches from the list's version, and lists again after
-/// any failure. This is a pure state machine, whose driver sends `target` and passes the response's body in.
+/// any failure and every few minutes. This is a pure state machine, whose driver sends `target` and passes the response's
+/// body in.
 package struct KubernetesListWatch: Sendable {
     /// The time after which the API ends a watch. A connection that stays silent for longer is dead.
     package static let watchSeconds: UInt64 = 30
@@ -45,6 +46,11 @@ package struct KubernetesListWatch: Sendable {
         static let eventBytes = 8 << 20
         static let objects = 10_000
         static let tokenBytes = 4096
+        /// Proxies in front of the API commonly refuse request lines of more than 8 KiB.
+        static let selectorBytes = 4096
+        /// After a restore of etcd, the API accepts a watch from a version that it has not reached, and leaves out the
+        /// changes until then. Only a new list reveals them.
+        static let watchesPerList = 10
     }
 
     private enum Phase {
@@ -55,6 +61,7 @@ package struct KubernetesListWatch: Sendable {
     private let query: KubernetesQuery
     private var phase = Phase.listing(continuation: nil)
     private var input: [UInt8] = []
+    private var finishedWatches = 0
     /// The objects by name. During a list, these are only the pages so far.
     private var objectsByName: [String: KubernetesObject] = [:]
 
@@ -69,13 +76,12 @@ package struct KubernetesListWatch: Sendable {
 
     /// The path and query of the next request.
     package var target: String {
-        let selector = "kubernetes.io/service-name in (\(query.services.sorted().joined(separator: ",")))"
         let collection =
             switch query.resource {
             case .services: "/api/v1/namespaces/\(query.namespace)/services?"
             case .endpointSlices:
                 "/apis/discovery.k8s.io/v1/namespaces/\(query.namespace)/endpointslices"
-                    + "?labelSelector=\(PercentEncoding.encode(selector))&"
+                    + "?labelSelector=\(labelSelector)&"
             }
         switch phase {
         case .listing(let continuation):
@@ -85,6 +91,13 @@ package struct KubernetesListWatch: Sendable {
             return "\(collection)watch=true&allowWatchBookmarks=true&timeoutSeconds=\(Self.watchSeconds)"
                 + "&resourceVersion=\(PercentEncoding.encode(version))"
         }
+    }
+
+    /// Selects the EndpointSlices of the query's Services or, if those are too many to name, of all Services.
+    private var labelSelector: String {
+        let label = "kubernetes.io/service-name"
+        let selector = PercentEncoding.encode("\(label) in (\(query.services.sorted().joined(separator: ",")))")
+        return selector.utf8.count <= Limit.selectorBytes ? selector : PercentEncoding.encode(label)
     }
 
     /// Takes the next bytes of the body of a 200 response. Returns true if `objects` has changed.
@@ -105,7 +118,11 @@ package struct KubernetesListWatch: Sendable {
     /// Ends a complete 200 response. Returns true if it has completed a list.
     package mutating func finishResponse() throws(KubernetesRequestFailure) -> Bool {
         defer { input = [] }
-        if isWatching { return false }
+        if isWatching {
+            finishedWatches += 1
+            if finishedWatches == Limit.watchesPerList { reset() }
+            return false
+        }
         // Whatever else answers with a 200, such as a proxy's login page, must not count as an empty list.
         guard let page = StrictJSON(input), page["kind"]?.string == "\(query.resource.rawValue)List",
             let items = page["items"], let version = Self.token("resourceVersion", of: page)

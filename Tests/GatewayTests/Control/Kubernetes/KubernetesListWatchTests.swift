@@ -67,6 +67,23 @@ private func recorded(_ name: String) throws -> [UInt8] {
         #expect(throws: KubernetesRequestFailure.expired) { try state.receive(recorded("expired.jsonl")[...]) }
     }
 
+    @Test func silentWatchesEndInANewList() throws {
+        var state = try listed()
+        for _ in 0..<10 {
+            #expect(state.isWatching)
+            _ = try state.finishResponse()
+        }
+        #expect(state.target == KubernetesListWatch(slices).target)
+    }
+
+    @Test func manyServicesAreFilteredHereInsteadOfInTheRequest() throws {
+        let names = Set((1..<1000).map { "service-\($0)" } + ["orders"])
+        let query = KubernetesQuery(.endpointSlices, namespace: "shop", services: names)
+        let state = try list(query, recorded("slices-1.json"), recorded("slices-2.json"))
+        #expect(state.target.utf8.count < 300 && state.objects?.keys.sorted() == ["orders"])
+        #expect(try listed().target.contains("orders"))
+    }
+
     @Test func prefersReadyEndpointsAndIPv4() throws {
         var state = try list(
             slices, Array(#"{"kind":"EndpointSliceList","metadata":{"resourceVersion":"1"},"items":[]}"#.utf8))

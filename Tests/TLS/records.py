@@ -120,6 +120,21 @@ def check_unusual_records(gateway: Gateway, suite: Suite) -> None:
         client.expect(ALERT, b"\1\0")
 
 
+def check_key_update_for_each_record(gateway: Gateway, suite: Suite) -> None:
+    """Java does this from its key limit on, until it has read as far as the answer."""
+    with raw(gateway.tcp, suite, "a key update for each record") as client:
+        for _ in range(40):
+            client.socket.sendall(client.seal(DATA, b"x"))
+            client.expect(DATA, b"x")
+        client.socket.sendall(b"".join(client.key_update(requests=True) for _ in range(40 + 32)))
+        client.socket.sendall(client.seal(DATA, b"y"))
+        client.expect(HANDSHAKE, b"\x18\0\0\1\0")
+        client.reading.update()
+        client.expect(DATA, b"y")
+        client.socket.sendall(b"".join(client.key_update() for _ in range(1 + 33)))
+        client.expect(ALERT, bytes([2, UNEXPECTED_MESSAGE]))
+
+
 def check_violations(gateway: Gateway, suite: Suite) -> None:
     for what, (alert, make) in (VIOLATIONS | (TLS13_VIOLATIONS if suite.is_tls13 else TLS12_VIOLATIONS)).items():
         with raw(gateway.https, suite, what) as client:
@@ -143,6 +158,8 @@ def main(binary: str) -> None:
         for suite in SUITES:
             check_libssl(gateway, suite)
             check_unusual_records(gateway, suite)
+            if suite.is_tls13:
+                check_key_update_for_each_record(gateway, suite)
             check_violations(gateway, suite)
             print(f"ok: {suite.name}", flush=True)
         dumped = Path(f"/proc/{gateway.pid}/coredump_filter").read_text()

@@ -27,6 +27,8 @@ extension TLSRecordState {
         owesKeyUpdate = bytes[3] == 1
         keyUpdateBytesRead = bytes[4]
         emptyRecords = bytes[5]
+        // The encoding does not say how many records the client has yet to read.
+        keyUpdateAllowance = Self.maxKeyUpdateAllowance
         read.decode(bytes, at: Self.settingsSize)
         write.decode(bytes, at: Self.settingsSize + Direction.encodedSize)
     }

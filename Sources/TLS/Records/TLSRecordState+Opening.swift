@@ -21,6 +21,8 @@ extension TLSRecordState {
 
     /// Records without application data cost time, but no limit or timeout of the application sees them.
     static var maxEmptyRecords: UInt8 { 32 }
+    /// This is more key updates than fit into the socket buffers of a connection.
+    static var maxKeyUpdateAllowance: UInt32 { 1 << 20 }
 
     /// Opens the complete records at the start of `input`, sets `opened.consumed`, and appends their application data
     /// to the first `opened.plaintextCount` bytes of `output`. The rest of `output` may be overwritten.
@@ -107,7 +109,9 @@ extension TLSRecordState {
             if opened.end != nil { return }
         case .handshake:
             switch version {
-            case .tls13: try readKeyUpdate(content, crypto)
+            case .tls13:
+                try readKeyUpdate(content, crypto)
+                if keyUpdateAllowance > 0 { return keyUpdateAllowance -= 1 }
             case .tls12:
                 guard Self.isClientHello(content) else { throw .unexpectedMessage }
                 opened.asksToRenegotiate = true

@@ -21,6 +21,7 @@ extension TLSRecordState {
             }
             rest = rest.dropFirst(fragment.count)
             emptyRecords = 0
+            keyUpdateAllowance = min(keyUpdateAllowance + 1, Self.maxKeyUpdateAllowance)
         }
         return written
     }

@@ -37,6 +37,9 @@ public struct TLSRecordState: BitwiseCopyable, Sendable {
     var keyUpdateBytesRead: UInt8 = 0
     /// The number of records that have arrived since the last application data in either direction.
     var emptyRecords: UInt8 = 0
+    /// The number of key updates that do not count as `emptyRecords`. Each sealed record adds one, because a Java client
+    /// at its key limit requests an update for every record that it reads before the answer.
+    var keyUpdateAllowance: UInt32 = 0
     /// False once the state has been wiped, after which it neither seals nor opens.
     public internal(set) var hasKeys = true
 

@@ -3,6 +3,7 @@
 import contextlib
 import random
 import sys
+import tempfile
 from collections.abc import Callable, Iterator
 from ctypes import c_size_t
 from pathlib import Path
@@ -16,6 +17,20 @@ UNEXPECTED_MESSAGE, BAD_RECORD_MAC, RECORD_OVERFLOW = 10, 20, 22
 ILLEGAL_PARAMETER, DECODE_ERROR, PROTOCOL_VERSION = 47, 50, 70
 LIMIT = 1 << 14
 BYTES = random.Random(1).randbytes(300_000)
+# Debian 12 has no FIPS provider, so another module is loaded under its name.
+FIPS_CONFIGURATION = """
+openssl_conf = init
+[init]
+providers = providers
+[providers]
+default = default_provider
+fips = fips_provider
+[default_provider]
+activate = 1
+[fips_provider]
+module = legacy.so
+activate = 1
+"""
 Violations = dict[str, tuple[int, Callable[[RawClient], bytes]]]
 
 
@@ -153,6 +168,19 @@ def check_violations(gateway: Gateway, suite: Suite) -> None:
             raise AssertionError(f"{client.open()} follows")
 
 
+def check_fallback(binary: str, environment: dict[str, str], when: str) -> None:
+    with echo_gateway(binary, environment) as gateway:
+        for suite in SUITES[:6]:
+            check_libssl(gateway, suite)
+        # Only gwnode's own record layer counts these two kinds of records together.
+        with raw(gateway.tcp, SUITES[0], "libssl's record layer") as client:
+            empty = b"".join(client.seal(DATA, b"") for _ in range(30))
+            empty += b"".join(client.key_update() for _ in range(3))
+            client.socket.sendall(empty + client.seal(DATA, b"x"))
+            client.expect(DATA, b"x")
+    print(f"ok: libssl protects the records {when}")
+
+
 def main(binary: str) -> None:
     with echo_gateway(binary) as gateway:
         for suite in SUITES:
@@ -164,16 +192,10 @@ def main(binary: str) -> None:
             print(f"ok: {suite.name}", flush=True)
         dumped = Path(f"/proc/{gateway.pid}/coredump_filter").read_text()
         check("a core dump would hold no memory", holds=int(dumped, 16) == 0)
-    with echo_gateway(binary, {"GWNODE_TLS_RECORDS": "libssl"}) as gateway:
-        for suite in SUITES[:6]:
-            check_libssl(gateway, suite)
-        # Only gwnode's own record layer counts these two kinds of records together.
-        with raw(gateway.tcp, SUITES[0], "libssl's record layer") as client:
-            empty = b"".join(client.seal(DATA, b"") for _ in range(30))
-            empty += b"".join(client.key_update() for _ in range(3))
-            client.socket.sendall(empty + client.seal(DATA, b"x"))
-            client.expect(DATA, b"x")
-        print("ok: libssl protects the records where it has to")
+    check_fallback(binary, {"GWNODE_TLS_RECORDS": "libssl"}, "on request")
+    with tempfile.NamedTemporaryFile("w") as configuration:
+        print(FIPS_CONFIGURATION, file=configuration, flush=True)
+        check_fallback(binary, {"OPENSSL_CONF": configuration.name}, "in FIPS mode")
 
 
 if __name__ == "__main__":

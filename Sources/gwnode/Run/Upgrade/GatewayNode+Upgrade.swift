@@ -45,6 +45,8 @@ extension GatewayNode {
     }
 
     private func runUpgrade(_ done: UpgradeTrigger.Completion) {
+        // Once the new process has reported its own key, other nodes reject the packets that this one forwards.
+        mover.forwarder?.finish()
         Log.info("upgrade: starting \(programPath) to replace this process", [.event("upgrade-begun")])
         let driver = UpgradeDriver(self, program: programPath)
         switch certificateBlockerAfterReload.map({ .aborted(because: $0) }) ?? driver.run() {

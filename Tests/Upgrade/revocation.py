@@ -8,9 +8,10 @@ import subprocess
 from pathlib import Path
 
 from checks import check
+from harness import free_ports
 
 
-def write_protected_gateway_file(cluster):
+def write_protected_gateway_file(cluster, proxy_port):
     certificate, key = f"{cluster.directory}/site.crt", f"{cluster.directory}/site.key"
     request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -subj /CN=x"
     files = ["-addext", "subjectAltName=DNS:x", "-keyout", key, "-out", certificate]
@@ -18,7 +19,10 @@ def write_protected_gateway_file(cluster):
     tls = {"certificates": [{"certificate": certificate, "key": key}]}
     gateway = {
         "virtualAddresses": [cluster.vip],
-        "listeners": [{"name": "web", "port": cluster.port, "tls": tls}],
+        "listeners": [
+            {"name": "web", "port": cluster.port, "tls": tls},
+            {"name": "proxied", "port": proxy_port, "proxyProtocolFrom": ["127.0.0.0/8", "10.0.0.0/8"]},
+        ],
         "routes": [{"path": "/", "upstream": "app", "auth": ["key"]}],
         "upstreams": [{"name": "app", "backends": [{"address": f"{cluster.host}:{cluster.backend_port}"}]}],
     }
@@ -40,14 +44,24 @@ async def status_of_request(connection, key):
 
 
 async def revocation(cluster):
-    path, context = write_protected_gateway_file(cluster)
+    (proxy_port,) = free_ports(1)
+    path, context = write_protected_gateway_file(cluster, proxy_port)
     await cluster.apply(path)
     await cluster.command("consumers", "add", "mobile")
     key = re.search(r"gw_\w+", await cluster.command("consumers", "key", "mobile"))[0]
 
-    async def connection_that_gets(status):
+    def with_tls():
+        return asyncio.open_connection(cluster.vip, cluster.port, ssl=context, server_hostname="x")
+
+    async def with_proxy_header():
+        """Such a connection cannot be handed over."""
+        reader, writer = await asyncio.open_connection(cluster.vip, proxy_port)
+        writer.write(b"PROXY TCP4 192.0.2.1 192.0.2.2 1000 80\r\n")
+        return reader, writer
+
+    async def connection_that_gets(status, connect):
         try:
-            connection = await asyncio.open_connection(cluster.vip, cluster.port, ssl=context, server_hostname="x")
+            connection = await connect()
         except OSError:
             return None
         if await status_of_request(connection, key) == status:
@@ -55,13 +69,15 @@ async def revocation(cluster):
         connection[1].close()
         return None
 
-    idle = await cluster.wait(lambda: connection_that_gets(200), "the key is accepted")
+    secure = await cluster.wait(lambda: connection_that_gets(200, with_tls), "the key is accepted")
+    idle = await cluster.wait(lambda: connection_that_gets(200, with_proxy_header), "the key is accepted")
     leader = await cluster.leader()
     cluster.install(leader)
     code, output = await cluster.upgrade(leader)
-    check(code == 0, f"an upgrade with an idle TLS connection: {output.splitlines()[-1]}")
+    check(code == 0, f"an upgrade with idle connections: {output.splitlines()[-1]}")
     await cluster.command("consumers", "remove", "mobile")
-    fresh = await cluster.wait(lambda: connection_that_gets(401), "the new process refuses the key")
+    fresh = await cluster.wait(lambda: connection_that_gets(401, with_tls), "the new process refuses the key")
     check(await status_of_request(idle, key) is None, "a revoked key gets nothing on a connection of the old process")
-    for _, writer in (idle, fresh):
+    check(await status_of_request(secure, key) == 401, "a TLS connection continues in the new process, without the key")
+    for _, writer in (idle, secure, fresh):
         writer.close()

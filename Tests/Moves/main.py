@@ -16,6 +16,8 @@ from machines import enter_lab, inside
 
 LOG_LINES = 60
 HOLDER_SHARE = 0.8
+# With --tls, the link loses nothing in this share of events, so that the time until clients hear of a loss has a limit.
+LOSSLESS_SHARE = 0.5
 # From the moment at which all machines know all resting connections to the next event.
 REST_SECONDS = (0, 0.8)
 # A worker looks for what it can tell the others ten times a second, and tells what it finds for the second time.
@@ -125,7 +127,10 @@ class Run:
         event = self.dice.choice(self.options.only or list(Event))
         is_of_holder = self.dice.random() < HOLDER_SHARE
         rests, waits = self.dice.uniform(*REST_SECONDS), self.dice.random() < 0.7
-        self.lab.link.become(link.rough(self.dice))
+        quality = link.rough(self.dice)
+        if self.secure and self.dice.random() < LOSSLESS_SHARE:
+            quality["loss"] = 0
+        self.lab.link.become(quality)
         began = time.monotonic()
         self.wait_until_known()
         time.sleep(rests)
@@ -137,7 +142,7 @@ class Run:
         tunnels = self.streams.established(addresses) if self.streams else []
         self.stream_tally.full[event] += sum(stream.is_full for stream in tunnels)
         if self.secure:
-            self.secure.begin(addresses)
+            self.secure.begin(addresses, is_lossy=quality["loss"] > 0)
         if event.silences_the_machine:
             self.load.fall_silent(addresses)
         mend = cause(event, n, self.cluster)

@@ -13,6 +13,7 @@ import sys
 import tempfile
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import lab
@@ -24,6 +25,8 @@ from secure_clients import ECHO_BACKENDS, HTTPS_PORT
 
 WEBSOCKET_GUID = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 MAX_DELAY_SECONDS = 0.05
+# A move waits 2 s for an endless response. Moves without one are observed just as long, so that noise counts alike.
+OBSERVED_SECONDS = 2.5
 PAGE = b"""<!doctype html><script>
 const state = { opened: 0, closed: 0, sent: 0, received: 0, wrong: 0 };
 const socket = new WebSocket(`wss://${location.host}/echo4`);
@@ -101,13 +104,14 @@ class Moves:
                 self.get(stack.enter_context(self.connect()), "/events", b"tick")
                 self.get(stack.enter_context(self.connect()), "/echo4", b"\r\n\r\n", upgrade)
             connection, longest = stack.enter_context(self.connect()), 0
-            mover = threading.Thread(target=self.move)
-            mover.start()
-            while mover.is_alive():
+            move = stack.enter_context(ThreadPoolExecutor()).submit(self.move)
+            end = time.monotonic() + OBSERVED_SECONDS
+            while not move.done() or time.monotonic() < end:
                 began = time.monotonic()
                 self.get(connection, "/", b"</script>")
                 longest = max(longest, time.monotonic() - began)
                 time.sleep(0.002)
+            move.result()
             self.get(connection, "/", b"</script>")
         return longest
 

@@ -20,6 +20,8 @@ from secure_clients import ECHO_BACKENDS, HTTPS_PORT, TCP_PORTS, HTTP2Client, HT
 KNOWN_SECONDS = 0.2
 # A client whose connection was younger gives up this long after another machine has the address.
 GIVE_UP_SECONDS = 2
+# What lost packets may add: a neighbour lookup is repeated after 1 s, and a probe after 0.6 s, 0.6 s, 1.2 s and 2.4 s.
+RETRY_SECONDS = 6
 
 # All these requests take less than the 0.5 s for which a move holds new connections back.
 RESTING = Temper("resting", None, sizes=(1, 200, 4000))
@@ -111,8 +113,9 @@ class Secure:
                     connection.close()
             await asyncio.sleep(0.02)
 
-    def begin(self, addresses):
+    def begin(self, addresses, is_lossy):
         """Call this right before an event hits the machine that has `addresses`."""
+        self.is_lossy = is_lossy
         self.began_at, self.failures, self.refusals = self.load.clock.now, [], self.load.refusals.total()
         self.affected = [
             connection
@@ -133,8 +136,8 @@ class Secure:
             if is_open and is_lost:
                 self.load.history.problems.append(f"a connection has outlived its gateway ({connection})")
             elif not is_open and not event.is_planned:
-                self.waits[event].append(waited := connection.ended_at - self.began_at)
-                if is_lost and waited > self.loss_seconds:
+                self.waits[event, self.is_lossy].append(waited := connection.ended_at - self.began_at)
+                if is_lost and waited > self.loss_seconds + RETRY_SECONDS * self.is_lossy:
                     found.append(f"a client learned of the loss after {waited:.2f} s ({connection})")
             elif not is_open and connection.client.kind != "h2":
                 found.append(f"a connection should have survived ({connection})")
@@ -146,12 +149,12 @@ class Secure:
 
     def lines(self):
         kinds = ("https", "h2", "wss", "tcp")
-        yield f"{'event':26}{''.join(f'{kind} kept'.rjust(16) for kind in kinds)}  loss known after: median, longest"
+        titles = "".join(f"{kind} kept".rjust(14) for kind in kinds)
+        yield f"{'event':26}{titles}  loss known after (median, longest); with packet loss"
         for event in sorted({event for event, _ in self.all}, key=lambda event: event.value):
-            counts = "".join(f"{self.kept[event, kind]} of {self.all[event, kind]}".rjust(16) for kind in kinds)
-            waits = sorted(self.waits[event])
-            yield f"{event.value:26}{counts}" + (
-                f"  {waits[len(waits) // 2]:.2f} s, {waits[-1]:.2f} s" if waits else ""
-            )
+            counts = "".join(f"{self.kept[event, kind]} of {self.all[event, kind]}".rjust(14) for kind in kinds)
+            waits = (sorted(self.waits[event, is_lossy]) for is_lossy in (False, True))
+            times = (f"{each[len(each) // 2]:.2f} s, {each[-1]:.2f} s" if each else "-" for each in waits)
+            yield f"{event.value:26}{counts}  {'; '.join(times)}"
         yield f"captured: {self.capture.report()[0]}; too young when their machine fell silent: {self.young_count}"
         yield from self.violations

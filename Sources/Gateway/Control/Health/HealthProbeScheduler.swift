@@ -39,6 +39,7 @@ package struct HealthProbeScheduler: Sendable {
     package static let maximumRunning = 256
     /// The window over which the first probes of new targets are spread uniformly.
     package static let initialJitter = Nanoseconds.seconds(1)
+    private static let firstEarlyRetryDelay = Nanoseconds.milliseconds(500)
 
     private struct TargetState: Sendable {
         let target: HealthProbeTarget
@@ -48,6 +49,8 @@ package struct HealthProbeScheduler: Sendable {
         var evaluator: HealthEvaluator
         var running: HealthProbeID?
         var nextStart: Instant
+        /// The delay of the next early retry, which doubles until it reaches the interval.
+        var earlyRetryDelay: Nanoseconds?
     }
 
     private var targets: [HealthProbeTarget] = []
@@ -114,7 +117,9 @@ package struct HealthProbeScheduler: Sendable {
 
     private mutating func initialState(_ target: HealthProbeTarget, at now: Instant) -> TargetState {
         let evaluator = HealthEvaluator(rise: target.check.rise, fall: target.check.fall, wasUp: target.wasUp)
-        return TargetState(target: target, evaluator: evaluator, nextStart: firstStart(target, at: now))
+        return TargetState(
+            target: target, evaluator: evaluator, nextStart: firstStart(target, at: now),
+            earlyRetryDelay: target.retriesEarly ? Self.firstEarlyRetryDelay : nil)
     }
 
     private mutating func firstStart(_ target: HealthProbeTarget, at now: Instant) -> Instant {
@@ -158,6 +163,11 @@ package struct HealthProbeScheduler: Sendable {
         let verdict = state.evaluator.verdict
         let unnotifiedBackends = state.unnotifiedBackends
         if verdict != nil { state.unnotifiedBackends = [] }
+        if let delay = state.earlyRetryDelay, verdict?.status == .down, delay < state.target.check.interval {
+            (state.nextStart, state.earlyRetryDelay) = (min(state.nextStart, now + delay), delay * 2)
+        } else {
+            state.earlyRetryDelay = nil
+        }
         targetStates[key] = state
         starts.insert(key, at: max(now, state.nextStart))
         while let next = timeouts.first, running[next] == nil { timeouts.removeFirst() }

@@ -15,6 +15,9 @@ package struct HealthProbeTarget: Hashable, Sendable {
     /// Whether this node last reported the backend as up. One failed check after a restart or an upgrade must not close
     /// its connections.
     package var wasUp = false
+    /// Whether failed checks are repeated before their interval until the backend is up for the first time. A new pod can
+    /// be ready before the network reaches it, and a node that lags behind the others would count as unfit.
+    package var retriesEarly = false
 
     package init(
         backend: BackendKey, check: HealthCheck, proxyProtocol: ProxyHeaderVersion? = nil,
@@ -41,6 +44,7 @@ package struct HealthProbeTarget: Hashable, Sendable {
         var target = self
         target.backend.upstream = ""
         target.wasUp = false
+        target.retriesEarly = false
         return target
     }
 }
@@ -54,13 +58,15 @@ extension GatewayConfiguration {
             guard let check = upstream.health else { return [] }
             let (tls, isOwnPort) = (upstream.healthCheckTLS, check.port == nil)
             return upstream.backends.map { backend in
-                HealthProbeTarget(
+                var target = HealthProbeTarget(
                     backend: BackendKey(upstream: upstream.name, address: backend.address),
                     check: check.defaultingHost(to: tls?.serverName ?? backend.serverName),
                     proxyProtocol: isOwnPort ? upstream.proxyProtocol : nil,
                     security: securities.security(for: tls, named: backend.serverName),
                     version: isOwnPort ? upstream.version : .http1,
                     socketPolicy: socketPolicy)
+                target.retriesEarly = !upstream.kubernetes.isEmpty
+                return target
             }
         }
     }

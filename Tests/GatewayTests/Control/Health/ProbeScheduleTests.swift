@@ -61,6 +61,20 @@ private func started(_ actions: [HealthProbeScheduler.Action]) -> [(id: HealthPr
         }
     }
 
+    @Test(arguments: [2, 9]) func newPodIsRetriedEarlyUntilItIsUp(passingRound: Int) {
+        var (schedule, pod) = (HealthProbeScheduler(seed: 1), target(1))
+        (pod.check.interval, pod.check.rise, pod.check.fall, pod.retriesEarly) = (.seconds(5), 1, 1, true)
+        _ = schedule.replaceTargets([pod], at: epoch)
+        let delays = (0..<6).map { round -> Int in
+            let due = schedule.nextDeadline
+            let probe = started(schedule.turn(at: due))[0].id
+            _ = schedule.finish(probe, round == passingRound ? .connected : .timedOut(after: .zero), at: due)
+            return Int((schedule.nextDeadline - due).milliseconds)
+        }
+        let later = passingRound == 2 ? [5000, 5000] : [2000, 4000]
+        #expect(delays == [500, 1000] + later + [5000, 5000])
+    }
+
     @Test(arguments: [false, true]) func backendThatWasUpNeedsFallFailuresAfterARestart(wasUp: Bool) {
         var (schedule, checked) = (HealthProbeScheduler(seed: 1), target(1))
         checked.wasUp = wasUp

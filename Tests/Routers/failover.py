@@ -5,6 +5,7 @@ import signal
 import statistics
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from clients import Clients, is_served
@@ -13,8 +14,8 @@ from process import check, wait_for
 
 # BFD starts with one packet a second, and speeds up only once the session is established.
 BFD_SETTLING_SECONDS = 2.5
-# FRR needs longer than BIRD to pass a new route on.
-KILL_LIMITS = {"bird": 0.1, "frr": 0.25}
+# Each FRR on the way collects changes of routes for 50 ms, which no setting shortens.
+KILL_LIMITS = {"bird": 0.1, "bird+frr": 0.1, "frr": 0.2}
 
 
 def wait_for_holder(lab, other_than=None):
@@ -119,19 +120,27 @@ def slow_router(lab):
         on(f"gw{node}", "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1")
     lab.route(lab.wait_for_leader())
     wait_for_holder(lab)
-    with Clients(timeout=5) as clients:
+
+    def follow(delay):
+        time.sleep(delay)
+        lab.route(lab.wait_for_leader())
+        return wait_for_holder(lab)
+
+    with Clients(timeout=5) as clients, ThreadPoolExecutor() as pool:
         for delay in (0.5, 1.4):
             lab.check_output("leader", "transfer")
-            time.sleep(delay)
-            lab.route(lab.wait_for_leader())
-            wait_for_holder(lab)
-    check_no_failure("a router that needs up to 1.4 s", clients)
+            holder = follow(delay)
+        lab.check_output("leader", "transfer")
+        router = pool.submit(follow, 1.4)
+        wait_for("an upgrade", lambda: lab.run("upgrade", "--config", f"gw{holder}.json5", via=[])[0] == 0)
+        router.result()
+    check_no_failure("a router that needs up to 1.4 s, also while the old holder is upgraded", clients)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
-    parser.add_argument("daemons", nargs="*", default=["bird", "frr", "none"], help="none: a slow router")
+    parser.add_argument("daemons", nargs="*", default=[*KILL_LIMITS, "none"], help="none: a slow router")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--timing", default="lan")
     parser.add_argument("--slack", type=float, default=1, help="a factor for the limits, on a busy machine")

@@ -36,7 +36,10 @@ def next_hop(node, address):
 
 
 class Lab(Cluster):
-    """`daemon` is "bird" or "frr" for the nodes and the router, or None if the test calls `route` itself."""
+    """`daemon` is "bird" or "frr" for the nodes and the router, or None if the test calls `route` itself.
+
+    With "bird+frr", the nodes run BIRD and the router runs FRR.
+    """
 
     def __init__(self, binary, folder, nodes=3, daemon=None):
         super().__init__(binary, folder)
@@ -52,11 +55,12 @@ class Lab(Cluster):
         for node in self.nodes:
             self.add_machine(f"gw{node}")
             self.connect(f"gw{node}", node)
-        if daemon == "frr":
-            prepare_frr(folder)
         if daemon:
-            text = (EXAMPLE / f"router-{daemon}.conf").read_text()
-            self.daemons[0] = start_daemon(daemon, "router", text, folder / "router")
+            if "frr" in daemon:
+                prepare_frr(folder)
+            name = daemon.split("+")[-1]
+            text = (EXAMPLE / f"router-{name}.conf").read_text()
+            self.daemons[0] = start_daemon(name, "router", text, folder / "router")
             for node in self.nodes:
                 self.start_daemon(node)
 
@@ -90,9 +94,10 @@ class Lab(Cluster):
         on(machine, "ip -batch -", f"route add default via 10.0.{subnet}.1\nroute add ::/0 via 2001:db8:{subnet}::1\n")
 
     def start_daemon(self, node):
-        text = (EXAMPLE / f"{self.daemon}.conf").read_text()
+        name = self.daemon.split("+")[0]
+        text = (EXAMPLE / f"{name}.conf").read_text()
         text = text.replace("10.0.1.", f"10.0.{node}.").replace("2001:db8:1::", f"2001:db8:{node}::")
-        self.daemons[node] = start_daemon(self.daemon, f"gw{node}", text, self.folder / f"{self.daemon}{node}")
+        self.daemons[node] = start_daemon(name, f"gw{node}", text, self.folder / f"{name}{node}")
 
     def kill_daemon(self, node):
         for process in self.daemons.pop(node):

@@ -63,11 +63,14 @@ package final class ReleaseNoticeListener: Sendable {
         let stopSignal = try StopSignal()
         self.stopSignal = stopSignal
         thread = try Thread(name: "notices", stackBytes: 256 << 10) {
+            // A restarted gateway reports a new key, while the guard of the killed one still signs with the old one.
+            var guardKeys: [NodeID: ReleaseNoticeSigningKey] = [:]
             while Self.wait(bound.descriptor.raw, stopSignal.event.raw) {
                 while let (bytes, sender) = DatagramReceiver.receive(bound.descriptor.raw) {
                     if let notice = VirtualIPReleaseNotice(bytes, key: key) {
+                        if notice.connections > 0 { guardKeys[notice.node] = key(notice.node) }
                         deliver(.notice(notice, from: ReplyAddress(bound, sender)))
-                    } else if let message = OrphanConnectionMessage(bytes, key: key) {
+                    } else if let message = OrphanConnectionMessage(bytes, key: { guardKeys[$0] }) {
                         deliver(.orphanMessage(message))
                     } else if let packet = ForwardedPacket(bytes, key: key) {
                         deliver(.forwardedPacket(packet))

@@ -1,7 +1,10 @@
+import Glibc
 import Posix
 import Raft
+import Synchronization
 import Testing
 import VirtualIP
+import Waiting
 
 private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
 
@@ -33,6 +36,25 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
                 #expect(OrphanConnectionMessage(Array(bytes.prefix(offset))) { _ in key } == nil)
             }
         }
+    }
+
+    @Test func guardIsStillHeardAfterItsNodeHasRestartedWithANewKey() throws {
+        let reportedKey = Lock(key)
+        let count = Lock(0)
+        let listener = try ReleaseNoticeListener(
+            on: SocketAddress(ip: IPAddress("127.0.0.1")!, port: 0), key: { _ in reportedKey.withLock { $0 } },
+            deliver: { _ in count.withLock { $0 += 1 } })
+        defer { listener.stop() }
+        let address = try #require(Socket.localAddress(of: listener.descriptor))
+        func isDelivered(_ bytes: [UInt8]) -> Bool {
+            count.withLock { $0 = 0 }
+            _ = address.withSockaddr { sendto(listener.descriptor, bytes, bytes.count, 0, $0, $1) }
+            return eventually { count.withLock { $0 } == 1 ? true : nil } == true
+        }
+        let notice = VirtualIPReleaseNotice(node: NodeID(1), term: Term(4), cause: .processGone, connections: 1)
+        #expect(isDelivered(notice.encoded(key: key)))
+        reportedKey.withLock { $0 = ReleaseNoticeSigningKey(first: 3, second: 4) }
+        #expect(isDelivered(messages[1].encoded(key: key)))
     }
 
     @Test func chunkFitsInOneDatagram() {

@@ -119,7 +119,8 @@ package final class ConnectionRebuilder: Sendable {
                 case .orphaned(let node): state.handleKilledGateway(on: node)
                 case .imported(let flows, let ended): state.didImport(flows, ended: ended)
                 case .leaderless: state.handleLeaderLoss()
-                case .held(let addresses): state.setHeld(addresses)
+                case .held(let addresses):
+                    for (node, conceded) in state.setHeld(addresses) { abandon(conceded, for: node) }
                 case .stop: return state.stop()
                 }
             }

@@ -39,7 +39,7 @@ struct ConnectionRebuilderState: ~Copyable {
     mutating func handleSharedRecords(_ bytes: [UInt8], by node: NodeID) -> Set<IPAddress> {
         let records = decodeRecords(bytes, from: node)
         store(records, from: node)
-        return ownership.concede(records.lazy.map(\.local.ip))
+        return ownership.concede(records.lazy.map(\.local.ip), to: node, at: .now())
     }
 
     mutating func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) {
@@ -87,9 +87,10 @@ struct ConnectionRebuilderState: ~Copyable {
     }
 
     /// Sets the virtual addresses that this node holds, and rebuilds the connections that a dead machine had on the
-    /// newly gained ones.
-    mutating func setHeld(_ addresses: Set<IPAddress>) {
+    /// newly gained ones. Returns the lost addresses that are already known to be at other nodes.
+    mutating func setHeld(_ addresses: Set<IPAddress>) -> [NodeID: Set<IPAddress>] {
         let gained = ownership.setHeld(addresses)
+        let conceded = ownership.concedeContested(at: .now())
         resetter.retain(for: addresses)
         probation.retain(for: addresses)
         let taken = connections.takeRecords(for: gained, at: .now())
@@ -99,6 +100,7 @@ struct ConnectionRebuilderState: ~Copyable {
         // Tunnels with full queues can take longer to fetch than the filter usually lasts.
         let awaited = Set(taken.orphaned.lazy.filter { $0.tunnel != nil }.map(\.local.ip))
         resetFilter?.suppressResets(awaited, for: UnresolvedOrphanConnections.timeout)
+        return conceded
     }
 
     func stop() { resetFilter?.allowResets() }

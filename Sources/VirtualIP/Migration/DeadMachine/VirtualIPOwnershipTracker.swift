@@ -1,9 +1,16 @@
 import Posix
+import Raft
 
 /// Tracks the addresses that this node holds, and those that it has lost but may still have open connections to.
 package struct VirtualIPOwnershipTracker: Sendable {
+    /// How long before the loss of an address another node's records count as those of its next holder. Older ones
+    /// were late records of its previous holder.
+    package static let evidenceLifetime = Nanoseconds.milliseconds(500)
+
     package private(set) var held: Set<IPAddress> = []
     private var lost: Set<IPAddress> = []
+    /// The last node that reported connections to an address while this node held it.
+    private var contested: [IPAddress: (node: NodeID, at: Instant)] = [:]
 
     package init() {}
 
@@ -19,10 +26,25 @@ package struct VirtualIPOwnershipTracker: Sendable {
     ///
     /// - Returns: The addresses that this node used to hold and whose connections it must now drop. Each is returned
     ///   only once.
-    package mutating func concede(_ addresses: some Sequence<IPAddress>) -> Set<IPAddress> {
+    package mutating func concede(_ addresses: some Collection<IPAddress>, to node: NodeID, at now: Instant)
+        -> Set<IPAddress>
+    {
+        if !held.isEmpty { for address in held.intersection(addresses) { contested[address] = (node, now) } }
         if lost.isEmpty { return [] }
         let conceded = lost.intersection(addresses)
         lost.subtract(conceded)
+        return conceded
+    }
+
+    /// Like `concede`, for reports that came just before `setHeld`. A process that was stopped reads its peers' messages
+    /// before it notices the loss, and they are not repeated for seconds.
+    package mutating func concedeContested(at now: Instant) -> [NodeID: Set<IPAddress>] {
+        var conceded: [NodeID: Set<IPAddress>] = [:]
+        for (address, report) in contested where !held.contains(address) {
+            contested[address] = nil
+            guard now - report.at <= Self.evidenceLifetime, lost.remove(address) != nil else { continue }
+            conceded[report.node, default: []].insert(address)
+        }
         return conceded
     }
 }

@@ -1,8 +1,10 @@
 import Posix
+import Raft
 import Testing
 import VirtualIP
 
 private let (first, second) = (IPAddress("10.0.0.100")!, IPAddress("fd00::100")!)
+private let other = NodeID(2)
 
 @Suite struct AddressOwnershipTrackerTests {
     @Test func reportsNewlyGainedAddresses() {
@@ -18,11 +20,21 @@ private let (first, second) = (IPAddress("10.0.0.100")!, IPAddress("fd00::100")!
     @Test func lostAddressIsConcededOnce() {
         var tracker = VirtualIPOwnershipTracker()
         _ = tracker.setHeld([first, second])
-        #expect(tracker.concede([first]) == [], "it is here")
+        #expect(tracker.concede([first], to: other, at: .zero) == [], "it is here")
         _ = tracker.setHeld([second])
-        #expect(tracker.concede([second]) == [])
-        #expect(tracker.concede([first, first, second]) == [first])
-        #expect(tracker.concede([first]) == [])
+        #expect(tracker.concede([second], to: other, at: .zero) == [])
+        #expect(tracker.concede([first, first, second], to: other, at: .zero) == [first])
+        #expect(tracker.concede([first], to: other, at: .zero) == [])
+    }
+
+    @Test(arguments: [true, false]) func reportJustBeforeTheLossCounts(isRecent: Bool) {
+        var tracker = VirtualIPOwnershipTracker()
+        _ = tracker.setHeld([first, second])
+        _ = tracker.concede([first, second], to: other, at: .zero)
+        _ = tracker.setHeld([second])
+        let now = Instant.zero + VirtualIPOwnershipTracker.evidenceLifetime * (isRecent ? 1 : 2)
+        #expect(tracker.concedeContested(at: now) == (isRecent ? [other: [first]] : [:]))
+        #expect(tracker.concede([first], to: other, at: now) == (isRecent ? [] : [first]))
     }
 
     @Test func regainedAddressIsNotConceded() {
@@ -30,6 +42,6 @@ private let (first, second) = (IPAddress("10.0.0.100")!, IPAddress("fd00::100")!
         _ = tracker.setHeld([first, second])
         _ = tracker.setHeld([])
         _ = tracker.setHeld([first])
-        #expect(tracker.concede([first, second]) == [second])
+        #expect(tracker.concede([first, second], to: other, at: .zero) == [second])
     }
 }

@@ -19,6 +19,7 @@ package final class VirtualIPMoveCoordinator: Sendable {
     private struct State {
         var requested = VirtualIPMove()
         var isInProgress = false
+        var hasFailed = false
         var evacuated: Set<IPAddress> = []
         /// The virtual addresses whose clients have been moved away, but which have not yet left this machine
         /// themselves.
@@ -42,6 +43,7 @@ package final class VirtualIPMoveCoordinator: Sendable {
     /// that even a brief absence from `held` is noticed. Returns true if the mover thread has a move to start.
     package func request(_ departure: VirtualIPMove, held: [IPAddress]) -> Bool {
         state.withLock { state in
+            if state.requested != departure { state.hasFailed = false }
             state.requested = departure
             state.remaining.formIntersection(held)
             return !departure.addresses.isEmpty && !state.isInProgress
@@ -62,6 +64,16 @@ package final class VirtualIPMoveCoordinator: Sendable {
         state.withLock { state in
             state.requested.nextHolder == departure.nextHolder
                 && departure.addresses.isSubset(of: state.requested.addresses)
+        }
+    }
+
+    /// Notes that the connections could not migrate. Returns true if the addresses should stay for now, because the
+    /// move is no longer requested or gets a second attempt.
+    package func defersAfterFailure(of departure: VirtualIPMove) -> Bool {
+        guard isStillRequested(departure) else { return true }
+        return state.withLock { state in
+            defer { state.hasFailed = true }
+            return !state.hasFailed
         }
     }
 

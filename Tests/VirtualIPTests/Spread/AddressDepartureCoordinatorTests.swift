@@ -25,6 +25,19 @@ private let two = IPAddress("10.0.0.101")!
         #expect(coordinator.evacuated == [] && coordinator.start() == departure)
     }
 
+    @Test func failedMigrationIsRepeatedOnceBeforeConnectionsEnd() {
+        let coordinator = VirtualIPMoveCoordinator()
+        for defers in [true, false] {
+            _ = coordinator.request(departure, held: [one, two])
+            #expect(coordinator.defersAfterFailure(of: departure) == defers)
+            coordinator.finish()
+        }
+        _ = coordinator.request(VirtualIPMove(), held: [one, two])
+        #expect(coordinator.defersAfterFailure(of: departure), "the next holder has failed")
+        _ = coordinator.request(departure, held: [one, two])
+        #expect(coordinator.defersAfterFailure(of: departure), "a new move has two attempts again")
+    }
+
     @Test func departureIsObsoleteIfAnAddressStaysOrGoesElsewhere() {
         let coordinator = VirtualIPMoveCoordinator()
         _ = coordinator.request(departure, held: [one, two])

@@ -162,6 +162,8 @@ final class VirtualIPMover: Sendable {
             releaseAddresses(departure.addresses)
         }
         if didMigrate { return }
+        // The next holder may have failed or stalled, which is no reason to end the connections of this node.
+        if exporter != nil, departures.defersAfterFailure(of: departure) { return }
         drainClients(departure.addresses)
         releaseAddresses(departure.addresses)
     }

@@ -38,7 +38,9 @@ def start_daemon(daemon, machine, text, folder):
 
 def prepare_frr(folder):
     """FRR refuses a user outside its group frrvty, and writes to /var/tmp. Only this mount namespace changes."""
-    (folder / "group").write_text("root:x:0:\nfrrvty:x:0:root\n")
-    subprocess.run(["mount", "--bind", folder / "group", "/etc/group"], check=True)
+    # Nothing can be mounted over a deleted file, so this one must outlast the folder for the next lab.
+    group = Path("/run/group")
+    group.write_text("root:x:0:\nfrrvty:x:0:root\n")
+    subprocess.run(["mount", "--bind", group, "/etc/group"], check=True)
     if Path("/var/tmp") not in folder.parents:
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/var/tmp"], check=True)

@@ -42,6 +42,7 @@ extension Worker where E: ~Copyable {
         case .clientHello: refuseTCPConnection(slot, .handshakeTimeout)
         case .tcpKeepAlive: enableTCPKeepAlive(client)
         case .requestHead: handleEvent(.timeout(.request), allocateRequest(.forUnparsedHead, on: slot, client))
+        case .keepAlive where client.pointee.isTCP: refuseTCPConnection(slot, .addressMoved)
         case .keepAlive: closeClientGracefully(slot, client)
         case .lateClientIdle: closeAfterResponse(slot, client)
         case .linger where client.pointee.isStream && engine.unsentBytes(slot) > 0: armWriteTimer(slot, client)

@@ -84,6 +84,17 @@ import Testing
         #expect(gateway.hasEnded(.handshakeTimeout))
     }
 
+    @Test func aMoveResetsAClientWithoutAClientHello() throws {
+        let gateway = try TCPGateway(try configuration([.any]))
+        let client = try gateway.connect()
+        try client.send([22])
+        try #require(gateway.base.wait { gateway.base.pool.statistics.bytesReceived > 0 })
+        let departing = gateway.base.pool.announceDeparture(from: [gateway.address.ip], migrates: true)
+        gateway.base.pool.depart(departing, DepartureLimits(idleDeadline: .now()))
+        #expect(gateway.hasEnded(.addressMoved))
+        withExtendedLifetime(client) {}
+    }
+
     @Test func aRealHandshakeReachesTheBackend() throws {
         let pki = try TestPKI()
         var configuration = try configuration([])

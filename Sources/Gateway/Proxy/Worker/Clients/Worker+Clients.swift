@@ -44,6 +44,8 @@ extension Worker where E: ~Copyable {
         if client.pointee.state == .http2, client.pointee.openStreams > 0 || drain.isActive {
             return shutDownHTTP2Gracefully(slot, client)
         }
+        // A FIN would pass for the end of an empty stream.
+        if client.pointee.state == .awaitingClientHello { return refuseTCPConnection(slot, .shutdown) }
         if client.pointee.request == .none { closeClientGracefully(slot, client) }
     }
 

@@ -66,7 +66,7 @@ final class DrillClients {
     }
 }
 
-/// What the clients of one listener noticed of one failover.
+/// The effect of one failover on the clients of one listener.
 package struct DrillListenerResult: Equatable, Sendable {
     package var name: String
     package var usesTLS: Bool

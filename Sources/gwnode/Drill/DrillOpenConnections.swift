@@ -1,7 +1,7 @@
 import HTTP
 import Posix
 
-/// What became of the connections that were open during a fault.
+/// The outcome for the connections that were open during a fault.
 package struct DrillSurvival: Equatable, Sendable, Encodable {
     /// The connections whose next request was answered.
     package var survived: Int

@@ -54,7 +54,7 @@ extension ClusterStatusInputs {
 }
 
 extension StatusDocument {
-    /// What the clients of an upstream get while it has no backend for them.
+    /// The effect on clients while an upstream has no backend for them.
     package func refusal(by upstream: Upstream) -> String {
         tcpListeners?.contains { $0.upstreams.contains(upstream.name) } == true ? "a TCP reset" : "503"
     }

@@ -8,7 +8,7 @@ package enum KubernetesResource: String, Sendable {
     case services = "Service"
 }
 
-/// What gwnode uses of an EndpointSlice or a Service.
+/// The fields that gwnode uses of an EndpointSlice or a Service.
 package struct KubernetesObject: Equatable, Sendable {
     /// The limit that the API enforces too.
     private static let maxEndpoints = 1_000

@@ -2,7 +2,8 @@ import HTTP
 import Model
 import Posix
 
-/// What workers look up in order to connect tunnels from a virtual address, and to continue those of other processes.
+/// The addresses and upstreams that workers look up in order to connect tunnels from a virtual address, and to continue
+/// those of other processes.
 struct TunnelDirectory {
     let virtualAddresses: [IPAddress]
     /// WebSockets that continue here are relayed and logged like TCP connections to a listener of this name.

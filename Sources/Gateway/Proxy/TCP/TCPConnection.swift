@@ -1,6 +1,6 @@
 import Posix
 
-/// What a worker knows about a connection to a listener with `forwardTo`, besides its `ClientConnection` and, once it
+/// A worker's state for a connection to a listener with `forwardTo`, besides its `ClientConnection` and, once it
 /// has an upstream, its `Request`.
 struct TCPConnection {
     let listener: Unmanaged<TCPListenerState>

@@ -1,6 +1,6 @@
 import TLS
 
-/// What another worker needs, besides the socket and the listener, to continue a client's TLS connection.
+/// The state that another worker needs, besides the socket and the listener, to continue a TLS connection.
 package struct ExportedTLSConnection: Sendable {
     package var records: TLSRecordState
     /// The start of a record whose end has not been received. It is shorter than `TLSRecordState.maxRecordSize`.

@@ -1,7 +1,7 @@
 import Posix
 
-/// What the guard process needs in order to keep a tunnel alive after the gateway was killed. The gateway writes it into
-/// the `DescriptorStoreTable` once.
+/// The state that the guard process needs to keep a tunnel alive after the gateway was killed. The gateway writes it
+/// into the `DescriptorStoreTable` once.
 package struct GuardedTunnel: Equatable, Sendable {
     /// The entry of the socket that leads to the backend.
     package var backendSlot: UInt32

@@ -1,6 +1,6 @@
 import Posix
 
-/// What a worker must know about a tunnel, apart from its two sockets, in order to continue it.
+/// The state that a worker needs, apart from the two sockets, to continue a tunnel.
 package struct TunnelOrigin: Hashable, Sendable {
     /// The `StableHash` of the upstream's name.
     package var upstream: UInt64

@@ -50,8 +50,8 @@ extension TunnelRebuildRecord: BinaryCodable {
     }
 }
 
-/// What is read once from a live tunnel's sockets in repair mode. Its records are derived from this and the kernel's
-/// byte counters.
+/// The state that is read once from a live tunnel's sockets in repair mode. Its records are derived from this and the
+/// kernel's byte counters.
 package struct TunnelBaseline: Sendable {
     /// A socket, with the bytes that the process holds on their way from and to it.
     package struct BufferedSocket {

@@ -151,7 +151,7 @@ extension Worker where E: ~Copyable {
     }
 }
 
-/// What a move no longer waits for once it holds new connections back.
+/// The work that a move no longer waits for once it holds new connections back.
 package struct DepartureLimits: Sendable {
     /// Requests that started before this time are ended at once.
     var overdueSince: Instant

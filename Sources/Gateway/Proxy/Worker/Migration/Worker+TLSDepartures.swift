@@ -2,7 +2,7 @@ import Model
 import Posix
 import VirtualIP
 
-/// What differs for TLS connections in a planned move or an upgrade. They take their keys along, which exist only once
+/// The special handling of TLS connections in moves and upgrades. They take their keys along, which exist only once
 /// the handshake is complete.
 extension Worker where E: ~Copyable {
     func canMigrateTLS(_ slot: ConnectionSlot) -> Bool {

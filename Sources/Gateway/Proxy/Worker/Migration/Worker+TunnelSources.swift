@@ -88,7 +88,7 @@ extension Worker where E: ~Copyable {
     }
 }
 
-/// What happens to a client's tunnel when its virtual address goes to another node.
+/// The handling of a client's tunnel when its virtual address goes to another node.
 enum TunnelMobility {
     /// There is no tunnel, or the connection to its backend comes from the node's own address.
     case none

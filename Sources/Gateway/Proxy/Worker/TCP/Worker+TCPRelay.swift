@@ -2,7 +2,7 @@ import HTTP
 import Model
 import Posix
 
-/// What the tunnel of a TCP connection does differently from that of an upgraded request: it splices bulk data, and
+/// The tunnel of a TCP connection differs from that of an upgraded request: it splices bulk data, and
 /// sends a FIN only where the other side has sent one.
 extension Worker where E: ~Copyable {
     /// After this many bytes at once, the next ones are spliced. Fewer are cheaper to copy, because their receives and

@@ -49,8 +49,7 @@ package struct VirtualIPReleaseNotice: Equatable, Sendable {
         writer.write(cause.rawValue)
         writer.write(connections)
         writer.write(bootID)
-        writer.write(SipHash.hash(writer.bytes, key: key))
-        return writer.bytes
+        return writer.signed(with: key)
     }
 
     /// Decodes a notice. Returns nil unless it is well-formed and signed with the key of the node that it names.
@@ -64,9 +63,7 @@ package struct VirtualIPReleaseNotice: Equatable, Sendable {
             self.cause = cause
             connections = try reader.read()
             bootID = try reader.read()
-            let signature = try reader.read(UInt64.self)
-            try reader.finish()
-            guard let key = key(node), SipHash.hash(Array(bytes.dropLast(8)), key: key) == signature else { return nil }
+            guard try reader.verifySignature(of: bytes, key: key(node)) else { return nil }
         } catch { return nil }
     }
 }

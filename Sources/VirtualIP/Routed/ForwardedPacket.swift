@@ -21,8 +21,7 @@ package struct ForwardedPacket: Equatable, Sendable {
         writer.write(Self.format)
         writer.write(sender.number)
         writer.write(bytes: packet.bytes)
-        writer.write(SipHash.hash(writer.bytes, key: key))
-        return writer.bytes
+        return writer.signed(with: key)
     }
 
     /// Returns nil unless the datagram is well-formed and signed with the key of the node that it names.
@@ -32,9 +31,7 @@ package struct ForwardedPacket: Equatable, Sendable {
             try reader.expectVersion(Self.format)
             sender = NodeID(try reader.read())
             let content = try reader.readBytes("packet", limit: Self.maxPacketBytes)
-            let signature = try reader.read(UInt64.self)
-            try reader.finish()
-            guard let key = key(sender), SipHash.hash(Array(bytes.dropLast(8)), key: key) == signature,
+            guard try reader.verifySignature(of: bytes, key: key(sender)),
                 let first = content.first, [4, 6].contains(first >> 4)
             else { return nil }
             packet = HandoverPacketRelayBuffer.Packet(content, first >> 4 == 4 ? .ipv4 : .ipv6)

@@ -55,8 +55,7 @@ package struct OrphanConnectionMessage: Equatable, Sendable {
             writer.write(UInt8(3))
             writer.write(holder.number)
         }
-        writer.write(SipHash.hash(writer.bytes, key: key))
-        return writer.bytes
+        return writer.signed(with: key)
     }
 
     /// Decodes a message. Returns nil unless it is well-formed and signed with the key of the node that it names.
@@ -78,9 +77,7 @@ package struct OrphanConnectionMessage: Equatable, Sendable {
             case 3: content = .acknowledgement(holder: NodeID(try reader.read()))
             case _: return nil
             }
-            let signature = try reader.read(UInt64.self)
-            try reader.finish()
-            guard let key = key(node), SipHash.hash(Array(bytes.dropLast(8)), key: key) == signature else { return nil }
+            guard try reader.verifySignature(of: bytes, key: key(node)) else { return nil }
         } catch { return nil }
     }
 }

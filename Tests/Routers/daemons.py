@@ -42,5 +42,7 @@ def prepare_frr(folder):
     group = Path("/run/group")
     group.write_text("root:x:0:\nfrrvty:x:0:root\n")
     subprocess.run(["mount", "--bind", group, "/etc/group"], check=True)
+    # An unpacked package has not installed its PAM file, without which vtysh asks for a password.
+    subprocess.run(["mount", "--bind", ROOT / "etc/pam.d", "/etc/pam.d"], check=True)
     if Path("/var/tmp") not in folder.parents:
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/var/tmp"], check=True)

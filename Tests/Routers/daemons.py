@@ -28,6 +28,7 @@ def start_daemon(daemon, machine, text, folder):
         options = ["-u", "root", "-g", "root", "-P", "0", "-f", "/dev/null", "-F", "datacenter", "--log", "stdout"]
         options += ["-i", f"{folder}/{name}.pid", "-z", f"{folder}/zserv", "--vty_socket", str(folder)]
         options += ["--bfdctl", f"{folder}/bfdd.sock"] if name == "bfdd" else []
+        options += ["--v6-rr-semantics"] if name == "zebra" else []
         processes.append(spawn([*inside, f"{ROOT}/usr/lib/frr/{name}", *options], log, environment))
         wait_for(f"{name} on {machine}", vty.exists)
     (folder / "vtysh.conf").touch()
@@ -43,6 +44,9 @@ def prepare_frr(folder):
     group.write_text("root:x:0:\nfrrvty:x:0:root\n")
     subprocess.run(["mount", "--bind", group, "/etc/group"], check=True)
     # An unpacked package has not installed its PAM file, without which vtysh asks for a password.
-    subprocess.run(["mount", "--bind", ROOT / "etc/pam.d", "/etc/pam.d"], check=True)
+    pam = Path("/run/pam.d")
+    pam.mkdir(exist_ok=True)
+    (pam / "frr").write_text("auth sufficient pam_permit.so\naccount sufficient pam_permit.so\n")
+    subprocess.run(["mount", "--bind", pam, "/etc/pam.d"], check=True)
     if Path("/var/tmp") not in folder.parents:
         subprocess.run(["mount", "-t", "tmpfs", "tmpfs", "/var/tmp"], check=True)

@@ -51,6 +51,8 @@ package struct HealthProbeScheduler: Sendable {
         var nextStart: Instant
         /// The delay of the next early retry, which doubles until it reaches the interval.
         var earlyRetryDelay: Nanoseconds?
+        /// Whether the target has been given its random position within the interval.
+        var isStaggered = false
     }
 
     private var targets: [HealthProbeTarget] = []
@@ -127,6 +129,14 @@ package struct HealthProbeScheduler: Sendable {
         return now + Nanoseconds(UInt64.random(in: 0...latest, using: &random))
     }
 
+    /// Shortens one interval at random. Otherwise all targets would stay within the window of their first probes, and
+    /// thousands of them would be probed in one burst per interval.
+    private mutating func staggeredStart(_ target: HealthProbeTarget, at now: Instant) -> Instant {
+        let interval = target.check.interval
+        let earliest = min(interval, HealthProbeScheduler.initialJitter)
+        return now + Nanoseconds(UInt64.random(in: earliest.count...interval.count, using: &random))
+    }
+
     /// Abandons the probes that have timed out and starts those that are due.
     ///
     /// - Parameter partialResult: Returns the result of a probe that has timed out, if its incomplete reply decides it.
@@ -167,6 +177,8 @@ package struct HealthProbeScheduler: Sendable {
             (state.nextStart, state.earlyRetryDelay) = (min(state.nextStart, now + delay), delay * 2)
         } else {
             state.earlyRetryDelay = nil
+            if !state.isStaggered { state.nextStart = min(state.nextStart, staggeredStart(state.target, at: now)) }
+            state.isStaggered = true
         }
         targetStates[key] = state
         starts.insert(key, at: max(now, state.nextStart))

@@ -30,6 +30,22 @@ private func started(_ actions: [HealthProbeScheduler.Action]) -> [(id: HealthPr
         #expect(early + started(schedule.turn(at: epoch + .seconds(1))).count == 100)
     }
 
+    @Test func laterProbesAreSpreadOverALongInterval() {
+        var schedule = HealthProbeScheduler(seed: 1)
+        _ = schedule.replaceTargets((1...1000).map { target($0, HealthCheck(interval: .seconds(10))) }, at: epoch)
+        var probesPerSecond = [Int](repeating: 0, count: 30)
+        while schedule.nextDeadline < epoch + .seconds(30) {
+            let now = schedule.nextDeadline
+            for probe in started(schedule.turn(at: now)) {
+                _ = schedule.finish(probe.id, .connected, at: now)
+                probesPerSecond[Int((now - epoch).milliseconds) / 1000] += 1
+            }
+        }
+        #expect(probesPerSecond[0] == 1000)
+        #expect(probesPerSecond.dropFirst().allSatisfy { $0 < 150 })
+        #expect(probesPerSecond[20...].reduce(0, +) == 1000)
+    }
+
     @Test func everyTargetIsProbedOnceAnIntervalAfterAnyReplacements() {
         var (schedule, random, now) = (HealthProbeScheduler(seed: 1), RandomSource(seed: 2), epoch)
         for _ in 0..<100 {
@@ -65,14 +81,15 @@ private func started(_ actions: [HealthProbeScheduler.Action]) -> [(id: HealthPr
         var (schedule, pod) = (HealthProbeScheduler(seed: 1), target(1))
         (pod.check.interval, pod.check.rise, pod.check.fall, pod.retriesEarly) = (.seconds(5), 1, 1, true)
         _ = schedule.replaceTargets([pod], at: epoch)
-        let delays = (0..<6).map { round -> Int in
+        var delays = (0..<6).map { round -> Int in
             let due = schedule.nextDeadline
             let probe = started(schedule.turn(at: due))[0].id
             _ = schedule.finish(probe, round == passingRound ? .connected : .timedOut(after: .zero), at: due)
             return Int((schedule.nextDeadline - due).milliseconds)
         }
-        let later = passingRound == 2 ? [5000, 5000] : [2000, 4000]
-        #expect(delays == [500, 1000] + later + [5000, 5000])
+        let staggered = delays.remove(at: passingRound == 2 ? 2 : 4)
+        #expect(1000...5000 ~= staggered)
+        #expect(delays == [500, 1000] + (passingRound == 2 ? [5000, 5000] : [2000, 4000]) + [5000])
     }
 
     @Test(arguments: [false, true]) func backendThatWasUpNeedsFallFailuresAfterARestart(wasUp: Bool) {

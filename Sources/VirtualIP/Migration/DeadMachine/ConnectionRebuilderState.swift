@@ -130,7 +130,7 @@ struct ConnectionRebuilderState: ~Copyable {
         driver.run(&resetter, &probation) { [resetFilter] in resetFilter?.allowResets() }
         stats.add(driver.outcome)
         Log.info(
-            "vip: \(records.count) connections of the failed node: \(driver.outcome.restored) restored, "
+            "vip: \(records.count) connections of the previous holder: \(driver.outcome.restored) restored, "
                 + "\(driver.restoredTunnels) tunnels restored, "
                 + "\(driver.outcome.ended) closed, \(driver.outcome.gone) already gone, after \(Instant.now() - startedAt)"
         )

@@ -11,7 +11,8 @@ ADDRESSES = [VIP, "fd78::100"]
 SPREAD_ADDRESSES = [*ADDRESSES, "10.78.0.101", "fd78::101"]
 # The network namespaces of clients, by what their TCP does not do.
 CLIENTS = {"usual": None, "stampless": "tcp_timestamps", "sackless": "tcp_sack", "scaleless": "tcp_window_scaling"}
-LIMIT_SECONDS = 60
+# After an upgrade, the old process may keep a half-closed tunnel of a dead machine for over a minute.
+LIMIT_SECONDS = 100
 
 
 class Failed(Exception):

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import Model
 import Posix
 import Testing
 import Waiting
@@ -39,6 +40,38 @@ extension ClusterTests {
                 return status.virtualAddresses.allSatisfy { $0.holder == leader } ? true : nil
             }
             #expect(leaderHoldsAll == true, "the leader holds all\n\(cluster.logs())")
+        }
+
+        @Test func leadershipTransferWaitsForTheMoveOfAnAddress() throws {
+            let backend = try PageBackend()
+            defer { backend.stop() }
+            let cluster = try TestCluster(timing: .wan, extraSettings: "moveTimeout: \"1m\",")
+            let (leader, addresses) = (try cluster.leader(), threeAddresses(in: cluster))
+            let services = addresses.map { SocketAddress(ip: $0, port: cluster.virtualAddress.port) }
+            let file = cluster.gatewayFile()
+                .replacing("\"\(cluster.virtualAddress.ip)\"", with: list(addresses))
+                .replacing("routes: [", with: "routes: [{ path: '/page', upstream: 'pages' }, ")
+                .replacing("upstreams: [", with: "upstreams: [{ name: 'pages', backends: ['\(backend.address)'] }, ")
+            try cluster.applyAndWait(file)
+            try waitUntilHeld(cluster, addresses, by: [leader])
+
+            // A request in flight on each address keeps the move from finishing.
+            backend.holdResponses(true)
+            let clients = try services.map(PageClient.init)
+            for client in clients { try client.send("/page") }
+            try #require(eventually { backend.requests(for: "/page") == clients.count ? true : nil } == true)
+            try cluster.applyAndWait(file.replacing("listeners:", with: "spreadVirtualAddresses: true, listeners:"))
+            let isMoving = eventually { () -> Bool? in
+                services.contains { (try? BlockingClient.get($0))?.fields["connection"] == "close" } ? true : nil
+            }
+            try #require(isMoving == true, "clients are told to reconnect\n\(cluster.logs())")
+            let transfer = try cluster.spawn(["leader", "transfer"])
+            try #require(eventually { cluster.log(of: leader).contains("transfer to another") ? true : nil } == true)
+
+            backend.holdResponses(false)
+            for client in clients { #expect(try client.receiveResponse().status == 200) }
+            #expect(transfer.wait() == .exited(status: 0), "\(cluster.logs())")
+            #expect(try cluster.leader() != leader)
         }
 
         @Test func nodeWithHungDiskReleasesAddressAndReportsIt() throws {
@@ -88,10 +121,14 @@ extension ClusterTests {
         }
 
         private func spread(over cluster: TestCluster) throws -> [IPAddress] {
-            let first = cluster.virtualAddress.ip
-            let addresses = (0..<3).map { IPAddress(high: first.high, low: first.low ^ (UInt64($0) << 1)) }
+            let addresses = threeAddresses(in: cluster)
             try apply(cluster, "virtualAddresses: [\(list(addresses))], spreadVirtualAddresses: true")
             return addresses
+        }
+
+        private func threeAddresses(in cluster: TestCluster) -> [IPAddress] {
+            let first = cluster.virtualAddress.ip
+            return (0..<3).map { IPAddress(high: first.high, low: first.low ^ (UInt64($0) << 1)) }
         }
 
         private func list(_ addresses: [IPAddress]) -> String {

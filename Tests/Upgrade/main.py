@@ -18,6 +18,7 @@ from guards import guards
 from harness import ending_descendants
 from lab import Lab
 from revocation import revocation
+from succession import succession
 from upgrades import spread_upgrades, upgrades
 
 
@@ -46,6 +47,7 @@ async def main():
 async def run(cluster, options):
     try:
         await cluster.start()
+        await succession(cluster)
         await upgrades(cluster, options.upgrades)
         if options.lab:
             await guards(cluster)

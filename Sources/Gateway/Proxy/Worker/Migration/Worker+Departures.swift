@@ -124,10 +124,14 @@ extension Worker where E: ~Copyable {
     mutating func adoptConnections(_ connections: [MigratedConnection]) {
         for connection in connections {
             let (descriptor, tls) = (connection.socket.descriptor, connection.socket.tls)
-            guard let listener = listeners.listener(onPort: connection.local.port),
-                case let settings = listeners.settings(listener),
-                tls == nil ? settings.allowsMigration : settings.allowsMigrationWithKeys
-            else {
+            guard let listener = listeners.listener(onPort: connection.local.port) else {
+                // A reset would discard the end of the last response, which may still be in the send queue.
+                counters.pointee.connectionsRefused.increase()
+                close(descriptor)
+                continue
+            }
+            let settings = listeners.settings(listener)
+            guard tls == nil ? settings.allowsMigration : settings.allowsMigrationWithKeys else {
                 refuseConnection(descriptor)
                 continue
             }

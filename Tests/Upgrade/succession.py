@@ -1,0 +1,59 @@
+"""A request that outlasts two upgrades, as it may if an operator rolls back at once."""
+
+import asyncio
+import socket
+from pathlib import Path
+
+from checks import check
+
+# The backend echoes the path, so the response is larger than the client's receive buffer.
+PATH = "/" + "x" * 6000
+# A worker without connections exits, so there must be enough of them to occupy both workers.
+UPLOADS = 12
+
+
+def begin_upload(cluster):
+    """Returns a socket whose request lacks the one byte of its body."""
+    client = socket.socket()
+    client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1024)
+    client.settimeout(60)
+    client.connect((cluster.vip, cluster.port))
+    client.sendall(f"POST {PATH} HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n".encode())
+    return client
+
+
+def receives_whole_response(client):
+    response = b""
+    try:
+        while not response.endswith(f"{PATH} 1".encode()):
+            if not (data := client.recv(65536)):
+                return False
+            response += data
+    except ConnectionResetError:
+        return False
+    finally:
+        client.close()
+    return True
+
+
+async def succession(cluster):
+    """The first process hands its connection to the second one, which is itself being replaced."""
+    node, batches = await cluster.leader(), []
+    log = Path(cluster.directory) / f"gw{node['id']}.log"
+    for _ in range(2):
+        batches.append([begin_upload(cluster) for _ in range(UPLOADS)])
+        cluster.install(node)
+        code, output = await cluster.upgrade(node)
+        check(
+            code == 0 and f"{UPLOADS} finish" in output, f"uploads stay in the old process: {output.splitlines()[-1]}"
+        )
+    for count, batch in enumerate(batches, start=1):
+
+        async def has_exited(count=count):
+            return log.read_text().count("this one has finished its connections") >= count
+
+        for client in batch:
+            client.sendall(b"x")
+        await cluster.wait(has_exited, "the old process exits")
+    are_whole = [await asyncio.to_thread(receives_whole_response, client) for batch in batches for client in batch]
+    check(all(are_whole), "responses that are still in the send queue survive the handover of their connections")

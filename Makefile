@@ -109,26 +109,26 @@ test-units:
 		--filter "^ProxyTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests"
 
 test-faults:
-	Tests/NetworkTests/random-faults $(PRODUCT)
-	Tests/Moves/run $(PRODUCT) --count 8 --seed 49
-	Tests/Moves/run $(PRODUCT) --spread --count 3 --seed 4 --only drain --only kill
-	Tests/Routers/run $(PRODUCT)
-	Tests/Routers/run $(PRODUCT) anycast_safety.py
+	Tests/System/Network/random-faults $(PRODUCT)
+	Tests/System/Moves/run $(PRODUCT) --count 8 --seed 49
+	Tests/System/Moves/run $(PRODUCT) --spread --count 3 --seed 4 --only drain --only kill
+	Tests/System/Routers/run $(PRODUCT)
+	Tests/System/Routers/run $(PRODUCT) anycast_safety.py
 
 test-Upgrade:
-	Tests/Upgrade/run $(PRODUCT) --lab
+	Tests/System/Upgrade/run $(PRODUCT) --lab
 
 test-Packaging:
-	Tests/Packaging/schemas $(PRODUCT)
+	Tests/System/Packaging/schemas $(PRODUCT)
 	package=$$(packaging/debian/build $(PRODUCT) $(PACKAGES)) && \
-		Tests/Packaging/run $$package && Tests/Packaging/quick-start $$package && \
-		Tests/Packaging/first-minute $$package $$(packaging/archive/build $(PRODUCT) $(PACKAGES))
+		Tests/System/Packaging/run $$package && Tests/System/Packaging/quick-start $$package && \
+		Tests/System/Packaging/first-minute $$package $$(packaging/archive/build $(PRODUCT) $(PACKAGES))
 
 test-Clients test-ACME test-API test-Released test-Docs test-Browser test-Recipes test-Examples test-TLS: test-%:
 	Tests/apart Tests/$*/run $(PRODUCT)
 
 test-Setup:
-	Tests/Setup/run
+	Tests/System/Setup/run
 
 lint: setup-lint
 	$(SWIFT) format lint --strict --parallel --recursive Package.swift Sources Tests
@@ -137,7 +137,7 @@ lint: setup-lint
 fuzz: setup-test
 	Tests/Fuzz/run $(FUZZ_SECONDS)
 	Tests/Fuzz/run-raft $(FUZZ_SECONDS)
-	Tests/Differential/run
+	Tests/Fuzz/Differential/run
 
 # The Swift runtime's permanent allocations would count as leaks. Simulations are single-threaded and cannot race.
 sanitize: setup-check
@@ -150,19 +150,19 @@ soak: setup-build
 	$(SWIFT) run $(RELEASE) soak --seeds $(SEEDS) --seconds $(SECONDS)
 
 interop: setup-interop build mutants
-	Tests/Interop/install-identity-tools .build/identity
-	Tests/apart Tests/Interop/run $(PRODUCT)
-	Tests/Interop/run-dns $(PRODUCT) .build/consul
-	Tests/Routers/install .build/routers
-	ROUTING_DAEMONS=.build/routers Tests/Routers/run $(PRODUCT) failover.py
-	ROUTING_DAEMONS=.build/routers Tests/Routers/run $(PRODUCT) anycast.py
-	ROUTING_DAEMONS=.build/routers Tests/Routers/run $(PRODUCT) anycast_scale.py
-	Tests/Examples/install-kubernetes .build/kubernetes
-	Tests/apart Tests/Examples/run $(PRODUCT) --real .build/kubernetes
-	Tests/Examples/run-kubernetes $(PRODUCT) .build/kubernetes
-	Tests/Moves/run $(PRODUCT) --streams --count 30
-	Tests/Moves/run $(PRODUCT) --tls --count 30
-	Tests/Moves/run-planned $(PRODUCT)
+	Tests/Interop/Servers/install-identity-tools .build/identity
+	Tests/apart Tests/Interop/Servers/run $(PRODUCT)
+	Tests/Interop/Servers/run-dns $(PRODUCT) .build/consul
+	Tests/System/Routers/install .build/routers
+	ROUTING_DAEMONS=.build/routers Tests/System/Routers/run $(PRODUCT) failover.py
+	ROUTING_DAEMONS=.build/routers Tests/System/Routers/run $(PRODUCT) anycast.py
+	ROUTING_DAEMONS=.build/routers Tests/System/Routers/run $(PRODUCT) anycast_scale.py
+	Tests/Interop/Examples/install-kubernetes .build/kubernetes
+	Tests/apart Tests/Interop/Examples/run $(PRODUCT) --real .build/kubernetes
+	Tests/Interop/Examples/run-kubernetes $(PRODUCT) .build/kubernetes
+	Tests/System/Moves/run $(PRODUCT) --streams --count 30
+	Tests/System/Moves/run $(PRODUCT) --tls --count 30
+	Tests/System/Moves/run-planned $(PRODUCT)
 
 # This is a separate target, because two builds in one folder would wait for each other.
 write-mutants: setup-build

@@ -60,7 +60,7 @@ let gatewayTestSupport: [Target.Dependency] = [
 @MainActor func gatewayTests(_ name: String, settings: [SwiftSetting] = smallTest) -> Target {
     .testTarget(
         name: "\(name)Tests", dependencies: gatewayModules + gatewayTestSupport + ["GatewayTestKit"],
-        path: "Tests/GatewayTests/\(name)", swiftSettings: settings)
+        path: "Tests/Unit/\(name)", swiftSettings: settings)
 }
 
 let package = Package(
@@ -73,7 +73,7 @@ let package = Package(
         .target(name: "CLinux"),
         .target(name: "Posix", dependencies: ["CLinux"], swiftSettings: strict),
         .systemLibrary(name: "COpenSSL", pkgConfig: "openssl", providers: [.apt(["libssl-dev"])]),
-        .systemLibrary(name: "CNGHTTP2", path: "Tests/CNGHTTP2", providers: [.apt(["libnghttp2-dev"])]),
+        .systemLibrary(name: "CNGHTTP2", path: "Tests/Support/CNGHTTP2", providers: [.apt(["libnghttp2-dev"])]),
         .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
         .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(
@@ -108,38 +108,46 @@ let package = Package(
             name: "gwnode-main", dependencies: ["gwnode", "Posix"], path: "Sources/gwnode/Main",
             swiftSettings: strict, linkerSettings: selfContained),
 
-        .target(name: "Simulation", dependencies: ["Raft", "Posix"], path: "Tests/Simulation", swiftSettings: strict),
         .target(
-            name: "SpreadSimulation", dependencies: ["VirtualIP", "Raft", "Posix"], path: "Tests/SpreadSimulation",
+            name: "Simulation", dependencies: ["Raft", "Posix"], path: "Tests/Simulation/Raft", swiftSettings: strict),
+        .target(
+            name: "SpreadSimulation", dependencies: ["VirtualIP", "Raft", "Posix"], path: "Tests/Simulation/Spread",
             swiftSettings: strict),
         .executableTarget(
-            name: "soak", dependencies: ["Simulation", "Posix"], path: "Tests/Soak", swiftSettings: strict),
-        .target(name: "AllocationCounter", path: "Tests/AllocationCounter"),
-        .target(name: "Harness", path: "Tests/Harness"),
-        .target(name: "Waiting", dependencies: ["Posix"], path: "Tests/Waiting", swiftSettings: strict),
-        .target(name: "Ports", dependencies: ["Posix"], path: "Tests/Ports", swiftSettings: strict),
-        .target(name: "Namespaces", dependencies: ["Posix"], path: "Tests/Namespaces", swiftSettings: strict),
+            name: "soak", dependencies: ["Simulation", "Posix"], path: "Tests/Simulation/Soak", swiftSettings: strict),
+        .target(name: "AllocationCounter", path: "Tests/Support/AllocationCounter"),
+        .target(name: "Harness", path: "Tests/Support/Harness"),
+        .target(name: "Waiting", dependencies: ["Posix"], path: "Tests/Support/Waiting", swiftSettings: strict),
+        .target(name: "Ports", dependencies: ["Posix"], path: "Tests/Support/Ports", swiftSettings: strict),
+        .target(name: "Namespaces", dependencies: ["Posix"], path: "Tests/Support/Namespaces", swiftSettings: strict),
         .target(
-            name: "NameServer", dependencies: ["CLinux", "Ports", "Posix"], path: "Tests/NameServer",
+            name: "NameServer", dependencies: ["CLinux", "Ports", "Posix"], path: "Tests/Support/NameServer",
             swiftSettings: strict),
         .executableTarget(
-            name: "write-mutants", dependencies: ["Posix"], path: "Tests/Mutants", exclude: ["Hunt"],
+            name: "write-mutants", dependencies: ["Posix"], path: "Tests/Simulation/Mutants", exclude: ["Hunt"],
             swiftSettings: strict),
-        .testTarget(name: "TLSTests", dependencies: ["COpenSSL", "TLS", "Posix"], swiftSettings: smallTest),
-        .testTarget(name: "PosixTests", dependencies: ["CLinux", "Posix"], swiftSettings: smallTest),
+        .testTarget(
+            name: "TLSTests", dependencies: ["COpenSSL", "TLS", "Posix"], path: "Tests/Unit/TLS",
+            swiftSettings: smallTest),
+        .testTarget(
+            name: "PosixTests", dependencies: ["CLinux", "Posix"], path: "Tests/Unit/Posix", swiftSettings: smallTest),
         .target(
             name: "FuzzTargets", dependencies: ["Raft", "Posix", "VirtualIP"], path: "Tests/Fuzz/Raft",
             swiftSettings: strict),
         .testTarget(
             name: "RaftTests", dependencies: ["FuzzTargets", "Simulation", "Raft", "TLS", "Ports", "Posix"],
+            path: "Tests/Unit/Raft",
             swiftSettings: smallTest),
-        .testTarget(name: "SimulationTests", dependencies: ["Simulation", "Raft"], swiftSettings: smallTest),
+        .testTarget(
+            name: "SimulationTests", dependencies: ["Simulation", "Raft"], path: "Tests/Simulation/Suites",
+            swiftSettings: smallTest),
         .testTarget(
             name: "VirtualIPTests",
             dependencies: ["CLinux", "Namespaces", "Posix", "Raft", "SpreadSimulation", "VirtualIP", "Waiting"],
+            path: "Tests/Unit/VirtualIP",
             swiftSettings: smallTest),
         .testTarget(
-            name: "GatewayTestKit", dependencies: gatewayModules + gatewayTestSupport, path: "Tests/GatewayTests/Kit",
+            name: "GatewayTestKit", dependencies: gatewayModules + gatewayTestSupport, path: "Tests/Support/Kit",
             swiftSettings: testKit,
             linkerSettings: [
                 .linkedLibrary(":libnghttp2.a"), .unsafeFlags(["-use-ld=lld"], .when(configuration: .release)),
@@ -153,16 +161,18 @@ let package = Package(
         .testTarget(
             name: "gwnodeTests",
             dependencies: gatewayModules + ["CLinux", "gwnode", "VirtualIP", "Raft", "TLS", "Ports", "Posix"],
+            path: "Tests/Unit/gwnode",
             swiftSettings: smallTest),
         .testTarget(
             name: "ClusterTests",
             dependencies: gatewayModules + [
                 "CLinux", "Harness", "NameServer", "Raft", "TLS", "Ports", "Posix", "Waiting", "gwnode",
-            ],
+            ], path: "Tests/System/Cluster",
             swiftSettings: smallTest),
         .testTarget(
             name: "NetworkTests",
             dependencies: ["CLinux", "Model", "Harness", "Namespaces", "Ports", "Posix", "VirtualIP", "Waiting"],
-            exclude: ["random-faults"], swiftSettings: smallTest),
+            path: "Tests/System/Network",
+            swiftSettings: smallTest),
     ]
 )

@@ -18,7 +18,7 @@ enum WriteMutants {
         for folder in ["Sources/Raft", "Sources/VirtualIP", "Sources/Hunt", "Tests"] {
             try makeDirectories(output + "/" + folder)
         }
-        for folder in ["Sources/CLinux", "Sources/Posix", "Tests/Simulation", "Tests/SpreadSimulation"] {
+        for folder in ["Sources/CLinux", "Sources/Posix", "Tests/Simulation/Raft", "Tests/Simulation/Spread"] {
             unlink(output + "/" + folder)
             symlink(project + "/" + folder, output + "/" + folder)
         }
@@ -47,7 +47,7 @@ enum WriteMutants {
         }
         try write(switches, to: output + "/Sources/Raft/Switches.swift")
         try write(table, to: output + "/Sources/Hunt/Table.swift")
-        try write(read(project + "/Tests/Mutants/Hunt/Hunt.swift"), to: output + "/Sources/Hunt/Hunt.swift")
+        try write(read(project + "/Tests/Simulation/Mutants/Hunt/Hunt.swift"), to: output + "/Sources/Hunt/Hunt.swift")
         try write(manifest, to: output + "/Package.swift")
     }
 
@@ -118,12 +118,12 @@ enum WriteMutants {
                 .target(name: "Posix", dependencies: ["CLinux"], swiftSettings: settings),
                 .target(name: "Raft", dependencies: ["Posix", "CLinux"], swiftSettings: settings),
                 .target(
-                    name: "Simulation", dependencies: ["Raft", "Posix"], path: "Tests/Simulation",
+                    name: "Simulation", dependencies: ["Raft", "Posix"], path: "Tests/Simulation/Raft",
                     swiftSettings: settings),
                 .target(name: "VirtualIP", dependencies: ["Raft", "Posix"], swiftSettings: settings),
                 .target(
                     name: "SpreadSimulation", dependencies: ["VirtualIP", "Raft", "Posix"],
-                    path: "Tests/SpreadSimulation", swiftSettings: settings),
+                    path: "Tests/Simulation/Spread", swiftSettings: settings),
                 .executableTarget(
                     name: "hunt", dependencies: ["Simulation", "SpreadSimulation", "Raft", "Posix"],
                     path: "Sources/Hunt"),

@@ -283,9 +283,9 @@ def check(nodes):
     # A node responds with 503 while it reconnects or waits for the key.
     for call in CALLS_WITH_TLS:
         caller.call(*call, retries=600)
-    # These succeed only without a quorum, which Tests/NetworkTests/WithoutQuorumTests.swift covers.
+    # These succeed only without a quorum, which Tests/System/Network/WithoutQuorumTests.swift covers.
     need_lost_quorum = {"holdAddresses", "releaseAddresses"}
-    # This needs an identity provider, which Tests/Browser/sign_in.py has.
+    # This needs an identity provider, which Tests/System/Browser/sign_in.py has.
     need_provider = {"signOut"}
     shown = {name for name, *_, status in CALLS + CALLS_WITH_TLS if status < 300} | {"rotateAuthority", "getAuthority"}
     forgotten = set(caller.operations) - need_lost_quorum - need_provider - shown

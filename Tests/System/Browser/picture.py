@@ -1,4 +1,4 @@
-"""Takes the README's picture from the demo: PYTHONPATH=Tests/Shared python3 Tests/Browser/picture.py BINARY FILE."""
+"""Takes the README's picture from the demo: PYTHONPATH=Tests/Support/lab python3 Tests/System/Browser/picture.py BINARY FILE."""
 
 import sys
 import tempfile

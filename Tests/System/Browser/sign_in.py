@@ -1,6 +1,6 @@
 """Chromium signs in by OpenID Connect through three nodes: sign_in.py BINARY.
 
-Tests/Interop runs the same scenario with a real provider.
+Tests/Interop/Servers runs the same scenario with a real provider.
 """
 
 import contextlib

@@ -26,19 +26,19 @@ NAMESPACES = ["unshare", "--user", "--map-root-user", "--net", "--pid", "--fork"
 SYSTEM_DIRECTORIES = ["/etc", "/home", "/opt", "/root", "/run", "/srv", "/usr", "/var"]
 
 # Another test runs the commands of these pages.
-ELSEWHERE = {"docs/quick-start.md": "Tests/Packaging/quick-start runs it on three machines"}
+ELSEWHERE = {"docs/quick-start.md": "Tests/System/Packaging/quick-start runs it on three machines"}
 # These commands cannot run here, for the reason given.
 LEFT_OUT = {
     r"--token TOKEN": "it is for a further machine; ClusterTests restore three nodes",
     r"^gwnode address (hold|release)": "it needs real addresses and a lost quorum; NetworkTests run it",
     r"--kind cut": "it needs nodes on several machines; NetworkTests run it",
-    r"^gwnode consumers (key|password)": "it needs a consumer; Tests/API makes keys and passwords",
+    r"^gwnode consumers (key|password)": "it needs a consumer; Tests/System/API makes keys and passwords",
     r"^gwnode route weight": "it needs a route with a split; GatewayTests change one",
     r"--ca ": "it needs nodes with adminTls; ClusterTests run it",
-    r"^curl .*/v1/stream": "it never ends; Tests/API reads the stream",
-    r"gwnode-[\d.]+-linux": "it needs the archive; Tests/Packaging unpacks it",
-    r"^(apt|install|systemctl|make|groupadd|scp|rm) ": "it changes the machine; Tests/Packaging does so",
-    r"^gwnode (init|join)\b|--config [ab]/": "it needs new machines; ClusterTests and Tests/Packaging run it",
+    r"^curl .*/v1/stream": "it never ends; Tests/System/API reads the stream",
+    r"gwnode-[\d.]+-linux": "it needs the archive; Tests/System/Packaging unpacks it",
+    r"^(apt|install|systemctl|make|groupadd|scp|rm) ": "it changes the machine; Tests/System/Packaging does so",
+    r"^gwnode (init|join)\b|--config [ab]/": "it needs new machines; ClusterTests and Tests/System/Packaging run it",
     r"--passphrase-file|^gwnode (secrets|certificates) (set|add|remove)": "it needs a secret; ClusterTests run it",
     r"^gwnode encryption-key (import|rotate)": "it needs an encryption key; ClusterTests run it",
     r"^(?!.*\b(gwnode|curl)\b)": "it is no command of gwnode",
@@ -173,7 +173,7 @@ def wrong_mentions(binary: Path, page: pages.Page) -> list[str]:
 SHOWN = re.compile(r"(```sh\ngwnode help\n```\n\n```text\n)(.*?)(```\n)", re.DOTALL)
 
 
-REFERENCE = "<!-- All below is written by `Tests/Docs/run BINARY --record`. -->\n"
+REFERENCE = "<!-- All below is written by `Tests/System/Docs/run BINARY --record`. -->\n"
 COMMAND = re.compile(r"^  ([a-z-]+(?: [a-z-]+)?)  +[A-Z]", re.MULTILINE)
 CONNECTION = re.compile(r"Connection options:\n(?:.+\n)+\n?")
 

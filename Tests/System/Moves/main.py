@@ -287,7 +287,7 @@ def main():
         print(run.summary())
     if failure:
         only = "".join(f" --only '{event.value}'" for event in options.only or [])
-        print(f"FAILED: {failure}; again: Tests/Moves/run {options.binary} --seed {options.seed} --count {options.count} "
+        print(f"FAILED: {failure}; again: Tests/System/Moves/run {options.binary} --seed {options.seed} --count {options.count} "
               f"--timing {options.timing}{' --spread' if options.spread else ''}"
               f"{f' --streams --buffer-kb {options.buffer_kb}' if options.streams else ''}{' --tls' * options.tls}{only}")
         return 1

@@ -1,6 +1,6 @@
 """Nodes in subnets of their own behind a router. The test's own network namespace is the clients' machine.
 
-Node N is 10.0.N.11 and 2001:db8:N::11 in the namespace gwN, as in cluster-configs/routed. Use Tests/Routers/run.
+Node N is 10.0.N.11 and 2001:db8:N::11 in the namespace gwN, as in cluster-configs/routed. Use Tests/System/Routers/run.
 """
 
 import contextlib
@@ -45,7 +45,7 @@ class Lab(Cluster):
         super().__init__(binary, folder)
         self.count, self.daemon, self.daemons = nodes, daemon, {}
         if os.getpid() != 1:
-            raise RuntimeError("the lab changes networks and mounts; start it with Tests/Routers/run")
+            raise RuntimeError("the lab changes networks and mounts; start it with Tests/System/Routers/run")
         on(None, "mount -t tmpfs tmpfs /run")
         on(None, "ip link set lo up")
         self.add_machine("router")

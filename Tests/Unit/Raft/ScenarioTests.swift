@@ -47,7 +47,7 @@ import Testing
     private static let sources: [String] = {
         let file: String = #filePath
         let tests = file.split(separator: "/").dropLast(2).joined(separator: "/")
-        return ["RaftTests/Core", "RaftTests/Storage", "RaftTests/Driver"].flatMap { texts(in: "/\(tests)/\($0)") }
+        return ["Raft/Core", "Raft/Storage", "Raft/Driver"].flatMap { texts(in: "/\(tests)/\($0)") }
     }()
 
     private static func texts(in directory: String) -> [String] {

@@ -3,7 +3,7 @@ import Glibc
 import TLS
 import Testing
 
-/// Tests what a peer cannot bring about. `Tests/TLS/records.py` tests the protocol against other implementations.
+/// Tests what a peer cannot bring about. `Tests/Interop/TLS/records.py` tests the protocol against other implementations.
 @Suite struct TLSRecordStateTests {
     // These are the application traffic secrets of RFC 8448, section 3.
     private static let clientSecret = "9e40646ce79a7f9dc05af8889bce6552875afa0b06df0087f792ebb7c17504a5"

@@ -14,5 +14,5 @@ struct CorpusTests {
         for name in names { target.run(try disk.contents(of: "\(directory)/\(name)")) }
     }
 
-    private static let corpus = #filePath.split(separator: "/").dropLast(3).map { "/" + $0 }.joined() + "/Corpus/fuzz"
+    private static let corpus = #filePath.split(separator: "/").dropLast(4).map { "/" + $0 }.joined() + "/Corpus/fuzz"
 }

@@ -6,7 +6,7 @@ import Testing
 /// a result. To update them, run this suite with `GWNODE_TRANSCRIPTS=write` and review the diff.
 @Suite struct TranscriptTests {
     private static let folder =
-        #filePath.split(separator: "/").dropLast(3).map { "/\($0)" }.joined() + "/Corpus/raft"
+        #filePath.split(separator: "/").dropLast(4).map { "/\($0)" }.joined() + "/Corpus/raft"
 
     private static let names = [
         "election", "writing", "reading", "dead-leader", "planned-move", "old-leader", "behind", "returning",

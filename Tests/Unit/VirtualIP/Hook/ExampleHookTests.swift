@@ -26,7 +26,7 @@ import Testing
         let directory = template.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
         defer { _ = try? FileManager.default.removeItem(atPath: directory) }
         try writeScript(Self.aws, to: "\(directory)/aws")
-        let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../..")
+        let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../../..")
             .standardizedFileURL
         let example = root.appending(path: "cluster-configs/exec/aws-elastic-ip").path
         func call(_ verb: String, at instance: String) throws -> ChildProcess.Termination {

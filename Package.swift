@@ -139,11 +139,12 @@ let package = Package(
             path: "Tests/Unit/Raft",
             swiftSettings: smallTest),
         .testTarget(
-            name: "SimulationTests", dependencies: ["Simulation", "Raft"], path: "Tests/Simulation/Suites",
+            name: "SimulationTests", dependencies: ["Posix", "Raft", "Simulation", "SpreadSimulation"],
+            path: "Tests/Simulation/Suites",
             swiftSettings: smallTest),
         .testTarget(
             name: "VirtualIPTests",
-            dependencies: ["CLinux", "Namespaces", "Posix", "Raft", "SpreadSimulation", "VirtualIP", "Waiting"],
+            dependencies: ["CLinux", "Namespaces", "Posix", "Raft", "VirtualIP", "Waiting"],
             path: "Tests/Unit/VirtualIP",
             swiftSettings: smallTest),
         .testTarget(

@@ -3,13 +3,12 @@
 import multiprocessing
 import socket
 import ssl
-import subprocess
 import threading
 import time
 from multiprocessing.connection import Connection
-from pathlib import Path
 
-PORT = 8443
+from lab.failover.side import HTTPS_PORT
+
 REQUEST = b"GET / HTTP/1.1\r\nHost: bench\r\n\r\n"
 # A handshake costs the load generator far more than a plain connection, so these clients are slower.
 INTERVAL_SECONDS = 0.05
@@ -19,23 +18,11 @@ WAITING_CLIENTS = 10
 NOTICE_SECONDS = 1.0
 
 
-def certificate(directory: str) -> Path:
-    """Returns the path of a file with a self-signed certificate and its key, and creates it if necessary."""
-    path = Path(directory, "bench.pem")
-    if not path.exists():
-        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -subj /CN=bench"
-        options = ["-addext", "subjectAltName=DNS:bench", "-keyout", "-", "-out", "-"]
-        pem = subprocess.run(command.split() + options, capture_output=True, check=True).stdout
-        path.touch(0o600)
-        path.write_bytes(pem)
-    return path
-
-
 class HTTPSClients:
     """The HTTPS clients of one round. They run on threads from construction until `end`."""
 
     def __init__(self, host: str) -> None:
-        self.address = (host, PORT)
+        self.address = (host, HTTPS_PORT)
         self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self.context.check_hostname = False
         self.context.verify_mode = ssl.CERT_NONE

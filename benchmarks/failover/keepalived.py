@@ -1,10 +1,9 @@
 """keepalived on the machines, with a proxy."""
-import os, time
+import os, subprocess, time
 
-from https import PORT, certificate
-from machines import BACKEND_PORTS, CLIENT, VIP
-from side import Side
-from traffic import ECHO_PORT, TCP_PORT, TLS_PORT
+from lab.certificates import make_certificate
+from lab.failover.side import BACKEND_PORTS, ECHO_PORT, HTTPS_PORT, TCP_PORT, TLS_PORT, Side
+from lab.network import CLIENT, VIP, launcher
 
 
 class Keepalived(Side):
@@ -13,7 +12,7 @@ class Keepalived(Side):
 
     def __init__(self, lab, directory, name, advert):
         self.name, self.advert = name, advert
-        pem = certificate(directory)
+        pem = make_certificate(directory, "bench", "DNS:bench").bundle()
         for n in lab.numbers:
             with open(f"{directory}/{self.name}-{n}.conf", "w") as file:
                 file.write(f"""global_defs {{\n vrrp_version 3\n}}
@@ -25,11 +24,16 @@ events {{ worker_connections 4096; }}
 http {{ access_log off; client_body_temp_path {directory}/t{n}; proxy_temp_path {directory}/t{n};
  fastcgi_temp_path {directory}/t{n}; uwsgi_temp_path {directory}/t{n}; scgi_temp_path {directory}/t{n};
  upstream app {{ server {CLIENT}:{BACKEND_PORTS[0]}; keepalive 32; }}
- server {{ listen 8080; listen {PORT} ssl; ssl_certificate {pem}; ssl_certificate_key {pem};
+ server {{ listen 8080; listen {HTTPS_PORT} ssl; ssl_certificate {pem}; ssl_certificate_key {pem};
   location / {{ proxy_pass http://app; proxy_http_version 1.1; proxy_set_header Connection ""; }} }} }}
 """)
         super().__init__(lab, directory)
         self.settle()
+
+    def launch(self, n, *words):
+        log = open(f"{self.directory}/{self.name}-{n}.log", "ab")
+        process = subprocess.Popen([*launcher(f"gw{n}"), *words], stdout=log, stderr=log)
+        self.processes.setdefault(n, []).append(process)
 
     def start_proxy(self, n):
         self.launch(n, "nginx", "-c", f"{self.directory}/nginx-{n}.conf")
@@ -73,14 +77,14 @@ defaults
  timeout server 60s
 frontend web
  bind :8080
- bind :{PORT} ssl crt {certificate(directory)}
+ bind :{HTTPS_PORT} ssl crt {directory}/bench.pem
  default_backend app
 backend app
  server b {CLIENT}:{BACKEND_PORTS[0]}
 listen echo
  mode tcp
  bind :{TCP_PORT}
- bind :{TLS_PORT} ssl crt {certificate(directory)}
+ bind :{TLS_PORT} ssl crt {directory}/bench.pem
  server e {CLIENT}:{ECHO_PORT}
 """)
         super().__init__(lab, directory, name, advert)

@@ -1,7 +1,7 @@
 """The figures as JSON."""
 import json, os, platform
 
-from side import FAULTS
+from lab.failover.side import FAULTS
 
 
 def save(path, report):

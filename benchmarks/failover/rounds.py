@@ -1,50 +1,10 @@
-"""A fault, and what clients notice of it."""
-import statistics, time
+"""The figures of several rounds of one fault."""
+import statistics
 
-from clients import Attempts, RestingConnections
 from https import HTTPSProcess
-from machines import VIP
-from observer import NoSingleOwner
-
-# Between connections that are opened, and between questions.
-INTERVAL = 0.002
-# A round with two owners for so long is ended: what would follow is more of the same.
-TWO_OWNERS_SECONDS = 1
-
-
-def one_round(observer, inject, former, patience, with_https=False):
-    """Causes a fault, and returns what was found until another machine has the address and clients were served for a
-    while. `former` has it before; None: any machine may. Connections and questions are begun in one loop, which never
-    waits for either; for `patience` seconds at the most.
-    """
-    secure = HTTPSProcess(VIP) if with_https else None
-    resting, attempts = RestingConnections(), Attempts()
-    observer.begin()
-    start = due = time.monotonic()
-    injected = None
-    while True:
-        now = time.monotonic()
-        if injected is None and now - start > 0.25:
-            inject()
-            injected = time.monotonic()
-        is_calm = now - attempts.last_failure > 0.25
-        if injected and now - injected > 0.3 and observer.owner != former and is_calm:
-            break
-        if now - start > patience or observer.doubles * INTERVAL > TWO_OWNERS_SECONDS:
-            break
-        if now >= due:
-            due = max(due + INTERVAL, now - 5 * INTERVAL)
-            observer.ask_once_more()
-            attempts.open(now)
-        attempts.go_on(max(0, due - time.monotonic()))
-        observer.listen()
-    attempts.end()
-    failed = attempts.failed
-    outage = max(failed) - min(failed) + INTERVAL if failed else 0
-    rested, kept = resting.end()
-    return {"outage": outage * 1000, "failed": len(failed), "two": observer.doubles * INTERVAL * 1000,
-            "opened": attempts.opened, "moved": observer.owner != former, "rested": rested, "kept": kept,
-            "https": secure and secure.end(injected or start)}
+from lab.failover.clients import one_round
+from lab.failover.observer import NoSingleOwner
+from lab.network import VIP
 
 
 def measure(side, observer, fault, rounds, report, patience=12):
@@ -52,7 +12,9 @@ def measure(side, observer, fault, rounds, report, patience=12):
     results, unsettled = [], 0
     former = observer.find_owner()
     for _ in range(rounds):
-        result = one_round(observer, side.inject(fault, former), former, patience, with_https=True)
+        inject, clients = side.inject(fault, former), HTTPSProcess(VIP)
+        result = one_round(observer, inject, former, patience)
+        result["https"] = clients.end(result["fault_at"])
         results.append(result)
         side.repair(fault, former)
         try:

@@ -10,9 +10,9 @@ import time
 from dataclasses import dataclass
 from typing import Self
 
-from https import PORT, REQUEST, TIMEOUT_SECONDS
+from https import REQUEST, TIMEOUT_SECONDS
+from lab.failover.side import ECHO_PORT, HTTPS_PORT, TCP_PORT, TLS_PORT
 
-TCP_PORT, TLS_PORT, ECHO_PORT = 7000, 7443, 9003
 BUSY_INTERVAL_SECONDS = 0.05
 # A tunnel that lost bytes in the outage continues when TCP retransmits them, which can take this long.
 RESPONSE_SECONDS = 3
@@ -27,7 +27,7 @@ TLS.set_ecdh_curve("X25519")
 class Protocol(enum.Enum):
     """The values are the gateway's ports."""
 
-    HTTPS = PORT
+    HTTPS = HTTPS_PORT
     TCP = TCP_PORT
     TLS = TLS_PORT
 

@@ -1,8 +1,13 @@
 """The proxies that are compared, all configured alike, and the backend behind them."""
-import glob, json, os, shutil, site, subprocess, sys
+import glob, json, os, shutil, site, sys
 from pathlib import Path
 
-from server import PROXY_PROCESSOR, Server, free_port
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.realpath(__file__)), "../../Tests/Support"))
+
+from lab import certificates
+from lab.checks import skip
+from lab.ports import free_port
+from server import PROXY_PROCESSOR, Server
 
 # Mozilla's intermediate profile, as gwnode has it.
 CIPHERS = "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:" \
@@ -35,13 +40,7 @@ def nginx(directory, name, port, processor, server, secure_port=None, binary="ng
 
 
 def make_certificate(directory):
-    subprocess.run(
-        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2",
-         "-subj", "/CN=localhost", "-keyout", f"{directory}/bench.key", "-out", f"{directory}/bench.crt"],
-        check=True, stderr=subprocess.DEVNULL)
-    os.chmod(f"{directory}/bench.key", 0o600)
-    with open(f"{directory}/bench.pem", "w") as both:  # HAProxy wants them in one file
-        both.write(open(f"{directory}/bench.crt").read() + open(f"{directory}/bench.key").read())
+    certificates.make_certificate(directory, "bench", subject="/CN=localhost", days=2).bundle()
 
 
 def start_backend(directory, address=None):
@@ -316,5 +315,5 @@ def start_tcp_proxies(directory: str, backend: int, gwnode: str, peers: list[str
         proxies.append(start_nginx_stream(directory, backend, "nginx-stream", "16k"))
         proxies.append(start_nginx_stream(directory, backend, "nginx-stream-256k", "256k"))
     elif "nginx" in peers:
-        print("nginx-stream: skipped, there is no stream module (Debian: libnginx-mod-stream)")
+        skip("nginx-stream", "there is no stream module (Debian: libnginx-mod-stream)")
     return proxies

@@ -1,22 +1,13 @@
 """A program that serves on one processor, and what it uses."""
-import glob, os, random, re, signal, socket, subprocess, sys, time
+import glob, os, re, signal, socket, subprocess, sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-ROOT = os.path.dirname(os.path.dirname(HERE))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.realpath(__file__)), "../../Tests/Support"))
+
+from lab import ROOT
+from lab.waiting import wait_for
+
+HERE = f"{ROOT}/benchmarks/proxy"
 PROXY_PROCESSOR = "1"
-# Below those that Linux gives to outgoing connections, one of which could take a port before its server does.
-PORTS = random.sample(range(10000, 32768), 20000)
-
-
-def free_port():
-    while True:
-        with socket.socket() as probe:
-            port = PORTS.pop()
-            try:
-                probe.bind(("127.0.0.1", port))
-                return port
-            except OSError:
-                pass
 
 
 class Server:
@@ -29,21 +20,17 @@ class Server:
         self.process = subprocess.Popen(
             ["taskset", "-c", processor, *command], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    def wait(self, field="X-Bench: 1"):
+    def wait(self, field="X-Bench: 1", host="127.0.0.1"):
         """Until it answers a request with `field`."""
-        for _ in range(200):
-            try:
-                with socket.create_connection(("127.0.0.1", self.port), 1) as connection:
-                    head = f"GET / HTTP/1.1\r\nHost: bench\r\n{field or 'X-Bench: 1'}\r\nConnection: close\r\n\r\n"
-                    connection.sendall(head.encode())
-                    if b" 200 " in connection.recv(4096):
-                        return
-            except OSError:
-                pass
+        def serves():
             if self.process.poll() is not None:
                 sys.exit(f"{self.name} ended with status {self.process.returncode}")
-            time.sleep(0.1)
-        sys.exit(f"{self.name} does not serve on port {self.port}")
+            with socket.create_connection((host, self.port), 1) as connection:
+                head = f"GET / HTTP/1.1\r\nHost: bench\r\n{field or 'X-Bench: 1'}\r\nConnection: close\r\n\r\n"
+                connection.sendall(head.encode())
+                return b" 200 " in connection.recv(4096)
+
+        wait_for(f"{self.name} serves on {host}:{self.port}", serves, ignoring=(OSError,))
 
     def pids(self):
         children = subprocess.run(

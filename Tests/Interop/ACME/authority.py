@@ -4,13 +4,14 @@ import contextlib
 import json
 import os
 import socket
-import subprocess
 import threading
 import urllib.request
 from pathlib import Path
 
-from harness import free_ports
-from process import accepts, spawn, stop, wait_for
+from lab.certificates import make_certificate
+from lab.ports import accepts, free_ports
+from lab.process import spawn, stop
+from lab.waiting import wait_for
 
 
 class Gate:
@@ -57,7 +58,7 @@ class Authority:
         self.folder = folder
         self.port, self.management, self.dns, self.names = free_ports(4)
         self.name_server = name_server or f"127.0.0.1:{self.dns}"
-        self.make_certificate()
+        make_certificate(folder, "pebble", "DNS:localhost,IP:127.0.0.1")
         config = {
             "listenAddress": f"127.0.0.1:{self.port}",
             "managementListenAddress": f"127.0.0.1:{self.management}",
@@ -73,13 +74,6 @@ class Authority:
         arguments = [f"-{name}={value}" for name, value in flags.items()] + [f"-{name}=" for name in off]
         self.resolver = spawn(["pebble-challtestsrv", *arguments], folder / "names.log")
         self.start(refused_nonces=0)
-
-    def make_certificate(self) -> None:
-        names = "subjectAltName=DNS:localhost,IP:127.0.0.1"
-        files = ["-keyout", str(self.folder / "pebble.key"), "-out", str(self.folder / "pebble.crt")]
-        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-        command = ["openssl", "req", "-x509", *key, "-subj", "/CN=pebble", "-addext", names, *files]
-        subprocess.run(command, check=True, capture_output=True)
 
     def start(self, refused_nonces: int) -> None:
         """Starts Pebble with an empty state. It rejects `refused_nonces` per cent of the valid nonces."""

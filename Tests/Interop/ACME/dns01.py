@@ -13,9 +13,10 @@ from typing import Any
 
 from authority import Authority
 from gateway import NODES, TIMEOUT, Gateway, address
-from harness import free_ports
-from knot import ENVIRONMENT, KEY, KEY_NAME, Knot
-from process import CheckError, check, wait_for
+from lab.checks import CheckError, check
+from lab.knot import ENVIRONMENT, KEY, KEY_NAME, Knot
+from lab.ports import free_ports
+from lab.waiting import wait_for
 
 ZONE = "example.test"
 DELEGATED = f"_acme-challenge.app.{ZONE}"

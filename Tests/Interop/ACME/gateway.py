@@ -6,8 +6,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
-from process import wait_for
+from lab.cluster import Cluster
+from lab.waiting import wait_for
 
 NODES = (1, 2, 3)
 TIMEOUT = 120

@@ -10,8 +10,10 @@ from typing import Any
 
 from authority import Authority, Gate
 from gateway import NODES, TIMEOUT, Gateway, address
-from harness import free_ports
-from process import CheckError, check, stop, wait_for
+from lab.checks import CheckError, check
+from lab.ports import free_ports
+from lab.process import stop
+from lab.waiting import wait_for
 
 # The requests for directory, nonce, account, order and authorization precede the one that starts validation.
 REQUESTS_BEFORE_CHALLENGE = 5

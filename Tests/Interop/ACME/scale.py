@@ -9,8 +9,9 @@ from pathlib import Path
 
 from authority import Authority
 from gateway import NODES, TIMEOUT, Gateway, address
-from harness import free_ports
-from process import CheckError, check, wait_for
+from lab.checks import CheckError, check
+from lab.ports import free_ports
+from lab.waiting import wait_for
 
 LIFETIME = 90 * 86400
 
@@ -66,7 +67,7 @@ def main() -> int:
         authority = Authority(Path(name), http, https, address(2), LIFETIME)
         with contextlib.closing(authority), Gateway(sys.argv[1], Path(name), http, https) as cluster:
             try:
-                run(cluster, authority, int(sys.argv[2]))
+                run(cluster, authority, int(sys.argv[2]) if sys.argv[2:] else 5000)
             except CheckError as error:
                 print(f"FAILED: {error}\n{cluster.log_tails()}")
                 return 1

@@ -13,6 +13,7 @@ from bytes_codec import BytesCodec
 from grpclib.client import Channel, StreamStreamMethod, StreamUnaryMethod, UnaryStreamMethod, UnaryUnaryMethod
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError, StreamTerminatedError
+from lab.waiting import wait_for
 
 MESSAGES = [b"", b"a", b"b" * 100_000]
 FAILURE = "no such thing: 100 % sure, größer"
@@ -158,13 +159,6 @@ def make_all_calls(library: Library) -> None:
     failure(library, "Wait", "DEADLINE_EXCEEDED", timeout=0.02)
 
 
-def until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"waited in vain for {what}"
-        time.sleep(0.02)
-
-
 class Callers:
     """Make all calls again and again, each on a connection of its own, until they are closed."""
 
@@ -191,7 +185,11 @@ class Callers:
     def wait_for_rounds(self) -> None:
         """Until each has made all calls once more."""
         before = [*self.rounds]
-        until("answers", lambda: bool(self.wrong) or all(self.rounds[n] > old + 1 for n, old in enumerate(before)))
+        wait_for(
+            "answers",
+            lambda: bool(self.wrong) or all(self.rounds[n] > old + 1 for n, old in enumerate(before)),
+            SECONDS,
+        )
         if self.wrong:
             raise self.wrong[0]
 

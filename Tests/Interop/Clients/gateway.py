@@ -1,28 +1,19 @@
 """A gateway with one route for each backend: the host tells them apart."""
 
 import contextlib
-import json
 import os
-import subprocess
 from collections.abc import Container, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from harness import free_ports
-from process import serving
+from lab.certificates import make_certificate
+from lab.cluster import Cluster
+from lab.ports import free_ports
+from lab.process import serving
 
 
 def host(index: int) -> str:
     """Every address of 127.0.0.0/8 is this machine, so that no client has to resolve a name."""
     return f"127.0.1.{index + 1}"
-
-
-def certificate(folder: Path) -> dict[str, str]:
-    files = {"certificate": str(folder / "server.crt"), "key": str(folder / "server.key")}
-    subject = ["-subj", "/CN=clients", "-addext", "subjectAltName=DNS:clients"]
-    output = ["-out", files["certificate"], "-keyout", files["key"]]
-    make = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    subprocess.run([*make, *subject, *output], check=True, capture_output=True)
-    return files
 
 
 @contextlib.contextmanager
@@ -33,9 +24,9 @@ def gateway(
     port SECURE_PORT of the environment.
     """
     folder.mkdir()
-    web, secure, raft, admin = free_ports(4)
+    web, secure = free_ports(2)
     os.environ["SECURE_PORT"] = str(secure)
-    peer = {"id": 1, "name": "gw1", "raft": f"127.0.0.1:{raft}", "admin": f"127.0.0.1:{admin}"}
+    certificate = make_certificate(folder, "clients", "DNS:clients")
     routes: list[dict[str, object]] = [
         {"host": host(index), "path": "/", "upstream": name} for index, name in enumerate(backends)
     ]
@@ -55,7 +46,7 @@ def gateway(
     configuration = {
         "listeners": [
             {"name": "web", "port": web, "http2": True},
-            {"name": "secure", "port": secure, "tls": {"certificates": [certificate(folder)]}},
+            {"name": "secure", "port": secure, "tls": {"certificates": [certificate.files]}},
         ],
         "routes": routes,
         "authProviders": providers,
@@ -69,17 +60,9 @@ def gateway(
             for name, ports in backends.items()
         ],
     }
-    node = {
-        "cluster": "clients",
-        "node": {"id": 1, "name": "gw1"},
-        "dataDirectory": str(folder / "data"),
-        "listen": {"web": f"0.0.0.0:{web}", "secure": f"0.0.0.0:{secure}"},
-        "admin": peer["admin"],
-        "gatewayFile": str(folder / "gateway.json5"),
-        "peers": [peer],
-        "accessLog": {"to": "file", "path": str(folder / "access.log")},
-    }
-    (folder / "gateway.json5").write_text(json.dumps(configuration))
-    (folder / "gw1.json5").write_text(json.dumps(node))
+    cluster = Cluster(binary, folder)
+    cluster.write("gateway.json5", configuration)
+    listen = {"web": f"0.0.0.0:{web}", "secure": f"0.0.0.0:{secure}"}
+    cluster.configure([listen], virtualAddress=None, accessLog={"to": "file", "path": str(folder / "access.log")})
     with serving([binary, "run", "--config", str(folder / "gw1.json5")], web, folder):
         yield {name: f"http://{host(index)}:{web}" for index, name in enumerate(backends)}

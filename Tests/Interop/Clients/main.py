@@ -14,8 +14,10 @@ from pathlib import Path
 from typing import TypeVar
 
 from gateway import gateway
-from harness import ending_descendants, free_ports
-from process import serving
+from lab import ROOT
+from lab.checks import skip
+from lab.ports import free_ports
+from lab.process import ending_descendants, serving
 
 FOLDER = Path(__file__).parent
 CLIENTS, BACKENDS = FOLDER / "clients", FOLDER / "backends"
@@ -118,7 +120,7 @@ def installed(programs: list[Program], wanted: set[str]) -> list[Program]:
         programs = [program for program in programs if program.name in wanted]
     missing = {program.name: program.needs for program in programs if not shutil.which(program.needs)}
     for name, needs in missing.items():
-        print(f"SKIPPED {name}: there is no {needs}")
+        skip(name, f"there is no {needs}")
     return [program for program in programs if program.name not in missing]
 
 
@@ -139,7 +141,7 @@ def fails(client: Client, url: str, work: Path) -> str:
     """Returns the client's error message, or an empty string if it succeeds."""
     try:
         command = [*client.command, url, *client.rest]
-        modules = f"{FOLDER}:{FOLDER.parent / 'Shared'}"
+        modules = f"{FOLDER}:{ROOT}/Tests/Support"
         environment = os.environ | {"PYTHONPATH": modules, "TMPDIR": str(work)}
         result = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False, env=environment)
     except subprocess.TimeoutExpired:

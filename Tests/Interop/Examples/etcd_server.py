@@ -4,8 +4,8 @@ import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness import free_ports
-from process import serving
+from lab.ports import free_ports
+from lab.process import serving
 
 
 @contextlib.contextmanager

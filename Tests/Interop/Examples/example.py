@@ -9,11 +9,13 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
-from harness import free_ports
-from process import TIMEOUT, wait_for
+from lab import ROOT
+from lab.certificates import Certificate, make_certificate
+from lab.cluster import Cluster
+from lab.ports import free_ports
+from lab.waiting import TIMEOUT, wait_for
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "cluster-configs"
+EXAMPLES = ROOT / "cluster-configs"
 VIRTUAL_ADDRESS = "127.0.0.10"
 NODE_ADDRESSES = ["127.0.0.11", "127.0.0.12", "127.0.0.13"]
 SERVERS = ["127.0.0.21", "127.0.0.22", "127.0.0.23"]
@@ -88,10 +90,5 @@ def output_of(*command: object, folder: Path | None = None) -> str | None:
     return result.stdout.strip() if result.returncode == 0 else None
 
 
-def make_certificate(folder: Path) -> tuple[Path, Path]:
-    """Returns the certificate and key of an API server. The certificate is its own CA."""
-    certificate, key = folder / "kubernetes-ca.crt", folder / "server.key"
-    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=kubernetes -addext"
-    names = f"subjectAltName=DNS:kubernetes,IP:{VIRTUAL_ADDRESS}"
-    subprocess.run([*command.split(), names, "-out", certificate, "-keyout", key], capture_output=True, check=True)
-    return certificate, key
+def api_server_certificate(folder: Path) -> Certificate:
+    return make_certificate(folder, "kubernetes-ca", f"DNS:kubernetes,IP:{VIRTUAL_ADDRESS}")

@@ -4,16 +4,18 @@ import subprocess
 from pathlib import Path
 
 from etcd_server import etcd
-from example import SERVERS, VIRTUAL_ADDRESS, Example, make_certificate, output_of
-from process import check, spawn, wait_for
+from example import SERVERS, VIRTUAL_ADDRESS, Example, api_server_certificate, output_of
+from lab.certificates import RSA_KEY, make_certificate
+from lab.checks import check
+from lab.process import spawn
+from lab.waiting import wait_for
 
 
 def run(binary: str, folder: Path) -> None:
     example = Example("kubernetes", binary, folder)
     port = example.ports[6443]
-    certificate, key = make_certificate(folder)
-    client = "openssl req -x509 -newkey rsa:2048 -nodes -subj /O=system:masters/CN=eva -out eva.crt -keyout eva.key"
-    subprocess.run(client.split(), cwd=folder, capture_output=True, check=True)
+    certificate, key = api_server_certificate(folder)
+    make_certificate(folder, "eva", subject="/O=system:masters/CN=eva", key=RSA_KEY)
 
     def kubectl(arguments: str) -> str | None:
         command = (

@@ -16,7 +16,9 @@ from pathlib import Path
 from typing import Any
 
 from example import SERVERS, VIRTUAL_ADDRESS
-from process import TIMEOUT, CheckError, spawn, wait_for
+from lab.checks import CheckError
+from lab.process import spawn
+from lab.waiting import TIMEOUT, wait_for
 
 ACCOUNT = "system:serviceaccount:kube-system:gwnode"
 PODS = "/api/v1/namespaces/shop/pods"

@@ -10,12 +10,14 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from example import NODE_ADDRESSES, SERVERS, Example, make_certificate
-from harness import free_ports
-from process import TIMEOUT, check, wait_for
+from example import NODE_ADDRESSES, SERVERS, Example, api_server_certificate
+from lab import ROOT
+from lab.checks import check
+from lab.ports import free_ports
+from lab.waiting import TIMEOUT, wait_for
 from stand_ins import serve
 
-RECORDED = Path(__file__).resolve().parents[1] / "Corpus/kubernetes"
+RECORDED = ROOT / "Tests/Corpus/kubernetes"
 
 
 def version(item: dict[str, Any]) -> int:
@@ -96,7 +98,7 @@ def run(binary: str, folder: Path) -> None:
     example, pod_port = Example("kubernetes", binary, folder), free_ports(1)[0]
     api = RecordedAPI(pod_port)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(*make_certificate(folder))
+    tls.load_cert_chain(*api_server_certificate(folder))
     api.socket = tls.wrap_socket(api.socket, server_side=True, do_handshake_on_connect=False)
     threading.Thread(target=api.serve_forever, daemon=True).start()
     (folder / "token").write_text("first\n")

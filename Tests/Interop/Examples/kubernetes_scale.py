@@ -8,11 +8,12 @@ import statistics
 import threading
 import time
 
-from cluster import Cluster
 from example import NODE_ADDRESSES
-from harness import free_ports
 from kubernetes_cluster import ControlPlane
-from process import TIMEOUT, check, wait_for
+from lab.checks import check
+from lab.cluster import Cluster
+from lab.ports import free_ports
+from lab.waiting import TIMEOUT, wait_for
 
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/big/endpointslices"
 SLICE_COUNT, SLICE_SIZE, CHANGES = 50, 100, 20

@@ -15,13 +15,14 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import kubernetes_scale
-from cluster import Cluster
 from etcd_server import etcd
 from example import EXAMPLES, NODE_ADDRESSES, SERVERS, VIRTUAL_ADDRESS, Example
-from harness import free_ports
 from kubernetes_cluster import ACCOUNT, POD_PORT, ControlPlane, Kubelet
 from kubernetes_replay import RECORDED
-from process import TIMEOUT, check, wait_for
+from lab.checks import check
+from lab.cluster import Cluster
+from lab.ports import free_ports
+from lab.waiting import TIMEOUT, wait_for
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/shop/deployments"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/shop/endpointslices"

@@ -12,7 +12,7 @@ import kubernetes_replay
 import patroni_cluster
 import redis_pair
 import stand_ins
-from harness import ending_descendants
+from lab.process import ending_descendants
 
 Scenario = Callable[[str, Path], None]
 QUICK: dict[str, Scenario] = {

@@ -14,7 +14,9 @@ from pathlib import Path
 
 from etcd_server import etcd
 from example import NODE_ADDRESSES, SERVERS, VIRTUAL_ADDRESS, Example, output_of
-from process import check, spawn, stop, wait_for
+from lab.checks import check
+from lab.process import spawn, stop
+from lab.waiting import wait_for
 
 ENTRANCES = [VIRTUAL_ADDRESS, *NODE_ADDRESSES]
 # The example's `fall` health intervals, plus one second.

@@ -6,14 +6,16 @@ import socket
 from pathlib import Path
 
 from example import SERVERS, VIRTUAL_ADDRESS, Example, output_of, wait_until_closed
-from process import TIMEOUT, check, spawn, stop, wait_for
+from lab.checks import check, skip
+from lab.process import spawn, stop
+from lab.waiting import TIMEOUT, wait_for
 
 PASSWORD = "correct-horse"
 
 
 def run(binary: str, folder: Path) -> None:
     if not shutil.which("redis-server"):
-        print("SKIPPED Examples: redis-server is not installed; `make deps` does it")
+        skip("example redis", "redis-server is not installed; `make deps` does it")
         return
     example = Example("redis", binary, folder)
     port, (first, second, _) = example.ports[6379], SERVERS

@@ -13,8 +13,8 @@ from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from example import NODE_ADDRESSES, SERVERS, VIRTUAL_ADDRESS, Example, make_certificate, wait_until_closed
-from process import TIMEOUT, wait_for
+from example import NODE_ADDRESSES, SERVERS, VIRTUAL_ADDRESS, Example, api_server_certificate, wait_until_closed
+from lab.waiting import TIMEOUT, wait_for
 
 
 def serve(host: str, port: int, passes: Callable[[str, str], bool], tls: ssl.SSLContext | None = None) -> None:
@@ -93,7 +93,7 @@ def patroni(binary: str, folder: Path) -> None:
 
 def kubernetes(binary: str, folder: Path) -> None:
     example = Example("kubernetes", binary, folder)
-    certificate, key = make_certificate(folder)
+    certificate, key = api_server_certificate(folder)
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(certificate, key)
     for host in SERVERS:

@@ -9,10 +9,12 @@ import ssl
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from cluster import Cluster
-from gateway import certificate
-from harness import free_ports
-from process import TIMEOUT, CheckError, accepts, spawn, stop, wait_for
+from lab.certificates import make_certificate
+from lab.checks import CheckError
+from lab.cluster import Cluster
+from lab.ports import accepts, free_ports
+from lab.process import spawn, stop
+from lab.waiting import TIMEOUT, wait_for
 
 APPLICATIONS = Path(__file__).parent / "applications"
 LISTENER = '{ name: "web", port: 80 }'
@@ -78,7 +80,8 @@ class Deployment:
 
     def start_gateway(self):
         """Returns the URLs of the plain and the secure listener."""
-        secure = {"name": "secure", "port": 443, "tls": {"certificates": [certificate(self.folder)]}}
+        certificate = make_certificate(self.folder, "server", "DNS:server")
+        secure = {"name": "secure", "port": 443, "tls": {"certificates": [certificate.files]}}
         text = self.block("json5").replace(LISTENER, f"{LISTENER}, {json.dumps(secure)}")
         (self.folder / "gateway.json5").write_text(text)
         listen = {"web": f"127.0.0.1:{self.web_port}", "secure": f"127.0.0.1:{self.secure_port}"}

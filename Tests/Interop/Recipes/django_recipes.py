@@ -12,7 +12,7 @@ import socket
 import subprocess
 
 from deployment import APPLICATIONS, connect, expect, fetch
-from process import wait_for
+from lab.waiting import wait_for
 
 DJANGO = "Django with gunicorn"
 USER, PASSWORD = "ada", "analytical-engine"

@@ -9,12 +9,13 @@ from pathlib import Path
 import django_recipes
 import s3_recipe
 import web_recipes
-from browser import Browser
 from deployment import Deployment, read_recipes
-from harness import ending_descendants
-from process import check
+from lab import ROOT
+from lab.browser import Browser
+from lab.checks import check, skip
+from lab.process import ending_descendants
 
-PAGE = Path(__file__).parents[2] / "docs/recipes.md"
+PAGE = ROOT / "docs/recipes.md"
 TESTS = {
     "Django with gunicorn": django_recipes.with_gunicorn,
     "A single-page application with an API": web_recipes.single_page_application,
@@ -32,7 +33,7 @@ def main(binary, words):
     if not headings:
         sys.exit(f"No recipe has one of these words in its heading. The recipes are: {', '.join(recipes)}")
     if "S3" in headings and not shutil.which("minio"):
-        print("SKIPPED recipe S3: minio is not installed; `make checkers` does it if micromamba is on the PATH")
+        skip("recipe S3", "minio is not installed; `make checkers` does it if micromamba is on the PATH")
         headings.remove("S3")
     with tempfile.TemporaryDirectory() as name, ending_descendants(), Browser(Path(name, "browser")) as browser:
         browser.devtools("Security.setIgnoreCertificateErrors", ignore=True)

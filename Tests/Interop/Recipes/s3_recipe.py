@@ -9,7 +9,7 @@ from boto3.s3.transfer import TransferConfig
 from botocore.config import Config
 from botocore.exceptions import ClientError
 from deployment import expect, fetch
-from process import wait_for
+from lab.waiting import wait_for
 
 USER, SECRET = "recipes", "secret-of-the-test"
 MINIO = {

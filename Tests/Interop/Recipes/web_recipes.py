@@ -4,7 +4,7 @@ import json
 import shutil
 
 from deployment import APPLICATIONS, expect, fetch
-from process import wait_for
+from lab.waiting import wait_for
 
 # The script defines `next`, which returns the next value that was passed to `report`.
 QUEUE = """

@@ -6,8 +6,8 @@ import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness import free_ports
-from process import serving
+from lab.ports import free_ports
+from lab.process import serving
 
 SERVERS = Path(__file__).resolve().parent / "servers"
 NAMES = ("nginx", "flask", "express", "tomcat")

@@ -14,9 +14,10 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster import Cluster
-from harness import ending_descendants, free_ports
-from process import wait_for
+from lab.cluster import Cluster
+from lab.ports import free_ports
+from lab.process import ending_descendants
+from lab.waiting import wait_for
 
 hanging = threading.Event()
 

@@ -1,12 +1,12 @@
 """Starts a gateway with one worker, so that all clients share its connections to the backends."""
 
 import contextlib
-import json
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
-from harness import free_ports
-from process import serving
+from lab.cluster import Cluster
+from lab.ports import free_ports
+from lab.process import serving
 
 Routes = Callable[[str], list[dict[str, object]]]
 
@@ -16,8 +16,8 @@ def gateway(
     binary: str, upstreams: Mapping[str, int], routes: Routes, folder: Path, protocol: str = "http1"
 ) -> Iterator[dict[str, int]]:
     """Yields the port of a listener for each backend."""
-    raft, admin, *others = free_ports(2 + len(upstreams))
-    ports = dict(zip(upstreams, others, strict=True))
+    numbers = free_ports(len(upstreams))
+    ports = dict(zip(upstreams, numbers, strict=True))
     configuration = {
         "listeners": [{"name": name, "port": port, "http2": True} for name, port in ports.items()],
         "routes": [route for name in ports for route in routes(name)],
@@ -26,17 +26,8 @@ def gateway(
             for name, port in upstreams.items()
         ],
     }
-    node = {
-        "cluster": "interop",
-        "workers": 1,
-        "node": {"id": 1, "name": "gw1"},
-        "dataDirectory": str(folder / "data"),
-        "listen": {name: f"127.0.0.1:{port}" for name, port in ports.items()},
-        "admin": f"127.0.0.1:{admin}",
-        "gatewayFile": str(folder / "gateway.json5"),
-        "peers": [{"id": 1, "name": "gw1", "raft": f"127.0.0.1:{raft}", "admin": f"127.0.0.1:{admin}"}],
-    }
-    (folder / "gateway.json5").write_text(json.dumps(configuration))
-    (folder / "gw1.json5").write_text(json.dumps(node))
-    with serving([binary, "run", "--config", str(folder / "gw1.json5")], others[-1], folder):
+    cluster = Cluster(binary, folder)
+    cluster.write("gateway.json5", configuration)
+    cluster.configure([{name: f"127.0.0.1:{port}" for name, port in ports.items()}], virtualAddress=None, workers=1)
+    with serving([binary, "run", "--config", str(folder / "gw1.json5")], numbers[-1], folder):
         yield ports

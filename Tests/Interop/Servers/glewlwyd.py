@@ -7,10 +7,10 @@ import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
-from browser import Browser
-from harness import free_ports
-from oidc_issuer import openssl
-from process import serving
+from lab.browser import Browser
+from lab.certificates import openssl
+from lab.ports import free_ports
+from lab.process import serving
 from sign_in import CLIENT_SECRET
 
 PASSWORD = "the-password-of-anna"

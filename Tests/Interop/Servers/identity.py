@@ -15,11 +15,12 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from glewlwyd import glewlwyd, log_in
-from harness import ending_descendants, free_ports
-from process import serving
+from lab import ROOT
+from lab.ports import free_ports
+from lab.process import ending_descendants, serving
 from sign_in import CALLBACK, CLIENT_SECRET, Site, running_site, scenario
 
-MANUAL = Path(__file__).resolve().parents[2] / "docs/authentication.md"
+MANUAL = ROOT / "docs/authentication.md"
 
 
 class Application(BaseHTTPRequestHandler):

@@ -19,8 +19,8 @@ from gateway import gateway
 from h2.config import H2Configuration
 from h2.connection import H2Connection
 from h2.events import ConnectionTerminated, DataReceived, Event, ResponseReceived, StreamEnded, StreamReset
-from harness import ending_descendants, free_ports
-from process import serving
+from lab.ports import free_ports
+from lab.process import ending_descendants, serving
 
 OTHERS = 50
 TIMEOUT = 10

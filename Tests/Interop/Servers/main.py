@@ -10,7 +10,7 @@ from pathlib import Path
 from backends import backends
 from clients import CLIENTS, Request, http1
 from gateway import gateway
-from harness import ending_descendants
+from lab.process import ending_descendants
 from spellings import spellings
 
 PROTECTED = (Request(path="/admin/users"), Request(host="admin.test"), Request("DELETE"), Request("PURGE"))

@@ -20,10 +20,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
-from harness import free_ports
-from knot import Knot
-from process import CheckError, check, serving, wait_for
+from lab.checks import CheckError, check
+from lab.cluster import Cluster
+from lab.knot import Knot
+from lab.ports import free_ports
+from lab.process import serving
+from lab.waiting import wait_for
 
 ROOT = """
 @ NS ns1

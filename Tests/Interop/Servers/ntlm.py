@@ -11,8 +11,10 @@ from pathlib import Path
 
 from backends import SERVERS
 from gateway import gateway
-from harness import ending_descendants, free_ports
-from process import TIMEOUT, check, serving
+from lab.checks import check
+from lab.ports import free_ports
+from lab.process import ending_descendants, serving
+from lab.waiting import TIMEOUT
 
 OTHERS = 40
 MAIL = "mail of anna\n"

@@ -13,10 +13,11 @@ import tempfile
 import time
 from pathlib import Path
 
-import lab
+import testbed
 from events import Event, cause
-from harness import ending_descendants
-from machines import CLIENT, VIP, enter_lab
+from lab.checks import CheckError
+from lab.network import CLIENT, VIP, enter_namespaces
+from lab.process import ending_descendants, run
 
 EVENTS = (Event.CRASH, Event.KILL, Event.DRAIN, Event.UPGRADE)
 POSTGRES_PORT, MQTT_PORT = 5432, 1883
@@ -44,13 +45,13 @@ def start(directory, *command):
 def start_servers(directory, binary):
     programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
     data = directory / "postgres"
-    lab.sh(*AS_USER, f"{programs}/initdb", "--no-sync", "--username", "postgres", "--pgdata", str(data))
+    run(*AS_USER, f"{programs}/initdb", "--no-sync", "--username", "postgres", "--pgdata", str(data))
     (data / "pg_hba.conf").write_text("host all all 10.78.0.0/24 trust\n")
     start(directory, programs / "postgres", "-D", data, "-h", CLIENT, "-p", str(POSTGRES_PORT + 1), "-k", "")
     settings = directory / "mosquitto.conf"
     settings.write_text(f"listener {MQTT_PORT + 1} {CLIENT}\nallow_anonymous true\n")
     start(directory, shutil.which("mosquitto") or "/usr/sbin/mosquitto", "-c", settings)
-    start(directory, binary, "demo-backend", "--listen", "{}:{}".format(*lab.BACKEND), "--name", "b")
+    start(directory, binary, "demo-backend", "--listen", "{}:{}".format(*testbed.BACKEND), "--name", "b")
 
 
 class Session(contextlib.AbstractContextManager):
@@ -70,8 +71,8 @@ class Session(contextlib.AbstractContextManager):
         self.process.wait()
 
     def line(self):
-        if not select.select([self.process.stdout], [], [], lab.LIMIT_SECONDS)[0]:
-            raise lab.Failed(f"{self.process.args[2]} printed nothing within {lab.LIMIT_SECONDS} s")
+        if not select.select([self.process.stdout], [], [], testbed.LIMIT_SECONDS)[0]:
+            raise CheckError(f"{self.process.args[2]} printed nothing within {testbed.LIMIT_SECONDS} s")
         return self.process.stdout.readline().decode().strip()
 
     def ask(self, statement):
@@ -81,7 +82,7 @@ class Session(contextlib.AbstractContextManager):
 
 def expect(what, found, expected):
     if found != expected:
-        raise lab.Failed(f"{what}: {found!r} instead of {expected!r}")
+        raise CheckError(f"{what}: {found!r} instead of {expected!r}")
 
 
 def psql(host, port):
@@ -89,11 +90,11 @@ def psql(host, port):
 
 
 def query(statement):
-    return lab.sh(*psql(CLIENT, POSTGRES_PORT + 1), "--command", statement, check=False).stdout.strip()
+    return run(*psql(CLIENT, POSTGRES_PORT + 1), "--command", statement, check=False).stdout.strip()
 
 
 def publish(message, *options):
-    lab.sh("mosquitto_pub", "-h", CLIENT, "-p", str(MQTT_PORT + 1), "-t", "events", "-m", message, *options)
+    run("mosquitto_pub", "-h", CLIENT, "-p", str(MQTT_PORT + 1), "-t", "events", "-m", message, *options)
 
 
 def survive(event, cluster, directory):
@@ -129,20 +130,20 @@ def survive(event, cluster, directory):
 
 def main():
     binary = os.path.realpath(sys.argv[1])
-    enter_lab(os.path.realpath(__file__))
+    enter_namespaces()
     directory = Path(tempfile.mkdtemp(prefix="gwnode-survival-", dir="/var/tmp"))
     with ending_descendants():
-        machines = lab.Lab("survival")
+        machines = testbed.Lab("survival")
         start_servers(directory, binary)
-        cluster = lab.Cluster(
-            machines, str(directory), binary, "cautious", spreads=False, check=lambda: None, additions=ADDITIONS
+        cluster = testbed.Nodes(
+            machines, str(directory), binary, "cautious", spreads=False, check=lambda: None, additions=[ADDITIONS]
         )
         try:
             cluster.wait_until("PostgreSQL runs", lambda: query("CREATE TABLE events (name text)"))
             publish("subscribed", "--retain")
             for event in EVENTS:
                 survive(event, cluster, directory)
-        except lab.Failed as failure:
+        except CheckError as failure:
             print(f"FAILED: {failure}; the logs are in {directory}")
             return 1
     shutil.rmtree(directory)

@@ -4,16 +4,16 @@ import contextlib
 import http.server
 import os
 import socketserver
-import subprocess
 import tempfile
 import threading
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster import Cluster
-from harness import free_ports
-from process import accepts, wait_for
+from lab.certificates import EC_KEY, RSA_KEY, make_certificate
+from lab.cluster import Cluster
+from lab.ports import accepts, free_ports
+from lab.waiting import wait_for
 
 
 class Suite(NamedTuple):
@@ -42,7 +42,7 @@ SUITES = (
     Suite(0xC030, "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "ECDHE-RSA-AES256-GCM-SHA384"),
     Suite(0xCCA8, "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256", "ECDHE-RSA-CHACHA20-POLY1305"),
 )
-KEYS = {"localhost": ["ec", "-pkeyopt", "ec_paramgen_curve:P-256"], "rsa.localhost": ["rsa:2048"]}
+KEYS = {"localhost": EC_KEY, "rsa.localhost": RSA_KEY}
 PAGE = b"""<body><script>
 const text = Array.from({length: 200000}, (_, number) => number).join();
 const request = new XMLHttpRequest();
@@ -97,14 +97,6 @@ def listening(handler: type[socketserver.BaseRequestHandler]) -> Iterator[int]:
             server.shutdown()
 
 
-def certificate(folder: Path, host: str) -> dict[str, str]:
-    files = {"certificate": f"{folder}/{host}.crt", "key": f"{folder}/{host}.key"}
-    command = ["openssl", "req", "-x509", "-newkey", *KEYS[host], "-nodes", "-subj", f"/CN={host}"]
-    command += ["-addext", f"subjectAltName=DNS:{host}", "-keyout", files["key"], "-out", files["certificate"]]
-    subprocess.run(command, check=True, capture_output=True)
-    return files
-
-
 @contextlib.contextmanager
 def echo_gateway(binary: str, environment: Mapping[str, str] | None = None) -> Iterator[Gateway]:
     with (
@@ -113,7 +105,8 @@ def echo_gateway(binary: str, environment: Mapping[str, str] | None = None) -> I
         listening(BodyEcho) as body,
         Cluster(binary, Path(name), {**os.environ, **(environment or {})}) as cluster,
     ):
-        tls = {"certificates": [certificate(cluster.folder, host) for host in KEYS]}
+        files = [make_certificate(cluster.folder, host, f"DNS:{host}", key=key).files for host, key in KEYS.items()]
+        tls = {"certificates": files}
         tcp, https = free_ports(2)
         listeners = [
             {"name": "tcp", "port": tcp, "tls": tls, "forwardTo": "stream"},

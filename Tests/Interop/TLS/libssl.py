@@ -6,7 +6,8 @@ from ctypes import c_char_p, c_int, c_long, c_size_t, c_void_p
 from typing import Self
 
 from echo_gateway import Suite
-from process import TIMEOUT, CheckError
+from lab.checks import CheckError
+from lab.waiting import TIMEOUT
 
 LIBRARY = ctypes.CDLL("libssl.so.3")
 KEY_LOG = ctypes.CFUNCTYPE(None, c_void_p, c_char_p)

@@ -16,8 +16,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from echo_gateway import SUITES, Gateway, Suite, echo_gateway, listening
-from harness import ending_descendants
-from process import CheckError, check
+from lab.checks import CheckError, check
+from lab.process import ending_descendants
 
 SOURCES = Path(__file__).resolve().parent / "peers"
 SECONDS = 180

@@ -5,8 +5,8 @@ import struct
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 from echo_gateway import Suite
+from lab.checks import CheckError
 from libssl import Client
-from process import CheckError
 
 CHANGE_CIPHER_SPEC, ALERT, HANDSHAKE, DATA = 20, 21, 22, 23
 

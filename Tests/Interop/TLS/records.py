@@ -9,8 +9,8 @@ from ctypes import c_size_t
 from pathlib import Path
 
 from echo_gateway import SUITES, Gateway, Suite, echo_gateway
+from lab.checks import CheckError, check
 from libssl import Client, call, pointer
-from process import CheckError, check
 from raw_records import ALERT, CHANGE_CIPHER_SPEC, DATA, HANDSHAKE, RawClient, header
 
 UNEXPECTED_MESSAGE, BAD_RECORD_MAC, RECORD_OVERFLOW = 10, 20, 22

@@ -4,13 +4,12 @@ import json
 import os
 import pathlib
 import subprocess
-import time
 import urllib.error
 import urllib.request
 
-from harness import free_ports
+from lab.ports import free_ports
+from lab.waiting import wait_for
 
-LIMIT_SECONDS = 60
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 
 
@@ -91,13 +90,4 @@ class Browser:
 
     def wait(self, condition, problem):
         """Until `condition` holds; what it raises counts as no."""
-        deadline = time.monotonic() + LIMIT_SECONDS
-        while True:
-            try:
-                if result := condition():
-                    return result
-            except (OSError, AssertionError):
-                pass
-            if time.monotonic() > deadline:
-                raise AssertionError(problem)
-            time.sleep(0.02)
+        return wait_for(problem, condition, interval=0.02, ignoring=(OSError, AssertionError))

@@ -1,21 +1,40 @@
-"""A cluster of gwnode processes on loopback."""
+"""A cluster of gwnode processes, on loopback or on the machines of a network."""
 
+import contextlib
+import http.client
 import json
+import secrets
+import shutil
+import socket
 import subprocess
-import urllib.request
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
-from harness import free_ports
-from process import TIMEOUT, CheckError, spawn, stop, wait_for
+from lab.checks import CheckError
+from lab.network import Network, launcher
+from lab.ports import free_ports
+from lab.process import spawn, stop
+from lab.waiting import TIMEOUT, wait_for
+
+TOKEN_FILE = "admin.token"
 
 
 class Cluster:
-    """Node N reads gwN.json5 in `folder` and logs to gwN.log. Leaving a `with` block kills the nodes."""
+    """Node N reads gwN.json5 in `folder` and logs to gwN.log. Leaving a `with` block kills the nodes.
 
-    def __init__(self, binary: str, folder: Path, environment: Mapping[str, str] | None = None) -> None:
-        self.binary, self.folder, self.environment = binary, folder, environment
+    For another topology, override `raft`, `admin`, `launcher` and `node_file`.
+    """
+
+    def __init__(
+        self, binary: str, folder: Path, environment: Mapping[str, str] | None = None, network: Network | None = None
+    ) -> None:
+        self.binary, self.folder, self.environment, self.network = binary, folder, environment, network
+        # A Unix socket reaches a node in any network namespace, even if its cable is cut.
+        self.uses_admin_sockets = network is not None
+        self.admin_headers: dict[str, str] = {}
+        self.settings: dict[int, dict[str, object]] = {}
+        self.installed: dict[int, str] = {}
         self.raft_ports: dict[int, int] = {}
         self.admin_ports: dict[int, int] = {}
         self.binaries: dict[int, str] = {}
@@ -31,26 +50,45 @@ class Cluster:
     def nodes(self) -> list[int]:
         return list(self.admin_ports)
 
-    def configure(self, listen: Sequence[Mapping[str, str]], *, tls: bool = False, **settings: object) -> None:
+    def raft(self, node: int) -> str:
+        return f"{self.network.address(node)}:8101" if self.network else f"127.0.0.1:{self.raft_ports[node]}"
+
+    def admin(self, node: int) -> str:
+        return f"unix:{self.folder}/gw{node}.sock" if self.uses_admin_sockets else f"127.0.0.1:{self.admin_ports[node]}"
+
+    def launcher(self, node: int) -> list[str]:
+        return launcher(f"gw{node}" if self.network else None)
+
+    def node_file(self, node: int) -> dict[str, Any]:
+        provider = {"provider": "netlink", "interface": "eth0"} if self.network else {"provider": "loopback"}
+        defaults = {
+            "cluster": "test",
+            "node": {"id": node, "name": f"gw{node}"},
+            "dataDirectory": f"data{node}",
+            "admin": self.admin(node),
+            "adminToken": TOKEN_FILE if self.admin_headers else None,
+            "peers": [{"id": n, "name": f"gw{n}", "raft": self.raft(n), "admin": self.admin(n)} for n in self.nodes],
+            "virtualAddress": provider,
+            "gatewayFile": "gateway.json5",
+        }
+        return {key: value for key, value in (defaults | self.settings[node]).items() if value is not None}
+
+    def require_admin_token(self) -> str:
+        """Returns a new admin token, which commands and `get` then send. Call this before `configure`."""
+        token = secrets.token_hex(32)
+        (self.folder / TOKEN_FILE).touch(0o600)
+        (self.folder / TOKEN_FILE).write_text(token)
+        self.admin_headers = {"Authorization": f"Bearer {token}"}
+        return token
+
+    def configure(self, listen: Sequence[Mapping[str, str] | None], *, tls: bool = False, **settings: object) -> None:
         """Writes a node file for each item of `listen`. A setting replaces the default; None omits the key."""
-        peers = []
-        for node in range(1, len(listen) + 1):
-            raft, admin = self.raft_ports[node], self.admin_ports[node] = free_ports(2)
-            peers.append({"id": node, "name": f"gw{node}", "raft": f"127.0.0.1:{raft}", "admin": f"127.0.0.1:{admin}"})
         for node, addresses in enumerate(listen, 1):
+            self.raft_ports[node], self.admin_ports[node] = free_ports(2)
             certificate = {"authority": "ca.crt", "certificate": f"node-{node}.crt", "key": f"node-{node}.key"}
-            defaults = {
-                "cluster": "test",
-                "node": {"id": node, "name": f"gw{node}"},
-                "dataDirectory": f"data{node}",
-                "listen": addresses,
-                "admin": peers[node - 1]["admin"],
-                "peers": peers,
-                "virtualAddress": {"provider": "loopback"},
-                "gatewayFile": "gateway.json5",
-                "nodeCertificate": certificate if tls else None,
-            }
-            self.write(f"gw{node}.json5", {k: v for k, v in (defaults | settings).items() if v is not None})
+            self.settings[node] = {"listen": addresses, "nodeCertificate": certificate if tls else None, **settings}
+        for node in self.nodes:
+            self.write(f"gw{node}.json5", self.node_file(node))
         if tls:
             self.check_output("certificates", "init", "--directory", ".", via=[])
             self.check_output("certificates", "issue", "gw1.json5", "--directory", ".", via=[])
@@ -58,11 +96,24 @@ class Cluster:
     def write(self, name: str, document: Mapping[str, object]) -> None:
         (self.folder / name).write_text(json.dumps(document))
 
+    def install(self, node: int, script: str | None = None) -> None:
+        """Gives the node its own copy of the binary, or a script. Like a package manager, this replaces the file."""
+        new = self.folder / f"gw{node}/gwnode.new"
+        new.parent.mkdir(exist_ok=True)
+        if script is None:
+            shutil.copy(self.binary, new)
+        else:
+            new.write_text(script)
+        new.chmod(0o755)
+        self.installed[node] = str(new.rename(new.with_suffix("")))
+
+    def command(self, node: int) -> list[str]:
+        return [*self.launcher(node), self.binaries[node], "run", "--config", str(self.folder / f"gw{node}.json5")]
+
     def start(self, *nodes: int, binary: str | None = None) -> None:
         for node in nodes:
-            self.binaries[node] = binary or self.binary
-            command = [self.binaries[node], "run", "--config", str(self.folder / f"gw{node}.json5")]
-            self.processes[node] = spawn(command, self.folder / f"gw{node}.log", self.environment)
+            self.binaries[node] = binary or self.installed.get(node, self.binary)
+            self.processes[node] = spawn(self.command(node), self.folder / f"gw{node}.log", self.environment)
 
     def stop(self, *nodes: int) -> None:
         stop(*(self.processes.pop(node) for node in nodes))
@@ -76,11 +127,14 @@ class Cluster:
         self.stop(node)
         self.start(node, binary=binary)
 
-    def run(self, *arguments: str, via: Iterable[int] | None = None, binary: str | None = None) -> tuple[int, str]:
-        """Returns a command's exit code and output. `via` selects the nodes for --admin, by default all."""
-        admin = ",".join(f"127.0.0.1:{self.admin_ports[node]}" for node in (self.nodes if via is None else via))
-        result = subprocess.run(
-            [binary or self.binary, *arguments, *(["--admin", admin] if admin else [])],
+    def execute(
+        self, *arguments: str, via: Iterable[int] | None = None, binary: str | None = None
+    ) -> subprocess.CompletedProcess[str]:
+        """Runs a command of gwnode. `via` selects the nodes for --admin, by default all."""
+        admin = ",".join(map(self.admin, self.nodes if via is None else via))
+        token = ["--token-file", TOKEN_FILE] if self.admin_headers else []
+        return subprocess.run(
+            [binary or self.binary, *arguments, *(["--admin", admin, *token] if admin else [])],
             cwd=self.folder,
             env=self.environment,
             capture_output=True,
@@ -88,18 +142,31 @@ class Cluster:
             timeout=TIMEOUT,
             check=False,
         )
+
+    def run(self, *arguments: str, via: Iterable[int] | None = None, binary: str | None = None) -> tuple[int, str]:
+        """Returns a command's exit code, and its output or else its error message."""
+        result = self.execute(*arguments, via=via, binary=binary)
         return result.returncode, result.stdout.strip() or result.stderr.strip()
 
     def check_output(self, *arguments: str, via: Iterable[int] | None = None, binary: str | None = None) -> str:
-        code, output = self.run(*arguments, via=via, binary=binary)
-        if code != 0:
-            raise CheckError(f"`{' '.join(arguments)}` exits with {code}: {output}")
-        return output
+        result = self.execute(*arguments, via=via, binary=binary)
+        if result.returncode != 0:
+            raise CheckError(f"`{' '.join(arguments)}` exits with {result.returncode}: {result.stdout}{result.stderr}")
+        return result.stdout.strip() or result.stderr.strip()
 
     def get(self, node: int, path: str) -> bytes:
-        """Returns the body of a response from the node's admin API."""
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.admin_ports[node]}{path}", timeout=TIMEOUT) as response:
-            return bytes(response.read())
+        """Returns the body of a response from the node's admin API. Raises OSError unless its status is 200."""
+        host = "localhost" if self.uses_admin_sockets else self.admin(node)
+        with contextlib.closing(http.client.HTTPConnection(host, timeout=TIMEOUT)) as connection:
+            if self.uses_admin_sockets:
+                connection.sock = socket.socket(socket.AF_UNIX)
+                connection.sock.settimeout(TIMEOUT)
+                connection.sock.connect(self.admin(node).removeprefix("unix:"))
+            connection.request("GET", path, headers={"Connection": "close", **self.admin_headers})
+            with connection.getresponse() as response:
+                if response.status != 200:
+                    raise OSError(f"gw{node} responds to GET {path} with {response.status}: {response.read()!r}")
+                return response.read()
 
     def status(self, node: int) -> dict[str, Any]:
         """Returns the node's own view of the cluster, which is empty if the node does not respond."""

@@ -5,7 +5,8 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
-from process import TIMEOUT, spawn, stop, wait_for
+from lab.process import spawn, stop
+from lab.waiting import TIMEOUT, wait_for
 
 ENVIRONMENT = os.environ | {"PATH": f"{os.environ['PATH']}:/usr/sbin"}
 KEY_NAME = "acme"

@@ -1,123 +1,156 @@
-"""Machines that are network namespaces on one bridge, beside a client on it, and what runs programs there."""
-import ctypes, os, subprocess, sys, time
+"""Machines that are network namespaces. The machine None is the script's own, on which clients and backends run."""
 
-ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "../.."))
+import ctypes
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+from lab.checks import skip
+from lab.process import run
+
 CLIENT, VIP = "10.78.0.254", "10.78.0.100"
-# Of the backends, beside the client. The first one alone is enough for most.
-BACKEND_PORTS = [9001, 9002]
+SWITCH = "switch0"
+CLONE_NEWNET = 0x40000000
+Value = TypeVar("Value")
 
 
-def sh(*words, check=True):
-    done = subprocess.run(words, capture_output=True, text=True)
-    if check and done.returncode:
-        sys.exit(f"{' '.join(words)}: {done.stderr or done.stdout}")
-    return done
+def unshare(*, unprivileged: bool = False) -> list[str]:
+    """Returns the words that start a program in new namespaces. With `unprivileged`, root gets a user namespace too."""
+    user = ["--user", "--map-root-user"] if unprivileged or os.geteuid() != 0 else []
+    return ["unshare", *user, "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
 
-def on(machine, *words, **options):
-    return sh("ip", "netns", "exec", f"m{machine}", *words, **options)
+def enter_namespaces(*, or_skip: str = "", unprivileged: bool = False) -> None:
+    """Starts this script again as the first process of new namespaces, and returns there.
+
+    All processes, links and mounts end with the script. `or_skip` names a test that needs nftables there.
+    """
+    if os.environ.pop("LAB_HAS_NAMESPACES", None) and os.getpid() == 1:
+        on(None, "mount -t tmpfs tmpfs /run")
+        bring_up(None, "lo")
+        return
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    command = unshare(unprivileged=unprivileged)
+    has_tools = all(map(shutil.which, ("unshare", "ip", "nft")))
+    if or_skip and (not has_tools or run(*command, "nft", "list", "tables", check=False).returncode != 0):
+        skip(or_skip, "namespaces with nftables are not permitted" if has_tools else "needs unshare, ip and nft")
+        sys.exit(0)
+    os.execvpe("unshare", [*command, sys.executable, *sys.orig_argv[1:]], os.environ | {"LAB_HAS_NAMESPACES": "1"})
 
 
-class Patience:
-    """A time limit that does not run while this program is stopped, as long jobs are while others measure."""
-
-    # What one look takes at the most on a busy machine.
-    LOOK_SECONDS = 3
-
-    def __init__(self, seconds):
-        self.left, self.before = seconds, time.monotonic()
-
-    def is_over(self):
-        now = time.monotonic()
-        self.left -= min(now - self.before, self.LOOK_SECONDS)
-        self.before = now
-        return self.left <= 0
+def launcher(machine: str | None) -> list[str]:
+    """Returns the words that start a program on the machine."""
+    return ["ip", "netns", "exec", machine] if machine else []
 
 
-def wait_for(what, condition, seconds=30):
-    patience = Patience(seconds)
-    while not patience.is_over():
-        if condition():
-            return
-        time.sleep(0.01)
-    sys.exit(f"{what} did not happen within {seconds} s")
+def on(machine: str | None, command: str, text: str | None = None, *, check: bool = True) -> str:
+    """Runs a command with `text` as its input, and returns its output."""
+    return run(*launcher(machine), *command.split(), text=text, check=check).stdout
 
 
-def inside(name, make):
-    """What `make` makes in a network namespace."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    with open("/proc/self/ns/net") as home, open(f"/run/netns/{name}") as there:
-        for space in (there, home):
-            if libc.setns(space.fileno(), 0x40000000):
-                raise OSError(ctypes.get_errno(), "setns")
-            if space is there:
-                made = make()
-    return made
+def inside(machine: str, make: Callable[[], Value]) -> Value:
+    """Calls `make` in the machine's namespace, where the sockets that it opens stay."""
+
+    def enter(namespace: int) -> None:
+        if ctypes.CDLL(None, use_errno=True).setns(namespace, CLONE_NEWNET) != 0:
+            raise OSError(ctypes.get_errno(), "setns")
+
+    with Path("/proc/thread-self/ns/net").open() as own, Path("/run/netns", machine).open() as other:
+        enter(other.fileno())
+        try:
+            return make()
+        finally:
+            enter(own.fileno())
 
 
-def enter_lab(script):
-    """Runs `script` once more in namespaces of its own; returns there."""
-    if os.environ.get("FAILOVER_LAB") != "inside":
-        user = [] if os.geteuid() == 0 else ["--user", "--map-root-user"]
-        os.environ["FAILOVER_LAB"] = "inside"
-        space = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        os.execvp("unshare", ["unshare", *user, *space, sys.executable, script, *sys.argv[1:]])
-    sh("mount", "-t", "tmpfs", "tmpfs", "/run")
+def pids(machine: str) -> list[int]:
+    return [int(pid) for pid in on(None, f"ip netns pids {machine}").split()]
 
 
-def start_backend(gwnode, port=BACKEND_PORTS[0]):
-    return subprocess.Popen([gwnode, "demo-backend", "--listen", f"{CLIENT}:{port}", "--name", "b"],
-                            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+def addresses_of(machine: str, link: str = "eth0") -> set[str]:
+    words = on(None, f"ip -netns {machine} -brief address show dev {link}").split()
+    return {word.partition("/")[0] for word in words if "/" in word}
 
 
-class Machines:
-    """The lab: a bridge with the client on it, and three machines."""
+def bring_up(machine: str | None, link: str, *addresses: str) -> None:
+    commands = [f"address add {address} dev {link} {'nodad' if ':' in address else ''}\n" for address in addresses]
+    on(machine, "ip -batch -", f"{''.join(commands)}link set {link} up\n")
 
-    numbers = (1, 2, 3)
 
-    def __init__(self, count=3):
-        self.numbers = self.numbers[:count]
-        sh("ip", "link", "set", "lo", "up")
-        # Else it has the lowest address of its ports, and another one when a machine is replaced, of which nobody hears.
-        sh("ip", "link", "add", "switch0", "address", "02:00:00:78:00:fe", "type", "bridge")
-        sh("ip", "address", "add", f"{CLIENT}/24", "dev", "switch0")
-        sh("ip", "link", "set", "switch0", "up")
-        # The observer has a machine of its own: the answers to it must not teach the client where the address is.
-        sh("ip", "netns", "add", "watch")
-        sh("ip", "link", "add", "cable0", "type", "veth", "peer", "name", "eth0", "netns", "watch")
-        sh("ip", "link", "set", "cable0", "master", "switch0", "up")
-        sh("ip", "-n", "watch", "link", "set", "eth0", "up")
-        self.hardware = {}
-        for n in self.numbers:
-            self.add(n)
+def add_machine(machine: str, *sysctls: str) -> None:
+    on(None, f"ip netns add {machine}")
+    if sysctls:
+        run(*launcher(machine), "sysctl", "-qw", *sysctls)
+    bring_up(machine, "lo")
 
-    def add(self, n):
-        sh("ip", "netns", "add", f"m{n}")
-        on(n, "ip", "link", "set", "lo", "up")
-        on(n, "sysctl", "-qw", "net.ipv4.conf.all.arp_announce=2")
-        self.add_interface(n)
 
-    def add_interface(self, n):
-        hardware = f"02:00:00:78:01:{n:02x}"
-        self.hardware[bytes.fromhex(hardware.replace(":", ""))] = n
-        sh("ip", "link", "add", f"cable{n}", "type", "veth", "peer", "name", "eth0", "address", hardware, "netns", f"m{n}")
-        sh("ip", "link", "set", f"cable{n}", "master", "switch0", "up")
-        on(n, "ip", "address", "add", f"10.78.0.{n}/24", "dev", "eth0")
-        on(n, "ip", "link", "set", "eth0", "up")
-        on(n, "ip", "route", "add", "default", "via", CLIENT)
+def add_cable(machine: str | None, link: str, peer: str | None, peer_link: str) -> None:
+    """Adds a veth pair, both ends of which are down."""
+    on(machine, f"ip link add {link} type veth peer name {peer_link} netns {peer or os.getpid()}")
 
-    def remove_interface(self, n):
-        return subprocess.Popen(["ip", "link", "delete", f"cable{n}"])
 
-    def cable(self, n, state):
-        return subprocess.Popen(["ip", "link", "set", f"cable{n}", state])
+def add_switch(*addresses: str) -> None:
+    # Otherwise a bridge has the lowest MAC address of its ports, which changes silently when a machine is replaced.
+    on(None, f"ip link add {SWITCH} address 02:00:00:78:00:fe type bridge")
+    bring_up(None, SWITCH, *addresses)
 
-    def block(self, n, match):
-        """What matches is dropped on both its ways through the machine's cable."""
-        hooks = "".join(
-            f"chain {hook} {{ type filter hook {hook} device cable{n} priority 0; {match} drop; }}\n"
-            for hook in ("ingress", "egress"))
-        return subprocess.Popen(["nft", f"table netdev blocked {{ {hooks} }}"])
 
-    def unblock(self):
-        sh("nft", "delete", "table", "netdev", "blocked", check=False)
+def plug_in(machine: str, *addresses: str, switch: str = SWITCH, options: str = "") -> None:
+    """Connects the machine's eth0, which gets the `options` of ip-link, to the port to-MACHINE of a switch."""
+    on(None, f"ip link add to-{machine} up master {switch} type veth peer name eth0 {options} netns {machine}")
+    bring_up(machine, "eth0", *addresses)
+
+
+class Network:
+    """The machines gw1, gw2… on one switch with CLIENT, which is their router. Call `enter_namespaces` first.
+
+    The methods that cause a fault do not wait for it, so that the caller's clients keep running.
+    """
+
+    def __init__(self, count: int = 3, *sysctls: str) -> None:
+        self.numbers, self.sysctls = tuple(range(1, count + 1)), sysctls
+        self.hardware: dict[bytes, int] = {}
+        add_switch(f"{CLIENT}/24")
+        for node in self.numbers:
+            self.add(node)
+
+    @staticmethod
+    def address(node: int) -> str:
+        return f"10.78.0.{node}"
+
+    def add(self, node: int) -> None:
+        add_machine(f"gw{node}", "net.ipv4.conf.all.arp_announce=2", *self.sysctls)
+        self.add_interface(node)
+
+    def add_interface(self, node: int) -> None:
+        hardware = bytes([2, 0, 0, 0x78, 1, node])
+        self.hardware[hardware] = node
+        plug_in(f"gw{node}", f"{self.address(node)}/24", options=f"address {hardware.hex(':')}")
+        on(f"gw{node}", f"ip route add default via {CLIENT}")
+
+    def replace(self, node: int) -> None:
+        """Gives the machine the state of a kernel that has just booted."""
+        self.remove_interface(node).wait()
+        on(None, f"ip netns delete gw{node}")
+        self.add(node)
+
+    def remove_interface(self, node: int) -> subprocess.Popen[bytes]:
+        return subprocess.Popen(["ip", "link", "delete", f"to-gw{node}"])
+
+    def cable(self, node: int, state: str) -> subprocess.Popen[bytes]:
+        return subprocess.Popen(["ip", "link", "set", f"to-gw{node}", state])
+
+    def block(self, node: int, match: str) -> subprocess.Popen[bytes]:
+        """Drops the packets from and to the machine that match an nftables expression."""
+        chains = "".join(
+            f"chain {hook} {{ type filter hook {hook} device to-gw{node} priority 0; {match} drop; }}\n"
+            for hook in ("ingress", "egress")
+        )
+        return subprocess.Popen(["nft", f"table netdev blocked {{ {chains} }}"])
+
+    def unblock(self) -> None:
+        on(None, "nft delete table netdev blocked", check=False)

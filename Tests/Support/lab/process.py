@@ -1,37 +1,27 @@
-"""Starts and stops programs, and waits for conditions."""
+"""Starts and stops programs."""
 
 import contextlib
+import ctypes
 import os
 import signal
-import socket
 import subprocess
-import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TypeVar
 
-TIMEOUT = 60
-Value = TypeVar("Value")
+from lab.checks import CheckError
+from lab.ports import accepts
+from lab.waiting import TIMEOUT, WaitError, wait_for
 
-
-class CheckError(Exception):
-    """The program under test does not behave as expected."""
+PR_SET_CHILD_SUBREAPER = 36
 
 
-def check(what: str, *, holds: bool) -> None:
-    if not holds:
-        raise CheckError(what)
-    print(f"ok: {what}", flush=True)
-
-
-def wait_for(what: str, poll: Callable[[], Value | None], timeout: float = TIMEOUT) -> Value:
-    """Returns the first true value of `poll`."""
-    deadline = time.monotonic() + timeout
-    while not (value := poll()):
-        if time.monotonic() > deadline:
-            raise CheckError(f"timed out after {timeout:.0f} s waiting for {what}")
-        time.sleep(0.05)
-    return value
+def run(*command: str | Path, text: str | None = None, check: bool = True) -> subprocess.CompletedProcess[str]:
+    """Runs a program to its end, with `text` as its input."""
+    result = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
+    if check and result.returncode != 0:
+        words = " ".join(map(str, command))
+        raise CheckError(f"`{words}` exits with {result.returncode}: {result.stdout}{result.stderr}")
+    return result
 
 
 def spawn(command: Sequence[str], log: Path, environment: Mapping[str, str] | None = None) -> subprocess.Popen[bytes]:
@@ -65,28 +55,52 @@ def serving(
     with output.open("wb") as log:
         process = subprocess.Popen(command, cwd=folder, env=environment, stdout=log, stderr=log, start_new_session=True)
     try:
-        deadline = time.monotonic() + TIMEOUT
-        while not accepts(port):
-            if process.poll() is not None or time.monotonic() > deadline:
-                raise RuntimeError(f"{command[0]} does not serve:\n{output.read_text()}")
-            time.sleep(0.05)
+        with contextlib.suppress(WaitError):
+            wait_for(command[0], lambda: process.poll() is not None or accepts(port))
+        if not accepts(port):
+            raise CheckError(f"{command[0]} does not serve:\n{output.read_text()}")
         yield output
     finally:
         # PHP's server leaves its workers behind, so the signal goes to the whole process group.
-        signal_group(process.pid, signal.SIGTERM)
+        send_signal(signal.SIGTERM, [-process.pid])
         with contextlib.suppress(subprocess.TimeoutExpired):
             process.wait(TIMEOUT)
-        signal_group(process.pid, signal.SIGKILL)
+        send_signal(signal.SIGKILL, [-process.pid])
         process.wait()
 
 
-def signal_group(group: int, how: signal.Signals) -> None:
-    with contextlib.suppress(ProcessLookupError):
-        os.killpg(group, how)
+def send_signal(number: signal.Signals, pids: Iterable[int]) -> None:
+    """Ignores processes that have ended."""
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
 
 
-def accepts(port: int) -> bool:
-    with contextlib.suppress(OSError):
-        socket.create_connection(("127.0.0.1", port), 1).close()
-        return True
-    return False
+@contextlib.contextmanager
+def ending_descendants() -> Iterator[None]:
+    """Kills and reaps all descendants of this process on exit.
+
+    A node that was upgraded and the helpers of a browser outlive their parents, and write into the test's folder.
+    """
+    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)) != 0:
+        raise OSError(ctypes.get_errno(), "orphans cannot be adopted")
+    try:
+        yield
+    finally:
+        # This process adopts the children of each killed process, so the next round finds them.
+        while pids := children():
+            for pid in pids:
+                # A thread of asyncio may wait for it too.
+                with contextlib.suppress(ProcessLookupError, ChildProcessError):
+                    os.kill(pid, signal.SIGKILL)
+                    os.waitpid(pid, 0)
+
+
+def children() -> list[int]:
+    found = []
+    for name in filter(str.isdigit, (path.name for path in Path("/proc").iterdir())):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            _, parent, *_ = Path("/proc", name, "stat").read_bytes().rpartition(b")")[2].split()
+            if int(parent) == os.getpid():
+                found.append(int(name))
+    return found

@@ -1,5 +1,5 @@
 # What happens to a gateway, and which alerts fire then: all of them, and no others. `promtool test rules` runs it.
-rule_files: [../../cluster-configs/production/alerts.yml]
+rule_files: [../../../cluster-configs/production/alerts.yml]
 evaluation_interval: 15s
 tests:
   - name: all nodes die

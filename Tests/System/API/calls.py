@@ -1,11 +1,12 @@
 """Makes every call of the OpenAPI document and holds the answers against it, with a validator that is not ours."""
 import json
-import subprocess
 import time
 import urllib.error
 import urllib.request
 
 import jsonschema
+from lab.certificates import make_certificate
+from lab.waiting import wait_for
 from openapi_spec_validator import OpenAPIV31SpecValidator
 
 NEW_MEMBER = {"name": "gw4", "raft": "127.0.0.1:3", "admin": "127.0.0.1:4", "votes": False}
@@ -177,12 +178,6 @@ CALLS_WITH_TLS = [
 ]
 
 
-def certificate_with_key():
-    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=shop.test"
-    options = ["-addext", "subjectAltName=DNS:shop.test"]
-    return subprocess.run(command.split() + options, check=True, capture_output=True, text=True).stdout
-
-
 def strict(schema):
     """The schema that knows no members but those it names: an answer with others was not described."""
     if isinstance(schema, dict):
@@ -204,8 +199,8 @@ def send(url, method, body, fields):
 
 
 class Caller:
-    def __init__(self, admins, authorization):
-        self.admins = admins
+    def __init__(self, admins, authorization, folder):
+        self.admins, self.folder = admins, folder
         self.token = {"Authorization": authorization}
         self.document = json.loads(send(f"{admins[0]}/v1/openapi.json", "GET", None, self.token)[2])
         OpenAPIV31SpecValidator(self.document).validate()
@@ -222,7 +217,7 @@ class Caller:
         self.count += 1
         method, operation = self.operations[name]
         if body == "A CERTIFICATE":
-            body = {"pem": certificate_with_key()}
+            body = {"pem": make_certificate(self.folder, "shop.test", "DNS:shop.test").bundle().read_text()}
         is_json = isinstance(body, dict) and "application/json" in operation["requestBody"]["content"]
         if isinstance(body, dict):
             body = json.dumps(body).encode()
@@ -257,25 +252,23 @@ class Caller:
 def secure(nodes, caller):
     """Switches the nodes to TLS, and waits until each of them has finished."""
     caller.call("rotateAuthority", "/v1/ca/rotate", b"", {}, 202)
-    deadline = time.monotonic() + 120
-    for admin in nodes.admins:
-        while True:
-            authority = json.loads(send(f"{admin}/v1/ca", "GET", None, caller.token)[2])
-            if authority.get("certificate") and not authority.get("rotation"):
-                break
-            assert time.monotonic() < deadline, f"the nodes do not switch to TLS: {authority}"
-            time.sleep(0.05)
+
+    def has_switched(admin):
+        authority = json.loads(send(f"{admin}/v1/ca", "GET", None, caller.token)[2])
+        return authority.get("certificate") and not authority.get("rotation")
+
+    wait_for("the nodes switch to TLS", lambda: all(map(has_switched, nodes.admins)), 120)
     nodes.wait()
     caller.call("getAuthority", "/v1/ca", None, {}, 200, retries=600)
 
 
 def check(nodes):
-    caller = Caller(nodes.admins, nodes.authorization)
+    caller = Caller(nodes.admins, nodes.authorization, nodes.folder)
     *others, transfer = CALLS
     for call in others:
         caller.call(*call)
     nodes.wait()
-    leader = nodes.get(nodes.admins[0], "/v1/leader")["leader"]
+    leader = json.loads(nodes.get(1, "/v1/leader"))["leader"]
     caller.call(*transfer)
     # It is answered before anything has moved.
     nodes.wait(former_leader=leader)

@@ -4,7 +4,7 @@ import re
 import time
 from collections.abc import Callable
 
-from browser import Browser
+from lab.browser import Browser
 
 ENTER, TAB, LEFT = "\ue007", "\ue004", "\ue012"
 TEXTS = "return [...document.querySelectorAll(arguments[0])].map(e => e.innerText.replace(/\\s+/g, ' ').trim())"

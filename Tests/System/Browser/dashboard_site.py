@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 import secrets
 import threading
 import urllib.request
@@ -10,10 +9,11 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from cluster import Cluster
-from harness import free_ports
-from oidc_issuer import openssl
-from process import TIMEOUT, serving, wait_for
+from lab.certificates import make_certificate
+from lab.cluster import Cluster
+from lab.ports import free_ports
+from lab.process import serving
+from lab.waiting import TIMEOUT, wait_for
 
 KEY = "the-key-of-mobile"
 MARKUP = "<img/src=x/onerror=alert(1)>"
@@ -25,23 +25,14 @@ class Site:
         self.backend = f"127.0.0.1:{backend}"
         self.web, self.secure, self.tcp, dead, *self.own = free_ports(7)
         self.dead_backend = f"127.0.0.1:{dead}"
-        self.token = secrets.token_hex(32)
-        token_file = cluster.folder / "token"
-        token_file.touch(mode=0o600)
-        token_file.write_text(self.token)
-        cluster.environment = os.environ | {"GWNODE_TOKEN_FILE": str(token_file)}
-        for name, days in [("file", "365"), ("stored", "5")]:
-            key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-            files = ["-out", str(cluster.folder / f"{name}.crt"), "-keyout", str(cluster.folder / f"{name}.key")]
-            subject = ["-subj", f"/CN={name}", "-addext", f"subjectAltName=DNS:{name}.example.org"]
-            openssl("req", "-x509", "-days", days, *key, *files, *subject)
+        self.token = cluster.require_admin_token()
+        self.certificate = make_certificate(cluster.folder, "file", "DNS:file.example.org", days=365)
         cluster.write("gateway.json5", self.gateway_file())
         listen = [{"web": f"127.0.0.1:{port}"} for port in self.own]
-        cluster.configure(listen, timing="cautious", adminToken="token", encryptionKey="encryption.key", workers=1)
+        cluster.configure(listen, timing="cautious", encryptionKey="encryption.key", workers=1)
 
     def gateway_file(self) -> dict[str, Any]:
-        folder = self.cluster.folder
-        tls = {"certificates": [{"certificate": str(folder / "file.crt"), "key": str(folder / "file.key")}]}
+        tls = {"certificates": [self.certificate.files]}
         return {
             "virtualAddresses": ["127.0.0.100"],
             "listeners": [{"name": "web", "port": self.web}, {"name": "secure", "port": self.secure, "tls": tls}],
@@ -64,7 +55,7 @@ class Site:
         self.cluster.start(1, 2, 3)
         self.cluster.wait_until_connected()
         self.call("POST", "/v1/consumers", {"consumers": [{"name": "mobile", "groups": ["apps"], "keys": [KEY]}]})
-        pem = "".join((self.cluster.folder / name).read_text() for name in ("stored.crt", "stored.key"))
+        pem = make_certificate(self.cluster.folder, "stored", "DNS:stored.example.org", days=5).bundle().read_text()
         self.call("PUT", "/v1/certificates/partners", {"pem": pem})
         settings = self.gateway_file()
         acme = {"directory": f"https://{self.dead_backend}/", "names": ["acme.example.org"]}

@@ -7,11 +7,11 @@ import tempfile
 import time
 from pathlib import Path
 
-from browser import Browser
 from dashboard import Dashboard
 from dashboard_pages import CHECKS
 from dashboard_site import Site, running_site
-from harness import ending_descendants
+from lab.browser import Browser
+from lab.process import ending_descendants
 
 NAMES = """
 return [...document.querySelectorAll('button, a, input, select, [role=img], table')].filter(e => e.checkVisibility())

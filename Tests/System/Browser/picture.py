@@ -1,14 +1,16 @@
-"""Takes the README's picture from the demo: PYTHONPATH=Tests/Support/lab python3 Tests/System/Browser/picture.py BINARY FILE."""
+"""Takes the README's picture from the demo.
+
+PYTHONPATH=Tests/Support python3 Tests/System/Browser/picture.py BINARY FILE
+"""
 
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-from browser import Browser
 from dashboard import Dashboard
-from harness import ending_descendants
-from process import serving
+from lab.browser import Browser
+from lab.process import ending_descendants, serving
 
 ADMIN_PORT = 8091
 TRAFFIC_SECONDS = 75

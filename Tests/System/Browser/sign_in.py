@@ -13,11 +13,14 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from browser import Browser
-from cluster import Cluster
-from harness import ending_descendants, free_ports
-from oidc_issuer import Issuer, openssl
-from process import check, wait_for
+from lab.browser import Browser
+from lab.certificates import make_certificate
+from lab.checks import check
+from lab.cluster import Cluster
+from lab.oidc_issuer import Issuer
+from lab.ports import free_ports
+from lab.process import ending_descendants
+from lab.waiting import wait_for
 
 CLIENT_SECRET = "the-secret-of-the-client"
 CALLBACK = "/.gwnode/staff/callback"
@@ -31,9 +34,7 @@ class Site:
         self.address = f"127.{random.SystemRandom().randrange(1, 255)}.{random.SystemRandom().randrange(255)}.9"
         self.port, *own = free_ports(4)
         self.origin = f"https://{self.address}:{self.port}"
-        self.files = {"certificate": str(cluster.folder / "web.crt"), "key": str(cluster.folder / "web.key")}
-        request = ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=web"]
-        openssl(*request, "-days", "365", "-out", self.files["certificate"], "-keyout", self.files["key"])
+        self.files = make_certificate(cluster.folder, "web", days=365).files
         self.write({"routes": [{"path": "/", "respond": {"status": 200}}]})
         cluster.configure([{"web": f"127.0.0.1:{port}"} for port in own], tls=True, timing="cautious")
         cluster.start(1, 2, 3)

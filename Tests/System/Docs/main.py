@@ -19,10 +19,13 @@ from pathlib import Path
 
 import examples
 import pages
-from lab import BACKENDS, ROOT, Lab
-from process import TIMEOUT
+from lab import ROOT
+from lab.checks import skip
+from lab.network import bring_up, unshare
+from lab.waiting import TIMEOUT
+from testbed import BACKENDS, Lab
 
-NAMESPACES = ["unshare", "--user", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+NAMESPACES = unshare(unprivileged=True)
 SYSTEM_DIRECTORIES = ["/etc", "/home", "/opt", "/root", "/run", "/srv", "/usr", "/var"]
 
 # Another test runs the commands of these pages.
@@ -94,10 +97,7 @@ def protect_machine(scratch: str) -> None:
 
 def run_section(binary: Path, blocks: list[pages.Block]) -> None:
     """Runs inside the namespaces, and exits with a message on the first failure."""
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    for address in BACKENDS:
-        host = address.partition(":")[0]
-        subprocess.run(["ip", "address", "add", f"{host}/32", "dev", "lo"], check=True)
+    bring_up(None, "lo", *(f"{address.partition(':')[0]}/32" for address in BACKENDS))
     with tempfile.TemporaryDirectory() as folder, ending_all(), Lab(binary, Path(folder)) as lab:
         protect_machine(folder)
         lab.start(1, 2, 3)
@@ -251,7 +251,7 @@ def main(binary: Path, names: list[str]) -> None:
         problems += wrong_words(binary, page)
         jobs |= sections_to_run(str(path.relative_to(ROOT)), page)
     if subprocess.run([*NAMESPACES, "true"], capture_output=True, check=False).returncode != 0:
-        print("SKIPPED commands of the documents: this machine does not permit user and network namespaces")
+        skip("commands of the documents", "this machine does not permit user and network namespaces")
         jobs = {}
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         runs = {title: pool.submit(run_inside, binary, section) for title, section in jobs.items()}

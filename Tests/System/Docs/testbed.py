@@ -6,10 +6,11 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from cluster import Cluster
-from process import TIMEOUT, spawn, stop
+from lab import ROOT
+from lab.cluster import Cluster
+from lab.process import spawn, stop
+from lab.waiting import TIMEOUT
 
-ROOT = Path(__file__).resolve().parents[2]
 BACKENDS = ["10.0.0.21:8080", "10.0.0.22:8080"]
 # Commands use these folders of the lab in place of the system paths that the pages name.
 PATHS = {"/etc/gwnode": "etc", "/var/backups": "backups"}

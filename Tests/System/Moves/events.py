@@ -3,6 +3,9 @@
 import enum
 import signal
 
+from lab.network import pids
+from lab.process import send_signal
+
 
 class Event(enum.Enum):
     TRANSFER = "transfer"
@@ -42,22 +45,22 @@ def cause(event, n, cluster):  # noqa: C901, PLR0911
         cluster.wait_for_end(n)
         cluster.start(n)
 
-    gateway, everything = [cluster.gateways[n]], cluster.everything(n)
+    gateway, everything = [cluster.gateways[n]], pids(f"gw{n}")
     match event:
         case Event.TRANSFER:
-            cluster.order(cluster.lab.numbers[0], "leader", "transfer")
+            cluster.order(1, "leader", "transfer")
             return nothing
         case Event.DRAIN:
-            cluster.order(n, "node", "drain", f"m{n}")
-            return lambda: cluster.order(n, "node", "undrain", f"m{n}")
+            cluster.order(n, "node", "drain", f"gw{n}")
+            return lambda: cluster.order(n, "node", "undrain", f"gw{n}")
         case Event.STOP:
-            cluster.signal(signal.SIGTERM, gateway)
+            send_signal(signal.SIGTERM, gateway)
             return start_again
         case Event.KILL:
-            cluster.signal(signal.SIGKILL, gateway)
+            send_signal(signal.SIGKILL, gateway)
             return start_again
         case Event.KILL_AND_START:
-            cluster.signal(signal.SIGKILL, gateway)
+            send_signal(signal.SIGKILL, gateway)
             start_again()
             return nothing
         case Event.CRASH:
@@ -67,14 +70,14 @@ def cause(event, n, cluster):  # noqa: C901, PLR0911
             cluster.upgrade(n)
             return nothing
         case Event.PAUSE_GATEWAY:
-            cluster.signal(signal.SIGSTOP, gateway)
-            return lambda: cluster.signal(signal.SIGCONT, gateway)
+            send_signal(signal.SIGSTOP, gateway)
+            return lambda: send_signal(signal.SIGCONT, gateway)
         case Event.PAUSE_ALL:
-            cluster.signal(signal.SIGSTOP, everything)
-            return lambda: cluster.signal(signal.SIGCONT, everything)
+            send_signal(signal.SIGSTOP, everything)
+            return lambda: send_signal(signal.SIGCONT, everything)
         case Event.CUT:
-            cluster.lab.cable(n, "down").wait()
-            return lambda: cluster.lab.cable(n, "up").wait()
+            cluster.network.cable(n, "down").wait()
+            return lambda: cluster.network.cable(n, "up").wait()
         case Event.KILL_GUARD:
-            cluster.signal(signal.SIGKILL, [pid for pid in everything if pid not in gateway])
+            send_signal(signal.SIGKILL, [pid for pid in everything if pid not in gateway])
             return nothing

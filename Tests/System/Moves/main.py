@@ -5,14 +5,15 @@ again, and the cluster has to be well. All the while history.py is told what was
 """
 import argparse, collections, os, random, shutil, socket, sys, tempfile, time
 
-import lab
 import link
 import streams
+import testbed
 from events import Event, cause
-from harness import ending_descendants
 from history import History
+from lab.checks import CheckError
+from lab.network import enter_namespaces, inside, on
+from lab.process import ending_descendants
 from load import Load
-from machines import enter_lab, inside
 
 LOG_LINES = 60
 HOLDER_SHARE = 0.8
@@ -84,22 +85,22 @@ class Run:
         self.options, self.directory = options, directory
         self.dice = random.Random(f"{options.seed} events")
         self.history, self.tally, self.said = History(), Tally(), "at the beginning"
-        self.lab = lab.Lab(f"{options.seed} link", options.buffer_kb << 10 if options.streams or options.tls else None)
+        self.lab = testbed.Lab(f"{options.seed} link", options.buffer_kb << 10 if options.streams or options.tls else None)
         self.load = Load(
-            self.history, options.seed, self.make_socket, lab.CLIENTS,
-            lab.SPREAD_ADDRESSES if options.spread else lab.ADDRESSES, lab.PORT, lab.BACKEND)
+            self.history, options.seed, self.make_socket, testbed.CLIENTS,
+            testbed.SPREAD_ADDRESSES if options.spread else testbed.ADDRESSES, testbed.PORT, testbed.BACKEND)
         self.streams, self.stream_tally = None, StreamTally()
         if options.streams:
-            self.streams = streams.Streams(self.load, options.seed, lab.CLIENTS, list(self.load.silences))
+            self.streams = streams.Streams(self.load, options.seed, testbed.CLIENTS, list(self.load.silences))
             self.load.companions.append(self.streams.run)
         additions, self.secure = [streams.configuration()] * options.streams, None
         if options.tls:
             # Only these clients need a package beyond Python's own.
             import secure
-            self.secure = secure.Secure(self.load, options.seed, lab.CLIENTS, directory, options.loss_seconds)
+            self.secure = secure.Secure(self.load, options.seed, testbed.CLIENTS, directory, options.loss_seconds)
             additions.append(secure.configuration(self.secure.tls))
         self.load.start()
-        self.cluster = lab.Cluster(
+        self.cluster = testbed.Nodes(
             self.lab, directory, os.path.abspath(options.binary), options.timing, options.spread, self.check,
             additions, uses_tls=options.tls)
 
@@ -119,9 +120,9 @@ class Run:
         self.lab.link.become(link.SMOOTH)
         self.settle()
         if self.stream_tally.losses:
-            raise lab.Failed(self.stream_tally.losses[0])
+            raise CheckError(self.stream_tally.losses[0])
         if self.secure and self.secure.violations:
-            raise lab.Failed(self.secure.violations[0])
+            raise CheckError(self.secure.violations[0])
 
     def one(self, number):
         event = self.dice.choice(self.options.only or list(Event))
@@ -135,7 +136,7 @@ class Run:
         self.wait_until_known()
         time.sleep(rests)
         n, addresses = self.choose(event, is_of_holder)
-        self.said = f"event {number}: {event.value} of m{n}, which has {' '.join(addresses) or 'no address'}"
+        self.said = f"event {number}: {event.value} of gw{n}, which has {' '.join(addresses) or 'no address'}"
         self.load.take_longest()
         before = [(client, client.connection) for client in self.load.clients
                   if client.connection and client.address in addresses]
@@ -190,8 +191,8 @@ class Run:
             self.cluster.wait_until(what, self.are_known)
             time.sleep(LOOKS_SECONDS)
             self.cluster.wait_until(what, self.are_known)
-        except lab.Failed as failure:
-            raise lab.Failed(f"{failure}; of each machine what it knows, and what rests at the others: {self.knowledge()}")
+        except CheckError as failure:
+            raise CheckError(f"{failure}; of each machine what it knows, and what rests at the others: {self.knowledge()}")
 
     def are_known(self):
         return all(known >= resting for known, resting in self.knowledge().values())
@@ -221,7 +222,7 @@ class Run:
 
     def check(self):
         if self.history.problems:
-            raise lab.Failed(self.history.problems[0])
+            raise CheckError(self.history.problems[0])
 
     def explain(self, failure):
         print(f"{self.said}: {failure}")
@@ -236,15 +237,13 @@ class Run:
             if stream.client.is_waiting or stream.backend.is_waiting:
                 print(f"  waiting: {stream}")
         with open(f"{self.directory}/kernels", "w") as file:
-            file.write(f"backends: ss -tanoie\n{lab.sh('ss', '-tanoie').stdout}\n")
-            for space in [*lab.CLIENTS, *(f"m{n}" for n in self.lab.numbers)]:
-                for words in (["ss", "-tanoie"], ["ip", "neighbour"], ["nstat", "-azs"], ["nft", "list", "ruleset"]):
-                    shown = lab.sh("ip", "netns", "exec", space, *words, check=False).stdout
-                    file.write(f"{space}: {' '.join(words)}\n{shown}\n")
+            file.write(f"backends: ss -tanoie\n{on(None, 'ss -tanoie')}\n")
+            for space in [*testbed.CLIENTS, *(f"gw{n}" for n in self.lab.numbers)]:
+                for command in ("ss -tanoie", "ip neighbour", "nstat -azs", "nft list ruleset"):
+                    file.write(f"{space}: {command}\n{on(space, command, check=False)}\n")
         self.lab.link.tell(f"{self.directory}/segments")
         print(f"  all logs, the latest segments of clients, and what the kernels of all machines have, are in {self.directory}")
-        for n in self.lab.numbers:
-            print(f"--- m{n}, the last of {self.directory}/m{n}.log:\n{self.cluster.last_words(n, LOG_LINES)}")
+        print(self.cluster.log_tails(LOG_LINES))
 
     def summary(self):
         counts = self.history.count()
@@ -271,7 +270,7 @@ def main():
     parser.add_argument("--loss-seconds", type=float, default=1, help="with --tls: from an event until clients know of a loss")
     parser.add_argument("--only", type=Event, action="append", help=", ".join(event.value for event in Event))
     options = parser.parse_args()
-    enter_lab(os.path.abspath(__file__))
+    enter_namespaces(or_skip="random moves")
     print(f"seed {options.seed}", flush=True)
     directory = tempfile.mkdtemp(prefix="gwnode-moves-", dir="/var/tmp")
     began = time.monotonic()
@@ -279,7 +278,7 @@ def main():
         run, failure = Run(options, directory), None
         try:
             run.all()
-        except lab.Failed as found:
+        except CheckError as found:
             failure = found
             run.explain(failure)
         finally:

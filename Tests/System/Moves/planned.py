@@ -16,11 +16,12 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import lab
 import secure
-from browser import Browser
-from harness import ending_descendants
-from machines import VIP, enter_lab
+import testbed
+from lab.browser import Browser
+from lab.checks import CheckError
+from lab.network import VIP, enter_namespaces
+from lab.process import ending_descendants
 from secure_clients import ECHO_BACKENDS, HTTPS_PORT
 
 WEBSOCKET_GUID = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
@@ -57,17 +58,17 @@ async def serve(reader, writer):
 
 
 async def run_backends():
-    for address in (lab.BACKEND, *ECHO_BACKENDS.values()):
+    for address in (testbed.BACKEND, *ECHO_BACKENDS.values()):
         await asyncio.start_server(serve, *address)
     await asyncio.Event().wait()
 
 
 class Moves:
     def __init__(self, binary, directory):
-        machines, tls = lab.Lab("planned"), secure.make_certificate(directory)
+        machines, tls = testbed.Lab("planned"), secure.listener_tls(directory)
         threading.Thread(target=lambda: asyncio.run(run_backends()), daemon=True).start()
         self.context = ssl.create_default_context(cafile=tls["certificates"][0]["certificate"])
-        self.cluster = lab.Cluster(
+        self.cluster = testbed.Nodes(
             machines,
             directory,
             binary,
@@ -93,7 +94,7 @@ class Moves:
         received = b""
         while end not in received:
             if not (part := connection.recv(4096)):
-                raise lab.Failed(f"the connection ended during GET {path}")
+                raise CheckError(f"the connection ended during GET {path}")
             received += part
 
     def longest_request(self, has_streams):
@@ -122,7 +123,7 @@ class Moves:
         alone, beside = (statistics.median(times) for times in zip(*pairs, strict=True))
         print(f"slowest request, median of {count} moves: {alone * 1000:.0f} ms, {beside * 1000:.0f} ms beside streams")
         if beside - alone > MAX_DELAY_SECONDS:
-            raise lab.Failed(f"open streams delay other requests by more than {MAX_DELAY_SECONDS} s: {pairs}")
+            raise CheckError(f"open streams delay other requests by more than {MAX_DELAY_SECONDS} s: {pairs}")
 
     def check_browser(self, browser, count):
         def wait_for_echoes():
@@ -130,7 +131,7 @@ class Moves:
             browser.wait(lambda: browser.run(f"return state.received >= {goal} || state.closed"), "no echo arrives")
             state = browser.run("return state")
             if (state["opened"], state["closed"], state["wrong"]) != (1, 0, 0):
-                raise lab.Failed(f"the WebSocket of Chromium has failed: {state}")
+                raise CheckError(f"the WebSocket of Chromium has failed: {state}")
             return state["received"]
 
         browser.devtools("Security.setIgnoreCertificateErrors", ignore=True)
@@ -149,16 +150,15 @@ def main():
     parser.add_argument("binary")
     parser.add_argument("--count", type=int, default=10, help="of moves in each check")
     options = parser.parse_args()
-    enter_lab(str(Path(__file__).resolve()))
+    enter_namespaces()
     with tempfile.TemporaryDirectory(prefix="gwnode-moves-", dir="/var/tmp") as directory, ending_descendants():
         moves = Moves(str(Path(options.binary).resolve()), directory)
         try:
             with Browser(f"{directory}/browser") as browser:
                 moves.check_browser(browser, options.count)
             moves.check_delay(options.count)
-        except (lab.Failed, OSError, AssertionError) as failure:
-            for n in moves.cluster.lab.numbers:
-                print(f"--- m{n}:\n{moves.cluster.last_words(n, 20)}")
+        except (OSError, AssertionError) as failure:
+            print(moves.cluster.log_tails(20))
             print(f"FAILED: {failure}")
             return 1
     return 0

@@ -12,8 +12,8 @@ import random
 
 from capture import Capture
 from events import Event
+from lab.certificates import make_certificate
 from load import Temper
-from machines import sh
 from secure_clients import ECHO_BACKENDS, HTTPS_PORT, TCP_PORTS, HTTP2Client, HTTPSClient, StreamClient, echo
 
 # The other nodes know a connection of this age.
@@ -43,15 +43,8 @@ STREAM_TEMPERS = [
 STALLING = Temper("stalling", (0, 0.1), sizes=(700_000,), halt=(2, 4))
 
 
-def make_certificate(directory):
-    """Returns the `tls` of a listener."""
-    files = {"certificate": f"{directory}/moves.crt", "key": f"{directory}/moves.key"}
-    sh(
-        *("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "90"),
-        *("-subj", "/CN=moves", "-addext", "subjectAltName=DNS:moves"),
-        *("-out", files["certificate"], "-keyout", files["key"]),
-    )
-    return {"certificates": [files]}
+def listener_tls(directory):
+    return {"certificates": [make_certificate(directory, "moves", "DNS:moves").files]}
 
 
 def configuration(tls):
@@ -77,7 +70,7 @@ def configuration(tls):
 class Secure:
     def __init__(self, load, seed, spaces, directory, loss_seconds):
         """Replaces the clients of `load`, except for the resting ones, which show what the other nodes know."""
-        self.load, self.loss_seconds, self.tls = load, loss_seconds, make_certificate(directory)
+        self.load, self.loss_seconds, self.tls = load, loss_seconds, listener_tls(directory)
         self.certificate = self.tls["certificates"][0]["certificate"]
         self.capture = Capture("near1", {HTTPS_PORT, *TCP_PORTS.values()})
         self.connections, self.failures, self.violations = [], [], []

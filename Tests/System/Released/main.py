@@ -9,9 +9,10 @@ from contextlib import closing
 from http.client import HTTPConnection
 from pathlib import Path
 
-from cluster import Cluster
-from harness import free_ports
-from process import CheckError, check, wait_for
+from lab.checks import CheckError, check
+from lab.cluster import Cluster
+from lab.ports import free_ports
+from lab.waiting import wait_for
 
 APPLY_WITH_MESSAGE = ("config", "apply", "next.json5", "--message", "why")
 # Released versions write "can not", and later ones "cannot".

@@ -12,8 +12,11 @@ from pathlib import Path
 
 from anycast_safety import ANYCAST, apply
 from clients import Clients
-from lab import ADDRESSES, PORT, Lab, on
-from process import check, spawn, stop, wait_for
+from lab.checks import check
+from lab.network import enter_namespaces, on
+from lab.process import spawn, stop
+from lab.waiting import wait_for
+from testbed import ADDRESSES, PORT, Lab
 
 RATE, BURST, QUOTA = 200, 50, 300
 GATEWAY = ANYCAST | {
@@ -169,4 +172,5 @@ def main():
 
 
 if __name__ == "__main__":
+    enter_namespaces(or_skip="routers")
     main()

@@ -7,8 +7,10 @@ import tempfile
 from pathlib import Path
 
 from clients import is_served
-from lab import ADDRESSES, GATEWAY, Lab, on
-from process import check, wait_for
+from lab.checks import check
+from lab.network import enter_namespaces, on
+from lab.waiting import wait_for
+from testbed import ADDRESSES, GATEWAY, Lab
 
 ANYCAST = GATEWAY | {"anycast": True}
 # A slow machine needs time to send requests between a withdrawal and its end.
@@ -106,4 +108,5 @@ def main():
 
 
 if __name__ == "__main__":
+    enter_namespaces(or_skip="routers")
     main()

@@ -17,10 +17,11 @@ from pathlib import Path
 
 from anycast import request_counts, wait_for_routes
 from anycast_safety import ANYCAST
-from lab import ADDRESSES, PORT, Lab
-from process import check
+from lab.checks import check
+from lab.network import enter_namespaces
+from testbed import ADDRESSES, PORT, Lab
 
-# The harness turns assertions on, which would distort the measurement.
+# The lab turns assertions on, which would distort the measurement.
 del os.environ["GWNODE_ASSERTIONS"]
 
 VOTERS, NODES = 3, 9
@@ -152,4 +153,5 @@ def main():
 
 
 if __name__ == "__main__":
+    enter_namespaces(or_skip="routers")
     main()

@@ -6,7 +6,7 @@ import threading
 import time
 from typing import Self
 
-from lab import ADDRESSES, PORT
+from testbed import ADDRESSES, PORT
 
 
 def fetch(address, timeout):

@@ -4,10 +4,13 @@ import os
 import subprocess
 from pathlib import Path
 
-from process import spawn, wait_for
+from lab import ROOT
+from lab.network import launcher
+from lab.process import spawn
+from lab.waiting import wait_for
 
-EXAMPLE = Path(__file__).resolve().parents[2] / "cluster-configs/routed"
-ROOT = Path(os.environ.get("ROUTING_DAEMONS", "/"))
+EXAMPLE = ROOT / "cluster-configs/routed"
+PREFIX = Path(os.environ.get("ROUTING_DAEMONS", "/")).resolve()
 
 
 def start_daemon(daemon, machine, text, folder):
@@ -15,12 +18,12 @@ def start_daemon(daemon, machine, text, folder):
     folder.mkdir(exist_ok=True)
     file = folder / f"{daemon}.conf"
     file.write_text(text)
-    inside = ["ip", "netns", "exec", machine]
+    inside = launcher(machine)
     log = folder.with_suffix(".log")
     if daemon == "bird":
-        return [spawn([*inside, f"{ROOT}/usr/sbin/bird", "-f", "-c", str(file), "-s", f"{folder}/bird.ctl"], log)]
+        return [spawn([*inside, f"{PREFIX}/usr/sbin/bird", "-f", "-c", str(file), "-s", f"{folder}/bird.ctl"], log)]
 
-    environment = os.environ | {"LD_LIBRARY_PATH": ":".join(map(str, ROOT.glob("usr/lib/*/frr")))}
+    environment = os.environ | {"LD_LIBRARY_PATH": ":".join(map(str, PREFIX.glob("usr/lib/*/frr")))}
     processes = []
     for name in ("zebra", "bfdd", "bgpd"):
         vty = folder / f"{name}.vty"
@@ -29,10 +32,10 @@ def start_daemon(daemon, machine, text, folder):
         options += ["-i", f"{folder}/{name}.pid", "-z", f"{folder}/zserv", "--vty_socket", str(folder)]
         options += ["--bfdctl", f"{folder}/bfdd.sock"] if name == "bfdd" else []
         options += ["--v6-rr-semantics"] if name == "zebra" else []
-        processes.append(spawn([*inside, f"{ROOT}/usr/lib/frr/{name}", *options], log, environment))
+        processes.append(spawn([*inside, f"{PREFIX}/usr/lib/frr/{name}", *options], log, environment))
         wait_for(f"{name} on {machine}", vty.exists)
     (folder / "vtysh.conf").touch()
-    vtysh = [f"{ROOT}/usr/bin/vtysh", "--vty_socket", folder, "--config_dir", folder, "-f", file]
+    vtysh = [f"{PREFIX}/usr/bin/vtysh", "--vty_socket", folder, "--config_dir", folder, "-f", file]
     subprocess.run([*inside, *vtysh], env=environment, check=True, stdout=subprocess.DEVNULL)
     return processes
 

@@ -9,8 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from clients import Clients, is_served
-from lab import ADDRESSES, Lab, on
-from process import check, wait_for
+from lab.checks import check
+from lab.network import enter_namespaces, on
+from lab.waiting import wait_for
+from testbed import ADDRESSES, Lab
 
 # BFD starts with one packet a second, and speeds up only once the session is established.
 BFD_SETTLING_SECONDS = 2.5
@@ -162,4 +164,5 @@ def main():
 
 
 if __name__ == "__main__":
+    enter_namespaces(or_skip="routers")
     main()

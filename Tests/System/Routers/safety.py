@@ -8,8 +8,10 @@ import tempfile
 from pathlib import Path
 
 from clients import is_served
-from lab import ADDRESSES, PORT, Lab, on
-from process import check, wait_for
+from lab.checks import check
+from lab.network import add_cable, bring_up, enter_namespaces, on
+from lab.waiting import wait_for
+from testbed import ADDRESSES, PORT, Lab
 
 
 def routed_holder(lab, other_than=None):
@@ -27,11 +29,9 @@ def routed_holder(lab, other_than=None):
 
 def use_second_uplink(node):
     """Connects the clients to the node directly, and routes the addresses over that link."""
-    on(None, f"ip link add direct type veth peer name eth1 netns gw{node}")
+    add_cable(None, "direct", f"gw{node}", "eth1")
     for machine, link, host in ((f"gw{node}", "eth1", 11), (None, "direct", 1)):
-        on(machine, f"ip address add 10.1.0.{host}/24 dev {link}")
-        on(machine, f"ip address add fd00::{host}/64 dev {link} nodad")
-        on(machine, f"ip link set {link} up")
+        bring_up(machine, link, f"10.1.0.{host}/24", f"fd00::{host}/64")
     for address in ADDRESSES:
         on(None, f"ip route add {address} via {'fd00::11' if ':' in address else '10.1.0.11'}")
 
@@ -113,4 +113,5 @@ def main():
 
 
 if __name__ == "__main__":
+    enter_namespaces(or_skip="routers")
     main()

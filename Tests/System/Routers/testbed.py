@@ -1,34 +1,27 @@
 """Nodes in subnets of their own behind a router. The test's own network namespace is the clients' machine.
 
-Node N is 10.0.N.11 and 2001:db8:N::11 in the namespace gwN, as in cluster-configs/routed. Use Tests/System/Routers/run.
+Node N is 10.0.N.11 and 2001:db8:N::11 in the namespace gwN, as in cluster-configs/routed.
 """
 
-import contextlib
 import json
 import os
 import signal
-import subprocess
-import urllib.request
 
-from cluster import Cluster
 from daemons import EXAMPLE, prepare_frr, start_daemon
-from process import TIMEOUT, spawn, wait_for
+from lab.cluster import Cluster
+from lab.network import add_cable, add_machine, addresses_of, bring_up, launcher, on, pids
+from lab.process import send_signal
+from lab.waiting import wait_for
 
 ADDRESSES = ["192.0.2.10", "2001:db8:ffff::10"]
 CLIENT = "10.0.0.11"
 PORT = 80
-TOKEN = "0123456789abcdef" * 4
+SYSCTLS = ["net.ipv6.conf.default.accept_dad=0", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0"]
 GATEWAY = {
     "virtualAddresses": ADDRESSES,
     "listeners": [{"name": "web", "port": PORT}],
     "routes": [{"path": "/", "respond": {"status": 200, "body": "ok"}}],
 }
-
-
-def on(machine, command, text=None):
-    """Runs a command on a machine, or on the clients' if that is None, and returns its output."""
-    inside = ["ip", "netns", "exec", machine] if machine else []
-    return subprocess.run([*inside, *command.split()], input=text, stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
 def next_hop(node, address):
@@ -45,15 +38,13 @@ class Lab(Cluster):
         super().__init__(binary, folder)
         self.count, self.daemon, self.daemons = nodes, daemon, {}
         if os.getpid() != 1:
-            raise RuntimeError("the lab changes networks and mounts; start it with Tests/System/Routers/run")
-        on(None, "mount -t tmpfs tmpfs /run")
-        on(None, "ip link set lo up")
-        self.add_machine("router")
+            raise RuntimeError("the lab changes networks and mounts; call enter_namespaces first")
+        add_machine("router", *SYSCTLS)
         on("router", "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1")
         on("router", "sysctl -qw net.ipv4.fib_multipath_hash_policy=1 net.ipv6.fib_multipath_hash_policy=1")
         self.connect(None, 0)
         for node in self.nodes:
-            self.add_machine(f"gw{node}")
+            add_machine(f"gw{node}", *SYSCTLS)
             self.connect(f"gw{node}", node)
         if daemon:
             if "frr" in daemon:
@@ -79,18 +70,10 @@ class Lab(Cluster):
         return list(range(1, self.count + 1))
 
     @staticmethod
-    def add_machine(name):
-        on(None, f"ip netns add {name}")
-        on(name, "sysctl -qw net.ipv6.conf.default.accept_dad=0 net.ipv4.conf.all.rp_filter=0")
-        on(name, "sysctl -qw net.ipv4.conf.default.rp_filter=0")
-        on(name, "ip link set lo up")
-
-    @staticmethod
     def connect(machine, subnet):
-        on(machine, f"ip link add eth0 type veth peer name port{subnet} netns router")
+        add_cable(machine, "eth0", "router", f"port{subnet}")
         for where, link, host in (("router", f"port{subnet}", 1), (machine, "eth0", 11)):
-            commands = f"address add 10.0.{subnet}.{host}/24 dev {link}\nlink set {link} up\n"
-            on(where, "ip -batch -", f"{commands}address add 2001:db8:{subnet}::{host}/64 dev {link} nodad\n")
+            bring_up(where, link, f"10.0.{subnet}.{host}/24", f"2001:db8:{subnet}::{host}/64")
         on(machine, "ip -batch -", f"route add default via 10.0.{subnet}.1\nroute add ::/0 via 2001:db8:{subnet}::1\n")
 
     def start_daemon(self, node):
@@ -107,57 +90,31 @@ class Lab(Cluster):
     def write_files(self, gateway=GATEWAY, voters=3, **settings):
         """Writes the gateway file and the node files. Nodes beyond `voters` wait for `gwnode members add`."""
         self.write("gateway.json5", gateway)
-        (self.folder / "admin.token").touch(0o600)
-        (self.folder / "admin.token").write_text(TOKEN)
-        peers = [{"id": n, "name": f"gw{n}", "raft": f"10.0.{n}.11:8101", "admin": self.admin(n)} for n in self.nodes]
-        for node in self.nodes:
-            defaults = {
-                "cluster": "routed",
-                "node": {"id": node, "name": f"gw{node}"},
-                "dataDirectory": f"data{node}",
-                "admin": self.admin(node),
-                "adminToken": "admin.token",
-                "peers": [peer for peer in peers if peer["id"] <= voters or peer["id"] == node],
-                "join": node > voters,
-                "virtualAddress": {"provider": "routed", "requireBGP": bool(self.daemon)},
-                "gatewayFile": "gateway.json5",
-                "workers": 1,
-            }
-            self.write(f"gw{node}.json5", defaults | settings)
+        self.voters = voters
+        self.require_admin_token()
+        defaults = {"virtualAddress": {"provider": "routed", "requireBGP": bool(self.daemon)}, "workers": 1}
+        self.configure([None] * self.count, **(defaults | settings))
 
-    @staticmethod
-    def admin(node):
+    def node_file(self, node):
+        file = super().node_file(node)
+        peers = [peer for peer in file["peers"] if peer["id"] <= self.voters or peer["id"] == node]
+        return file | {"peers": peers, "join": node > self.voters}
+
+    def raft(self, node):
+        return f"10.0.{node}.11:8101"
+
+    def admin(self, node):
         return f"10.0.{node}.11:8091"
 
-    def start(self, *nodes, binary=None):
-        for node in nodes:
-            self.binaries[node] = binary or self.binary
-            command = [self.binaries[node], "run", "--config", str(self.folder / f"gw{node}.json5")]
-            self.processes[node] = spawn(["ip", "netns", "exec", f"gw{node}", *command], self.folder / f"gw{node}.log")
+    def launcher(self, node):
+        return launcher(f"gw{node}")
 
-    def run(self, *arguments, via=None, binary=None):
-        admin = ",".join(map(self.admin, self.processes if via is None else via))
-        command = [
-            binary or self.binary,
-            *arguments,
-            *(["--admin", admin, "--token-file", "admin.token"] if admin else []),
-        ]
-        result = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, timeout=TIMEOUT, check=False)
-        return result.returncode, result.stdout.strip() or result.stderr.strip()
-
-    def get(self, node, path):
-        request = urllib.request.Request(f"http://{self.admin(node)}{path}", None, {"Authorization": f"Bearer {TOKEN}"})
-        with urllib.request.urlopen(request, timeout=TIMEOUT) as response:
-            return response.read()
+    def execute(self, *arguments, via=None, binary=None):
+        return super().execute(*arguments, via=self.processes if via is None else via, binary=binary)
 
     @staticmethod
-    def pids(machine):
-        return [int(pid) for pid in on(None, f"ip netns pids {machine}").split()]
-
-    def signal(self, machine, number):
-        for pid in self.pids(machine):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, number)
+    def signal(machine, number):
+        send_signal(number, pids(machine))
 
     @staticmethod
     def cut(node):
@@ -172,7 +129,7 @@ class Lab(Cluster):
 
     def announcers(self, address):
         """Returns the nodes that have the address on lo."""
-        return [node for node in self.nodes if f" {address}/" in on(None, f"ip -netns gw{node} address show dev lo")]
+        return [node for node in self.nodes if address in addresses_of(f"gw{node}", "lo")]
 
     def routes(self, address):
         """Returns the nodes to which the router sends the address."""

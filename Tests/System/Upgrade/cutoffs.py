@@ -1,12 +1,10 @@
 """Tunnels that stay in the old process of an upgrade are closed when their backend is lost."""
 
 import asyncio
-import json
-from pathlib import Path
 
 from backend import Backend
-from checks import check
-from harness import free_ports
+from lab.checks import check
+from lab.ports import free_ports
 
 
 async def echoes(tunnel):
@@ -28,15 +26,10 @@ async def configure(cluster):
         {"name": "delayed", "closeConnectionsAfter": "200ms", "backends": [primary]},
         {"name": "app", "backends": [primary]},
     ]
-    gateway = {
-        "virtualAddresses": [cluster.vip],
-        "listeners": [{"name": "web", "port": cluster.port}],
-        "routes": [{"path": f"/{upstream['name']}", "upstream": upstream["name"]} for upstream in upstreams],
-        "upstreams": [upstream | {"health": {"fall": 10}} for upstream in upstreams],
-    }
-    path = Path(cluster.directory) / "cutoffs.json5"
-    path.write_text(json.dumps(gateway))
-    await cluster.apply(str(path))
+    await cluster.apply(
+        routes=[{"path": f"/{upstream['name']}", "upstream": upstream["name"]} for upstream in upstreams],
+        upstreams=[upstream | {"health": {"fall": 10}} for upstream in upstreams],
+    )
 
     async def selection():
         status = await cluster.status()
@@ -52,7 +45,6 @@ async def cutoffs(cluster):
     await cluster.wait(cluster.leader_holds_the_one_address, "the leader holds the address")
     node = await cluster.leader()
     cluster.install(node)
-    log = Path(cluster.directory) / f"gw{node['id']}.log"
 
     async def open_websocket(path):
         async def attempt():
@@ -68,10 +60,10 @@ async def cutoffs(cluster):
         async def is_closed():
             return not await echoes(tunnel)
 
-        check(await cluster.wait(is_closed, what), what)
+        check(what, holds=await cluster.wait(is_closed, what))
 
     def exits():
-        return log.read_text().count("this one has finished its connections")
+        return cluster.count_in_log(node, "this one has finished its connections")
 
     async def has_exited():
         return exits() > earlier_exits
@@ -80,15 +72,15 @@ async def cutoffs(cluster):
     db, delayed, app = [await open_websocket(path) for path in ("/db", "/delayed", "/app")]
     for _ in range(2):
         code, output = await cluster.upgrade(node)
-        check(code == 0, f"an upgrade with WebSockets: {output.splitlines()[-1]}")
+        check(f"an upgrade with WebSockets: {output.splitlines()[-1]}", holds=code == 0)
     await cluster.wait(has_exited, "the second process exits")
-    check(await echoes(db), "a WebSocket to the primary outlasts two upgrades")
+    check("a WebSocket to the primary outlasts two upgrades", holds=await echoes(db))
     await cluster.command("backend", "select", "db", standby)
     await expect_close(db, "the first process closes the WebSocket to the former primary")
-    check(await echoes(delayed), "other upstreams keep their WebSockets")
+    check("other upstreams keep their WebSockets", holds=await echoes(delayed))
     for upstream in ("app", "delayed"):
         await cluster.command("backend", "disable", upstream, primary)
     await expect_close(delayed, "closeConnectionsAfter applies in the first process")
-    check(await echoes(app), "without it, the WebSocket stays open")
+    check("without it, the WebSocket stays open", holds=await echoes(app))
     app[1].close()
     await cluster.command("backend", "enable", "app", primary)

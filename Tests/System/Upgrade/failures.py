@@ -4,7 +4,7 @@ import asyncio
 import os
 import signal
 
-from checks import check
+from lab.checks import check
 from load import Load
 
 PRETENDER = """#!/usr/bin/env python3
@@ -28,7 +28,7 @@ async def failures(cluster):
         ("a program that talks nonsense", "#!/usr/bin/env python3\nimport socket\nsocket.socket(fileno=0).send(b'hello')\n"),
     ]
     leader = await cluster.leader()
-    another = next(n for n in cluster.nodes if n is not leader)
+    another = next(n for n in cluster.nodes if n != leader)
     load = Load(cluster.vip, cluster.port)
     await load.begin(cluster)
 
@@ -36,17 +36,17 @@ async def failures(cluster):
         cluster.install(node, text)
         pid = await cluster.pid(node)
         code, output = await cluster.upgrade(node)
-        same = await cluster.pid(node) == pid and await cluster.leader() is leader
-        check(code == 1 and "keeps running" in output and same, f"{what}: {output}")
+        same = await cluster.pid(node) == pid and await cluster.leader() == leader
+        check(f"{what}: {output}", holds=code == 1 and "keeps running" in output and same)
 
     hanging = asyncio.create_task(changes_nothing(another, "a program that hangs", "#!/bin/sh\nexec sleep 1000\n"))
     for what, text in before_the_point:
         await changes_nothing(leader, what, text)
-    cluster.write_node_file(leader, "nonsense: 1")
+    cluster.write_node_file(leader, nonsense=1)
     await changes_nothing(leader, "a bad node file", None)
     cluster.write_node_file(leader)
     await hanging
-    check(not load.failures, f"none of these drops anything: {load.counts} {load.failures[:3]}")
+    check(f"none of these drops anything: {load.counts} {load.failures[:3]}", holds=not load.failures)
 
     # After the point of no return a new process of the former program takes over, with the lease while that lasts.
     async def is_restored(node, what, end):
@@ -54,11 +54,11 @@ async def failures(cluster):
         pid = await cluster.pid(node)
         code, output = await cluster.upgrade(node)
         other = await cluster.pid(node)
-        check(code == 1 and "is running again" in output and other not in (pid, None), f"{what}: {output}")
+        check(f"{what}: {output}", holds=code == 1 and "is running again" in output and other not in (pid, None))
 
     await is_restored(leader, "a program that ends when it was to take over", "sys.exit(1)")
-    if await cluster.leader() is leader:
-        check(not load.failures, f"that drops nothing either: {load.failures[:3]}")
+    if await cluster.leader() == leader:
+        check(f"that drops nothing either: {load.failures[:3]}", holds=not load.failures)
     await load.end()
 
     # From here on other nodes may have to take the address: what counts is that the node comes back.
@@ -78,5 +78,5 @@ async def failures(cluster):
 
     os.kill(await cluster.wait(replaced, "the new process serves"), signal.SIGKILL)
     code, output = await asked
-    check(code == 1 and "is running again" in output, f"a new process that is killed soon: {output}")
+    check(f"a new process that is killed soon: {output}", holds=code == 1 and "is running again" in output)
     await cluster.wait(cluster.is_serving, "all nodes serve")

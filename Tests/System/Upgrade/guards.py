@@ -3,7 +3,7 @@
 import os
 import signal
 
-from checks import check
+from lab.checks import check
 from load import Load
 
 
@@ -24,20 +24,22 @@ async def guards(cluster):
     """Of nodes that were upgraded: their guard is the child of a process that ended, and serves another one."""
     node = await cluster.leader()
     gateway, guard = await cluster.pid(node), await cluster.guard(node)
-    check([guard] == pids([f"{cluster.place(node)}/gwnode", "guard", "eth0"]), "an upgraded node has one guard, and says which")
+    check("an upgraded node has one guard, and says which",
+          holds=[guard] == pids([cluster.installed[node], "guard", "eth0"]))
 
     load = Load(cluster.vip, cluster.port)
     await load.begin(cluster)
     code, output = await cluster.intrude(node)
-    check(code == 1 and f"another gateway, process {gateway}, already manages" in output, f"a second gateway is refused: {output}")
-    same = await cluster.pid(node) == gateway and await cluster.guard(node) == guard and await cluster.leader() is node
+    check(f"a second gateway is refused: {output}",
+          holds=code == 1 and f"another gateway, process {gateway}, already manages" in output)
+    same = await cluster.pid(node) == gateway and await cluster.guard(node) == guard and await cluster.leader() == node
     await load.end()
-    check(same and not load.failures, f"the first one, its guard and its clients do not notice: {load.failures[:3]}")
+    check(f"the first one, its guard and its clients do not notice: {load.failures[:3]}", holds=same and not load.failures)
 
     os.kill(guard, signal.SIGSTOP)
     os.kill(gateway, signal.SIGKILL)
-    await cluster.start_node(node)
+    cluster.start_node(node)
     await cluster.wait(cluster.is_serving, "all nodes serve")
     new = await cluster.guard(node)
-    check(new != guard and [new] == pids([f"{cluster.place(node)}/gwnode", "guard", "eth0"]),
-          "a gateway that is started again ends a guard that hangs")
+    check("a gateway that is started again ends a guard that hangs",
+          holds=new != guard and [new] == pids([cluster.installed[node], "guard", "eth0"]))

@@ -5,7 +5,7 @@ import random
 import time
 
 from backend import DOWNLOAD_PIECE
-from checks import Failed
+from lab.checks import CheckError
 
 
 class Load:
@@ -65,7 +65,7 @@ class Load:
         fields = {k.lower(): v.strip() for k, _, v in (line.partition(":") for line in lines[1:] if line)}
         answer = await asyncio.wait_for(reader.readexactly(int(fields["content-length"])), 60)
         if " 200 " not in lines[0]:
-            raise Failed(f"{lines[0]} {answer[:80]}")
+            raise CheckError(f"{lines[0]} {answer[:80]}")
         return answer, fields.get("connection", "").lower() == "close"
 
     def note(self):
@@ -85,7 +85,7 @@ class Load:
                 path = f"/kept/{index}/{number}"
                 answer, ends = await self.ask(reader, writer, "GET", path)
                 if answer != f"GET {path} 0".encode():
-                    raise Failed(f"the answer to another request: {answer[:80]}")
+                    raise CheckError(f"the answer to another request: {answer[:80]}")
                 self.counts["kept"] += 1
                 if ends:
                     self.counts["reconnects"] += 1
@@ -114,14 +114,14 @@ class Load:
             writer.write(b"GET /socket HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
             head = await asyncio.wait_for(reader.readuntil(b"\r\n\r\n"), 20)
             if b" 101 " not in head:
-                raise Failed(head[:60])
+                raise CheckError(head[:60])
             number = 0
             while not self.stopping:
                 number += 1
                 message = b"%04d %012d\n" % (index, number)
                 writer.write(message)
                 if await asyncio.wait_for(reader.readexactly(len(message)), 20) != message:
-                    raise Failed("another echo")
+                    raise CheckError("another echo")
                 self.counts["echoes"] += 1
                 await asyncio.sleep(0.02)
             writer.close()
@@ -136,7 +136,7 @@ class Load:
                 self.counts["begun"] += 1
                 answer, _ = await self.ask(reader, writer, "GET", f"/long/{pieces}")
                 if answer != DOWNLOAD_PIECE * pieces:
-                    raise Failed("other bytes")
+                    raise CheckError("other bytes")
                 self.counts["downloads"] += 1
                 writer.close()
             except Exception as error:
@@ -155,7 +155,7 @@ class Load:
                     await asyncio.sleep(0 if self.stopping else 0.02)
                 head = await asyncio.wait_for(reader.readuntil(b"\r\n\r\n"), 20)
                 if b" 200 " not in head:
-                    raise Failed(head[:60])
+                    raise CheckError(head[:60])
                 self.counts["uploads"] += 1
                 writer.close()
             except Exception as error:

@@ -10,16 +10,18 @@ import asyncio
 import os
 import sys
 import tempfile
+from pathlib import Path
+from subprocess import TimeoutExpired
 
-from checks import Failed
-from cluster import Cluster
 from cutoffs import cutoffs
 from failures import failures
 from guards import guards
-from harness import ending_descendants
-from lab import Lab
+from lab.checks import CheckError
+from lab.network import Network, enter_namespaces
+from lab.process import ending_descendants
 from revocation import revocation
 from succession import succession
+from testbed import Testbed
 from upgrades import spread_upgrades, upgrades
 
 
@@ -31,18 +33,12 @@ async def main():
     parser.add_argument("--engine", default="auto")
     parser.add_argument("--no-failures", action="store_true")
     parser.add_argument("--lab", action="store_true", help="with real addresses, in namespaces")
-    parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
-    if options.lab and not options.inside:
-        if not Lab.is_permitted():
-            print("SKIPPED upgrades of real addresses: this machine does not permit user and network namespaces")
-            return 0
-        Lab.enter(__file__, sys.argv[1:])
     if options.lab:
-        Lab.prepare()
+        enter_namespaces(or_skip="upgrades of real addresses", unprivileged=True)
     with tempfile.TemporaryDirectory(prefix="gwnode-upgrade-") as directory, ending_descendants():
-        kind = Lab if options.lab else Cluster
-        return await run(kind(directory, os.path.abspath(options.binary), options.timing, options.engine), options)
+        binary, network = os.path.abspath(options.binary), Network() if options.lab else None
+        return await run(Testbed(Path(directory), binary, network, timing=options.timing, engine=options.engine), options)
 
 
 async def run(cluster, options):
@@ -57,9 +53,9 @@ async def run(cluster, options):
             await failures(cluster)
         await cutoffs(cluster)
         await revocation(cluster)
-    except (Failed, asyncio.TimeoutError) as error:
+    except (CheckError, asyncio.TimeoutError, TimeoutExpired) as error:
         print(f"FAILED: {error!r}")
-        cluster.logs()
+        print(cluster.cluster.log_tails(40))
         return 1
     return 0
 

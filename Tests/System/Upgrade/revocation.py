@@ -1,34 +1,25 @@
 """The old process of an upgrade learns of no more changes, so it must not decide on requests for long."""
 
 import asyncio
-import json
 import re
 import ssl
-import subprocess
-from pathlib import Path
 
-from checks import check
-from harness import free_ports
+from lab.certificates import make_certificate
+from lab.checks import check
+from lab.ports import free_ports
 
 
-def write_protected_gateway_file(cluster, proxy_port):
-    certificate, key = f"{cluster.directory}/site.crt", f"{cluster.directory}/site.key"
-    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -subj /CN=x"
-    files = ["-addext", "subjectAltName=DNS:x", "-keyout", key, "-out", certificate]
-    subprocess.run([*request.split(), *files], check=True, capture_output=True)
-    tls = {"certificates": [{"certificate": certificate, "key": key}]}
-    gateway = {
-        "virtualAddresses": [cluster.vip],
-        "listeners": [
-            {"name": "web", "port": cluster.port, "tls": tls},
+async def require_keys(cluster, proxy_port):
+    """Returns the TLS context for clients."""
+    certificate = make_certificate(cluster.directory, "x", "DNS:x")
+    await cluster.apply(
+        listeners=[
+            {"name": "web", "port": cluster.port, "tls": {"certificates": [certificate.files]}},
             {"name": "proxied", "port": proxy_port, "proxyProtocolFrom": ["127.0.0.0/8", "10.0.0.0/8"]},
         ],
-        "routes": [{"path": "/", "upstream": "app", "auth": ["key"]}],
-        "upstreams": [{"name": "app", "backends": [{"address": f"{cluster.host}:{cluster.backend_port}"}]}],
-    }
-    path = Path(cluster.directory) / "protected.json5"
-    path.write_text(json.dumps(gateway))
-    return str(path), ssl.create_default_context(cafile=certificate)
+        routes=[{"path": "/", "upstream": "app", "auth": ["key"]}],
+    )
+    return ssl.create_default_context(cafile=certificate.path)
 
 
 async def status_of_request(connection, key):
@@ -45,8 +36,7 @@ async def status_of_request(connection, key):
 
 async def revocation(cluster):
     (proxy_port,) = free_ports(1)
-    path, context = write_protected_gateway_file(cluster, proxy_port)
-    await cluster.apply(path)
+    context = await require_keys(cluster, proxy_port)
     await cluster.command("consumers", "add", "mobile")
     key = re.search(r"gw_\w+", await cluster.command("consumers", "key", "mobile"))[0]
 
@@ -74,10 +64,16 @@ async def revocation(cluster):
     leader = await cluster.leader()
     cluster.install(leader)
     code, output = await cluster.upgrade(leader)
-    check(code == 0, f"an upgrade with idle connections: {output.splitlines()[-1]}")
+    check(f"an upgrade with idle connections: {output.splitlines()[-1]}", holds=code == 0)
     await cluster.command("consumers", "remove", "mobile")
     fresh = await cluster.wait(lambda: connection_that_gets(401, with_tls), "the new process refuses the key")
-    check(await status_of_request(idle, key) is None, "a revoked key gets nothing on a connection of the old process")
-    check(await status_of_request(secure, key) == 401, "a TLS connection continues in the new process, without the key")
+    check(
+        "a revoked key gets nothing on a connection of the old process",
+        holds=await status_of_request(idle, key) is None,
+    )
+    check(
+        "a TLS connection continues in the new process, without the key",
+        holds=await status_of_request(secure, key) == 401,
+    )
     for _, writer in (idle, secure, fresh):
         writer.close()

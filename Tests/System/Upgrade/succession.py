@@ -2,9 +2,8 @@
 
 import asyncio
 import socket
-from pathlib import Path
 
-from checks import check
+from lab.checks import check
 
 # The backend echoes the path, so the response is larger than the client's receive buffer.
 PATH = "/" + "x" * 6000
@@ -39,21 +38,21 @@ def receives_whole_response(client):
 async def succession(cluster):
     """The first process hands its connection to the second one, which is itself being replaced."""
     node, batches = await cluster.leader(), []
-    log = Path(cluster.directory) / f"gw{node['id']}.log"
     for _ in range(2):
         batches.append([begin_upload(cluster) for _ in range(UPLOADS)])
         cluster.install(node)
         code, output = await cluster.upgrade(node)
         check(
-            code == 0 and f"{UPLOADS} finish" in output, f"uploads stay in the old process: {output.splitlines()[-1]}"
+            f"uploads stay in the old process: {output.splitlines()[-1]}",
+            holds=code == 0 and f"{UPLOADS} finish" in output,
         )
     for count, batch in enumerate(batches, start=1):
 
         async def has_exited(count=count):
-            return log.read_text().count("this one has finished its connections") >= count
+            return cluster.count_in_log(node, "this one has finished its connections") >= count
 
         for client in batch:
             client.sendall(b"x")
         await cluster.wait(has_exited, "the old process exits")
     are_whole = [await asyncio.to_thread(receives_whole_response, client) for batch in batches for client in batch]
-    check(all(are_whole), "responses that are still in the send queue survive the handover of their connections")
+    check("responses that are still in the send queue survive the handover of their connections", holds=all(are_whole))

@@ -4,7 +4,8 @@ import contextlib
 import sys
 from urllib.parse import urlsplit
 
-from callers import LIBRARIES, failure, make_all_calls, until
+from callers import LIBRARIES, SECONDS, failure, make_all_calls
+from lab.waiting import wait_for
 
 LARGE = bytes(range(256)) * 12_000
 
@@ -20,4 +21,4 @@ with contextlib.closing(LIBRARIES[sys.argv[1]](urlsplit(sys.argv[2]).netloc)) as
         failure(library, "Wait", "DEADLINE_EXCEEDED", timeout=0.1)
         return library.call("Count", [b""]) != cancelled
 
-    until("the end of a call at the server", ends_at_server)
+    wait_for("the end of a call at the server", ends_at_server, SECONDS)

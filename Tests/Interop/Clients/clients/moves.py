@@ -15,8 +15,9 @@ from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
 from callers import SECONDS, Callers
-from cluster import Cluster
-from harness import ending_descendants, free_ports
+from lab.cluster import Cluster
+from lab.ports import free_ports
+from lab.process import ending_descendants
 
 CALLERS, MOVES = 4, 3
 

@@ -1,12 +1,16 @@
 """Clients: those whose connections rest while a fault happens, and those that connect all the while."""
 import select, socket, time
 
-from machines import VIP, Patience
+from lab.network import VIP
 
 # Connections that rest while a fault happens, how long before it they do, and how long their next answers may take.
 RESTING, REST_SECONDS, KEPT_SECONDS = 50, 0.5, 2
 # What clients wait for an answer.
 LIMIT = 0.2
+# Between connections that are opened, and between questions.
+INTERVAL = 0.002
+# A round with two owners for so long is ended: what would follow is more of the same.
+TWO_OWNERS_SECONDS = 1
 
 
 class RestingConnections:
@@ -35,8 +39,8 @@ class RestingConnections:
                 continue
             waiting[connection.fileno()] = connection
             poll.register(connection.fileno(), select.EPOLLIN)
-        patience = Patience(KEPT_SECONDS)
-        while waiting and not patience.is_over():
+        deadline = time.monotonic() + KEPT_SECONDS
+        while waiting and time.monotonic() < deadline:
             for descriptor, _ in poll.poll(0.05):
                 connection = waiting.pop(descriptor)
                 poll.unregister(descriptor)
@@ -110,3 +114,37 @@ class Attempts:
         for attempt, _ in self.pending.values():
             attempt.close()
         self.poll.close()
+
+
+def one_round(observer, inject, former, patience):
+    """Causes a fault, and returns what was found until another machine has the address and clients were served for a
+    while. `former` has it before; None: any machine may. Connections and questions are begun in one loop, which never
+    waits for either; for `patience` seconds at the most.
+    """
+    resting, attempts = RestingConnections(), Attempts()
+    observer.begin()
+    start = due = time.monotonic()
+    injected = None
+    while True:
+        now = time.monotonic()
+        if injected is None and now - start > 0.25:
+            inject()
+            injected = time.monotonic()
+        is_calm = now - attempts.last_failure > 0.25
+        if injected and now - injected > 0.3 and observer.owner != former and is_calm:
+            break
+        if now - start > patience or observer.doubles * INTERVAL > TWO_OWNERS_SECONDS:
+            break
+        if now >= due:
+            due = max(due + INTERVAL, now - 5 * INTERVAL)
+            observer.ask_once_more()
+            attempts.open(now)
+        attempts.go_on(max(0, due - time.monotonic()))
+        observer.listen()
+    attempts.end()
+    failed = attempts.failed
+    outage = max(failed) - min(failed) + INTERVAL if failed else 0
+    rested, kept = resting.end()
+    return {"outage": outage * 1000, "failed": len(failed), "two": observer.doubles * INTERVAL * 1000,
+            "opened": attempts.opened, "moved": observer.owner != former, "rested": rested, "kept": kept,
+            "fault_at": injected or start}

@@ -1,9 +1,6 @@
-#!/usr/bin/env python3
 """Random faults in a row, from a seed: after each the cluster has to be well, with nothing left behind.
 
-    benchmarks/failover/faults [--faults N] [--seed N] [--only FAULT]… [--timing NAME] [--gwnode PATH]
-
-The lab of benchmarks/failover/run. The seed is printed, and a failed check prints how to have the same faults again; what
+The seed is printed, and a failed check prints how to have the same faults again; what
 the machine does meanwhile is not part of it, and so may differ. Each fault hits a random machine, the holder of the address
 or another. While a fault lasts, `gwnode status` has to name it. Checked after each: every node finds all well; one machine
 has the address, and only its gate is open; every machine runs one gateway and one guard; none of their descriptors or memory
@@ -11,14 +8,15 @@ grew beyond what they needed in the first 25 faults. All the while no two machin
 machine that crashed forgets its addresses and gate, as machines do; all others have to clean up by themselves. The last line
 is one JSON object; exit 1 when a check failed.
 """
-import argparse, collections, json, os, random, re, shutil, signal, socket, sys, tempfile, time
+import collections, json, os, random, re, shutil, signal, socket, sys, tempfile, time
 
-import side
-from gwnode import Gwnode
-from machines import ROOT, VIP, Machines, Patience, enter_lab, inside, on, sh, start_backend
-from observer import NoSingleOwner, Observer
-from report import machine
-from rounds import one_round
+from lab.failover import side
+from lab.failover.clients import one_round
+from lab.failover.gwnode import Gwnode
+from lab.failover.observer import NoSingleOwner, Observer
+from lab.network import VIP, Network, addresses_of, inside, on
+from lab.process import run, send_signal
+from lab.waiting import WaitError, wait_for
 
 # What stays as it is until it is repaired, and the words that `gwnode status` then has beside the machine's name.
 LASTING = {
@@ -48,11 +46,11 @@ class Cluster(Gwnode):
         disk = self.disk(n)
         if not os.path.ismount(disk):
             os.makedirs(disk, exist_ok=True)
-            sh("mount", "-t", "tmpfs", "-o", f"size={DISK}", "tmpfs", disk)
+            run("mount", "-t", "tmpfs", "-o", f"size={DISK}", "tmpfs", disk)
         super().start(n)
 
     def disk(self, n):
-        return f"{self.directory}/m{n}"
+        return f"{self.directory}/data{n}"
 
     def fill_disk(self, n):
         room = os.statvfs(self.disk(n))
@@ -63,11 +61,11 @@ class Cluster(Gwnode):
         """Does what shows a fault that nobody notices by itself."""
         if fault == "port_taken":
             self.processes.pop(n)[0].wait()
-            self.other_program = inside(f"m{n}", lambda: socket.create_server(("0.0.0.0", 8080)))
+            self.other_program = inside(f"gw{n}", lambda: socket.create_server(("0.0.0.0", 8080)))
             self.start(n)
         elif fault == "large_packets_lost":
-            on(self.neighbour(n), "timeout", "5", self.binary, "keys", "put", "large", LARGE, "--admin", "127.0.0.1:8091",
-               check=False)
+            admin = self.cluster.admin(self.neighbour(n))
+            run("timeout", "5", self.binary, "keys", "put", "large", LARGE, "--admin", admin, check=False)
 
     def neighbour(self, n):
         return self.lab.numbers[n % 3]
@@ -91,8 +89,7 @@ class Cluster(Gwnode):
         return super().inject(fault, n)
 
     def repair(self, fault, n):
-        for pid in self.everything(n):
-            os.kill(pid, signal.SIGCONT)
+        send_signal(signal.SIGCONT, self.everything(n))
         if fault == "host_crash":
             self.reboot(n)
         elif fault == "port_taken":
@@ -110,25 +107,23 @@ class Cluster(Gwnode):
 
     def is_named(self, fault, n):
         """Whether the status of another machine comes to have it."""
-        patience = Patience(LIMIT_SECONDS)
-        while not self.names(fault, n):
-            if patience.is_over():
-                return False
-            time.sleep(0.1)
-        return True
+        try:
+            return wait_for(fault, lambda: self.names(fault, n), LIMIT_SECONDS, interval=0.1)
+        except WaitError:
+            return False
 
     def names(self, fault, n):
-        ask = (self.binary, "status", "--format", "json", "--admin", "127.0.0.1:8091")
-        problems = json.loads(on(self.neighbour(n), *ask, check=False).stdout or "{}").get("problems", [])
+        status = self.cluster.execute("status", "--format", "json", via=[self.neighbour(n)])
+        problems = json.loads(status.stdout or "{}").get("problems", [])
         return any(
-            re.search(rf"\b(m|node ){n}\b", problem["what"]) and LASTING[fault] in problem["what"] for problem in problems)
+            re.search(rf"\b(gw|node ){n}\b", problem["what"]) and LASTING[fault] in problem["what"] for problem in problems)
 
     def complaint(self, base):
         """What is not as it should be, None when all is."""
         for n in self.lab.numbers:
-            if on(n, self.binary, "status", "--admin", "127.0.0.1:8091", check=False).returncode:
+            if not self.is_healthy(n):
                 return f"machine {n} does not find all well"
-        holders = [n for n in self.lab.numbers if self.has_address(n)]
+        holders = [n for n in self.lab.numbers if VIP in addresses_of(f"gw{n}")]
         if len(holders) != 1:
             return f"machines {holders} have the address"
         for n in self.lab.numbers:
@@ -146,11 +141,8 @@ class Cluster(Gwnode):
                     return f"machine {n}: {role} uses {kilobytes} KiB, {most[1]} at the beginning"
         return None
 
-    def has_address(self, n):
-        return f" {VIP}/32 " in on(n, "ip", "address", "show", "dev", "eth0").stdout
-
     def elements(self, n, name):
-        text = on(n, "nft", "-j", "list", "set", "netdev", "gwnode-eth0", name, check=False).stdout
+        text = on(f"gw{n}", f"nft -j list set netdev gwnode-eth0 {name}", check=False)
         return [entry["set"].get("elem") for entry in json.loads(text)["nftables"] if "set" in entry][0] if text else None
 
     def uses(self, n):
@@ -174,26 +166,26 @@ def usage(pid):
 
 
 def await_health(cluster, base):
-    patience = Patience(LIMIT_SECONDS)
-    while complaint := cluster.complaint(base):
-        if patience.is_over():
-            return complaint
-        time.sleep(0.02)
+    try:
+        wait_for("health", lambda: not cluster.complaint(base), LIMIT_SECONDS, interval=0.1)
+    except WaitError as error:
+        return cluster.complaint(base) or str(error)
     return None
 
 
-def main():
-    parser = argparse.ArgumentParser()
+def parse_arguments(parser):
     parser.add_argument("--faults", type=int, default=500)
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
     parser.add_argument("--only", action="append", choices=FAULTS, metavar="FAULT")
     parser.add_argument("--timing", default="lan")
-    parser.add_argument("--gwnode", type=os.path.abspath, default=f"{ROOT}/.build/release/gwnode")
-    options = parser.parse_args()
-    enter_lab(os.path.abspath(__file__))
+    return parser.parse_args()
+
+
+def main(options, context):
+    """Returns the exit code. The printed JSON object starts with the members of `context`."""
     directory = tempfile.mkdtemp(prefix="gwnode-faults-", dir="/var/tmp")
-    lab = Machines()
-    backend = start_backend(options.gwnode)
+    lab = Network()
+    backend = side.start_backend(options.gwnode)
     print(f"seed {options.seed}", flush=True)
     dice, counts, began = random.Random(options.seed), collections.Counter(), time.monotonic()
     cluster, complaint, doubles, base = None, None, 0, {}
@@ -239,12 +231,8 @@ def main():
         else:
             shutil.rmtree(directory, ignore_errors=True)
     print(json.dumps({
-        "date": time.strftime("%Y-%m-%d"), "machine": machine(), "timing": options.timing, "seed": options.seed,
+        **context, "timing": options.timing, "seed": options.seed,
         "faults": dict(sorted(counts.items())), "total": sum(counts.values()), "two_owners_ms": round(doubles),
         "failed": complaint, "descriptors_and_kib_before": base, "descriptors_and_kib_after": last,
         "seconds": round(time.monotonic() - began)}))
     return 1 if complaint or doubles else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

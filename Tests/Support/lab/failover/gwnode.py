@@ -1,10 +1,15 @@
 """gwnode on the machines."""
-import json, os, subprocess
 
-from https import PORT, certificate
-from machines import BACKEND_PORTS, CLIENT, VIP, on, sh, wait_for
-from side import Side
-from traffic import ECHO_PORT, TCP_PORT, TLS_PORT
+import json
+import subprocess
+from pathlib import Path
+from typing import Any
+
+from lab.certificates import make_certificate
+from lab.cluster import Cluster
+from lab.failover.side import BACKEND_PORTS, ECHO_PORT, HTTPS_PORT, TCP_PORT, TLS_PORT, Side
+from lab.network import CLIENT, VIP, Network
+from lab.waiting import wait_for
 
 
 class Gwnode(Side):
@@ -14,61 +19,57 @@ class Gwnode(Side):
     # With it, the cluster also forwards TCP, and has what TLS connections and tunnels need in order to move.
     with_tunnels = False
 
-    def __init__(self, lab, directory, name, timing, binary):
+    def __init__(self, lab: Network, directory: str, name: str, timing: str, binary: str) -> None:
         self.name, self.binary = name, binary
-        directory = os.path.join(directory, name)
-        os.mkdir(directory)
-        peers = ", ".join(
-            f'{{ id: {n}, name: "m{n}", raft: "10.78.0.{n}:8101", admin: "10.78.0.{n}:8091" }}' for n in lab.numbers)
-        backends = ", ".join(f'{{ address: "{CLIENT}:{port}" }}' for port in self.backend_ports)
-        pem = certificate(directory)
-        hold = 'withoutQuorum: "hold",' if len(lab.numbers) == 2 else ""
-        tls = f'tls: {{ certificates: [{{ certificate: "{pem}", key: "{pem}" }}] }}'
-        tunnels = echo = ""
+        folder = Path(directory, name)
+        folder.mkdir()
+        tls = {"certificates": [make_certificate(folder, "bench", "DNS:bench").files]}
+        gateway: dict[str, Any] = {
+            "virtualAddresses": [VIP],
+            "listeners": [{"name": "web", "port": 8080}, {"name": "tls", "port": HTTPS_PORT, "tls": tls}],
+            "routes": [{"path": "/", "upstream": "app"}],
+            "upstreams": [{"name": "app", "backends": [{"address": f"{CLIENT}:{p}"} for p in self.backend_ports]}],
+        }
+        if len(lab.numbers) == 2:
+            gateway["withoutQuorum"] = "hold"
         if self.with_tunnels:
-            tunnels = f"""{{ name: "tcp", port: {TCP_PORT}, forwardTo: "echo" }},
-                {{ name: "tcp-tls", port: {TLS_PORT}, forwardTo: "echo", {tls} }}"""
-            echo = f'{{ name: "echo", backends: ["{CLIENT}:{ECHO_PORT}"], sourceAddress: "virtual" }}'
-        with open(f"{directory}/gateway.json5", "w") as file:
-            file.write(f"""{{ virtualAddresses: ["{VIP}"], listeners: [{{ name: "web", port: 8080 }},
-                {{ name: "tls", port: {PORT}, {tls} }}, {tunnels}],
-                {hold} routes: [{{ path: "/", upstream: "app" }}],
-                upstreams: [{{ name: "app", backends: [{backends}] }}, {echo}] }}""")
-        for n in lab.numbers:
-            identity = f'nodeCertificate: {{ authority: "ca.crt", certificate: "node-{n}.crt", key: "node-{n}.key" }},'
-            with open(f"{directory}/m{n}.json5", "w") as file:
-                file.write(f"""{{ cluster: "bench", node: {{ id: {n}, name: "m{n}" }}, dataDirectory: "m{n}",
-                    admin: "127.0.0.1:8091", peers: [{peers}], gatewayFile: "gateway.json5", timing: "{timing}", workers: 1,
-                    {identity if self.with_tunnels else ""}
-                    virtualAddress: {{ provider: "netlink", interface: "eth0" }} }}""")
-        if self.with_tunnels:
-            sh(binary, "certificates", "init", "--directory", directory)
-            sh(binary, "certificates", "issue", f"{directory}/m1.json5", "--directory", directory)
-        super().__init__(lab, directory)
+            gateway["listeners"] += [
+                {"name": "tcp", "port": TCP_PORT, "forwardTo": "echo"},
+                {"name": "tcp-tls", "port": TLS_PORT, "forwardTo": "echo", "tls": tls},
+            ]
+            echo = {"name": "echo", "backends": [f"{CLIENT}:{ECHO_PORT}"], "sourceAddress": "virtual"}
+            gateway["upstreams"].append(echo)
+        self.cluster = Cluster(binary, folder, network=lab)
+        self.cluster.write("gateway.json5", gateway)
+        self.cluster.configure([None] * len(lab.numbers), tls=self.with_tunnels, timing=timing, workers=1)
+        super().__init__(lab, folder)
         self.settle()
 
-    def start(self, n):
-        self.launch(n, self.binary, "run", "--config", f"{self.directory}/m{n}.json5")
+    def start(self, n: int) -> None:
+        self.cluster.start(n)
+        self.processes[n] = [self.cluster.processes[n]]
 
-    def serving(self, n):
-        return [self.processes[n][0].pid]
+    def serving(self, n: int) -> list[int]:
+        return [self.cluster.processes[n].pid]
 
-    def terminate(self, n):
-        self.processes[n][0].terminate()
+    def terminate(self, n: int) -> None:
+        self.cluster.processes[n].terminate()
 
-    def transfer(self, n):
-        subprocess.Popen(["ip", "netns", "exec", f"m{n}", self.binary, "leader", "transfer", "--admin",
-                          "127.0.0.1:8091"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    def transfer(self, n: int) -> None:
+        command = [*self.cluster.launcher(n), self.binary, "leader", "transfer", "--admin", self.cluster.admin(n)]
+        subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    def settle(self):
-        ask = (self.binary, "status", "--admin", "127.0.0.1:8091")
-        wait_for("health", lambda: all(on(n, *ask, check=False).returncode == 0 for n in self.lab.numbers))
+    def is_healthy(self, n: int) -> bool:
+        return self.cluster.run("status", via=[n])[0] == 0
 
-    def status(self):
-        return json.loads(on(1, self.binary, "status", "--admin", "127.0.0.1:8091", "--format", "json").stdout)
+    def settle(self) -> None:
+        wait_for("a healthy cluster", lambda: all(map(self.is_healthy, self.lab.numbers)), 30, interval=0.01)
 
-    def fences(self):
+    def status(self) -> dict[str, Any]:
+        return dict(json.loads(self.cluster.check_output("status", "--format", "json", via=[1])))
+
+    def fences(self) -> list[str]:
         return sorted({node["fence"] for node in self.status()["nodes"]})
 
-    def term(self):
-        return self.status()["term"]
+    def term(self) -> int:
+        return int(self.status()["term"])

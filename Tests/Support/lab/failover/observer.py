@@ -1,7 +1,7 @@
 """Who has the address, by ARP."""
 import socket, struct, time
 
-from machines import VIP, inside
+from lab.network import VIP, add_machine, inside, plug_in
 
 # Questions that are told apart: their senders' addresses differ.
 MARKS = 120
@@ -22,6 +22,9 @@ class Observer:
 
     def __init__(self, lab):
         self.lab = lab
+        # The observer has a machine of its own: the answers to it must not teach the client where the address is.
+        add_machine("watch")
+        plug_in("watch")
         self.arp = inside("watch", lambda: socket.socket(
             socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, socket.htons(0x0806)))
         self.arp.bind(("eth0", 0x0806))

@@ -1,12 +1,22 @@
 """What runs on the machines, and what happens to it."""
-import os, signal, subprocess, sys
+import signal, subprocess, sys
 
-from machines import VIP, on, sh, wait_for
-from observer import NoSingleOwner
+from lab.failover.observer import NoSingleOwner
+from lab.network import CLIENT, VIP, on, pids
+from lab.process import send_signal
+from lab.waiting import wait_for
 
+HTTPS_PORT, TCP_PORT, TLS_PORT, ECHO_PORT = 8443, 7000, 7443, 9003
+# Of the backends, beside the client. The first one alone is enough for most.
+BACKEND_PORTS = [9001, 9002]
 FAULTS = ["kill", "stop_gateway", "stop_all", "transfer", "graceful", "link_down", "port_blocked", "host_crash"]
 # How often it is started until one machine has the address.
 START_ATTEMPTS = 5
+
+
+def start_backend(gwnode, port=BACKEND_PORTS[0]):
+    return subprocess.Popen([gwnode, "demo-backend", "--listen", f"{CLIENT}:{port}", "--name", "b"],
+                            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
 
 class Side:
@@ -17,30 +27,19 @@ class Side:
         for n in lab.numbers:
             self.start(n)
 
-    def launch(self, n, *words):
-        log = open(f"{self.directory}/{self.name}-{n}.log", "ab")
-        process = subprocess.Popen(["ip", "netns", "exec", f"m{n}", *words], stdout=log, stderr=log)
-        self.processes.setdefault(n, []).append(process)
-
     def everything(self, n):
         """All processes on a machine."""
-        return [int(pid) for pid in sh("ip", "netns", "pids", f"m{n}").stdout.split()]
+        return pids(f"gw{n}")
 
     def inject(self, fault, n):
         serving, everything = self.serving(n), self.everything(n)
 
-        def send(number, pids):
-            for pid in pids:
-                try:
-                    os.kill(pid, number)
-                except ProcessLookupError:
-                    pass
         if fault == "kill":
-            return lambda: send(signal.SIGKILL, serving)
+            return lambda: send_signal(signal.SIGKILL, serving)
         if fault == "stop_gateway":
-            return lambda: send(signal.SIGSTOP, serving)
+            return lambda: send_signal(signal.SIGSTOP, serving)
         if fault == "stop_all":
-            return lambda: send(signal.SIGSTOP, everything)
+            return lambda: send_signal(signal.SIGSTOP, everything)
         if fault == "transfer":
             return lambda: self.transfer(n)
         if fault == "graceful":
@@ -53,12 +52,11 @@ class Side:
         def crash():
             # A machine that dies says nothing more, as one whose processes end does: its kernel would close connections.
             self.lab.cable(n, "down").wait()
-            send(signal.SIGKILL, everything)
+            send_signal(signal.SIGKILL, everything)
         return crash
 
     def repair(self, fault, n):
-        for pid in self.everything(n):
-            os.kill(pid, signal.SIGCONT)
+        send_signal(signal.SIGCONT, self.everything(n))
         if fault in ("kill", "graceful", "host_crash") or (fault == "transfer" and self.transfer_ends):
             self.reboot(n)
         self.lab.cable(n, "up").wait()
@@ -68,19 +66,18 @@ class Side:
     def reboot(self, n):
         for process in self.processes.pop(n, []):
             process.wait()
-        wait_for("the end of all processes", lambda: not self.everything(n), 40)
-        on(n, "ip", "address", "del", f"{VIP}/32", "dev", "eth0", check=False)
-        on(n, "nft", "flush", "ruleset")
+        wait_for("the end of all processes", lambda: not self.everything(n), 40, interval=0.01)
+        on(f"gw{n}", f"ip address del {VIP}/32 dev eth0", check=False)
+        on(f"gw{n}", "nft flush ruleset")
         self.start(n)
 
     def stop(self):
         for n in self.lab.numbers:
-            for pid in self.everything(n):
-                os.kill(pid, signal.SIGKILL)
+            send_signal(signal.SIGKILL, self.everything(n))
             for process in self.processes.pop(n, []):
                 process.wait()
-            on(n, "ip", "address", "del", f"{VIP}/32", "dev", "eth0", check=False)
-            on(n, "nft", "flush", "ruleset")
+            on(f"gw{n}", f"ip address del {VIP}/32 dev eth0", check=False)
+            on(f"gw{n}", "nft flush ruleset")
 
     def begin_anew(self, observer):
         """Ends all and starts it again, until one machine has the address."""

@@ -132,10 +132,25 @@ let package = Package(
         .testTarget(
             name: "PosixTests", dependencies: ["CLinux", "Posix"], path: "Tests/Unit/Posix", swiftSettings: smallTest),
         .target(
-            name: "FuzzTargets", dependencies: ["Raft", "Posix", "VirtualIP"], path: "Tests/Fuzz/Raft",
+            name: "FuzzTargets",
+            dependencies: [
+                "HTTP", "Model", "Proxy", "State", "Control", "COpenSSL", "Posix", "Raft", "TLS", "VirtualIP",
+            ],
+            path: "Tests/Fuzz/Targets", swiftSettings: strict),
+        .testTarget(
+            name: "FuzzTests", dependencies: ["FuzzTargets", "CCompression"], path: "Tests/Fuzz/Replay",
+            swiftSettings: smallTest),
+        .executableTarget(
+            name: "fuzz", dependencies: ["FuzzTargets", "Posix"], path: "Tests/Fuzz/Main", swiftSettings: strict,
+            linkerSettings: [.unsafeFlags(["-sanitize=fuzzer", "-use-ld=lld"])]),
+        .executableTarget(
+            name: "forward-messages", dependencies: ["HTTP", "Posix"], path: "Tests/Fuzz/Differential",
+            exclude: ["compare.py"], swiftSettings: strict),
+        .executableTarget(
+            name: "head-benchmark", dependencies: ["HTTP", "Posix"], path: "benchmarks/heads", exclude: ["run"],
             swiftSettings: strict),
         .testTarget(
-            name: "RaftTests", dependencies: ["FuzzTargets", "Simulation", "Raft", "TLS", "Ports", "Posix"],
+            name: "RaftTests", dependencies: ["Simulation", "Raft", "TLS", "Ports", "Posix"],
             path: "Tests/Unit/Raft",
             swiftSettings: smallTest),
         .testTarget(

@@ -4,9 +4,11 @@ import contextlib
 import hashlib
 import pathlib
 import ssl
+import struct
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "Corpus" / "http"))
+CORPUS = pathlib.Path(__file__).resolve().parent.parent / "Corpus"
+sys.path.insert(0, str(CORPUS / "http"))
 import vectors  # noqa: E402
 
 SIGNATURE = b"\r\n\r\n\0\r\nQUIT\n"
@@ -81,6 +83,21 @@ RECORDS = [
     for records in (b"\x17\3\0\2hi\x15\0\0\2\1\0", b"\x16\0\0\5\x18\0\0\1\1\x17\0\x40\0" + bytes(1 << 14),
                     b"\x16\0\0\4\1\0\0\0\xff\0\0\6\x17\3\3\0\1x")
 ]
+JSON5 = [
+    rb'{"a": [1, -0, 2.5e-3, 1e400, 9223372036854775808, true, false, null], "b": "\n\u00e9\ud83d\ude00\/"}',
+    b"// a\n{$k\\u0041: 'x\\\r\n\\x41\\0', /* b */ n: [+1, .5, 5., -0xFF, Infinity, -NaN,], n: {},}",
+    "\ufeff{\u00e9\u2028:\u00a0\u201cx\u201d}".encode(),
+    b"[" * 64 + b"]" * 64,
+]
+# An expression, and then one text on each line.
+REGEXES = [
+    b"^/api/v[0-9]+/(a|bc)*$\n/api/v12/abc\n/api/v/",
+    b"(a?b){2,4}[^x-z-].\nabbcd\nb",
+    b"(?:\\d{1,3}\\.){3}[\\w\\-]+?\\S\\$\n1.2.3.a-b$",
+    b".*\\.(png|jpg|)\na.png\na.gif",
+    b"(a*|b){3,}c+\naabbc",
+    b"[a-f]{128}\nabc",
+]
 METHODS = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "CONNECT", "TRACE", "OTHER"]
 
 
@@ -93,13 +110,54 @@ def client_hello(name):
     return sent.read()
 
 
+def released(*kinds):
+    files = sorted(CORPUS.glob("released/*/formats.txt"))
+    samples = [line.split() for file in files for line in file.read_text().splitlines()]
+    return [bytes.fromhex(sample[-1]) for sample in samples if sample[0] in kinds]
+
+
+def prefixed(*messages):
+    return b"".join(struct.pack("<I", len(message)) + message for message in messages)
+
+
+def state_commands():
+    commands = released("command", "change")
+    logs = [prefixed(*commands[start:start + count]) for count in (1, 6) for start in range(0, len(commands), count)]
+    # The released samples lack these kinds. Zeros decode as empty strings and lists, once their length fits.
+    others = [prefixed(bytes([6, kind]) + start + bytes(count))
+              for kind in (19, 20, 21, 22, 30, 155) for count in range(8, 48)
+              for start in (prefixed(b"a"), prefixed(b"a") + b"\1", b"\1\0\0\0" + prefixed(b"a", b"a.example"), b"\1", b"")]
+    return logs + others + released("state")
+
+
+def tunnel_handovers():
+    keys = b"\1" + RECORDS[-1][:206] + b"\1\0\0" + prefixed(b"\x17\3", b"CN=a")
+    session = prefixed(keys, b"plaintext", b"unsent")
+    tunnel, = released("upgraded-tunnel")
+    move = next(note[22:] for note in released("note") if note[1] == 135)
+    return [keys, tunnel, tunnel + b"\1" + session, tunnel * 2 + b"\0\1" + session,
+            move, move + b"\1\0\0\0" + bytes(36) + session, *released("guarded-tunnel")]
+
+
+def guard_messages():
+    """The target adds the signatures."""
+    contents = [struct.pack("<BQQII", 1, 2, 3, 0, 64), struct.pack("<BII", 2, 0, 3) + prefixed(b"abc"),
+                struct.pack("<BII", 2, 1200, 1203) + prefixed(b"abc"), struct.pack("<BQ", 3, 2)]
+    return [*released("order", "guard-report"), *(notice[:-8] for notice in released("notice")),
+            *(struct.pack("<BQQ", 0xb1, 1, 2) + content for content in contents),
+            struct.pack("<BQ", 0xb2, 1) + prefixed(b"\x45" + bytes(39))]
+
+
 def main():
     target, folder = sys.argv[1], pathlib.Path(sys.argv[2])
     folder.mkdir(parents=True, exist_ok=True)
-    made = {"introduction": INTRODUCTIONS, "names": ANSWERS, "streams": STREAMS, "answers": REPLIES, "probes": REPLIES,
-            "records": RECORDS, "tokens": TOKENS, "client-hello": [client_hello(name) for name in ("db.Example.org", None)]}
-    if target in made:
-        for message in made[target]:
+    made = {"proxy-header": INTRODUCTIONS, "dns": ANSWERS, "http2-frontend": STREAMS, "http2-backend": REPLIES,
+            "probes": REPLIES, "json5": JSON5, "regex": REGEXES, "state-commands": state_commands(),
+            "frames": released("frame"), "migration": released("note", "records", "legacy"),
+            "tunnel-handover": tunnel_handovers(), "guard-messages": guard_messages(),
+            "records": RECORDS, "jwt": TOKENS, "client-hello": [client_hello(name) for name in ("db.Example.org", None)]}
+    if target not in ("request", "response", "chunked"):
+        for message in made.get(target, []):
             (folder / hashlib.sha1(message).hexdigest()).write_bytes(message)
         return
     name = "responses.vectors" if target == "response" else "requests.vectors"

@@ -1,6 +1,7 @@
+import HTTP
 import Posix
 
-/// Measures the time to parse and write one head. `run` compiles this file into one module with `Sources/Gateway/HTTP`.
+/// Measures the time to parse and write one head.
 @main
 enum HeadBenchmark {
     static func main() {

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 
 /// Forwards HTTP messages so that another parser can read them. Reads one message per line and prints one outcome per

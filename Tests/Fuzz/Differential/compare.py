@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """What gwnode forwards must be the same message to an independent parser: compare.py PROGRAM [ROUNDS] [SEED].
 
-Sends every vector, and ROUNDS (default 20) mutations of each, through PROGRAM (Forward.swift) and reads the result
+Sends every vector, and ROUNDS (default 20) mutations of each, through PROGRAM (forward-messages) and reads the result
 with h11. Prints each disagreement with its bytes; exit code 1 if there is one.
 """
 import pathlib
@@ -11,7 +11,7 @@ import sys
 
 import h11
 
-sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "Corpus" / "http"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "Corpus" / "http"))
 import vectors  # noqa: E402
 
 FAVOURITES = b"\r\n :,;\t\0/%.?#[]0159afHC\x7f\x80\xff"

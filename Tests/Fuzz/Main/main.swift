@@ -1,20 +1,29 @@
+// Runs libFuzzer on the target that GWNODE_FUZZ_TARGET names. `fuzz list` prints the names.
+import FuzzTargets
 import Glibc
+import Posix
 
-private let target: @Sendable (UnsafePointer<UInt8>, Int) -> Int32 =
-    switch getenv("GWNODE_FUZZ_TARGET").map({ String(cString: $0) }) {
-    case "request": fuzzRequest
-    case "response": fuzzResponse
-    case "chunked": fuzzChunked
-    case "introduction": fuzzProxyHeader
-    case "client-hello": fuzzClientHello
-    case "records": fuzzTLSRecords
-    case "names": fuzzDNS
-    case "streams": fuzzHTTP2Frontend
-    case "answers": fuzzHTTP2Backend
-    case "probes": fuzzHTTP2Probe
-    case "tokens": fuzzJWT
-    default: fatalError("GWNODE_FUZZ_TARGET names no target of Tests/Fuzz/run")
-    }
+@_silgen_name("LLVMFuzzerRunDriver")
+func runLibFuzzer(
+    _ count: UnsafeMutablePointer<Int32>, _ arguments: UnsafeMutableRawPointer,
+    _ test: @convention(c) (UnsafeRawPointer, Int) -> Int32
+) -> Int32
 
-@_cdecl("LLVMFuzzerTestOneInput")
-func fuzz(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 { target(data, size) }
+/// The target is not an argument, because libFuzzer starts this program again with arguments of its own.
+let target = getenv("GWNODE_FUZZ_TARGET").flatMap { FuzzTarget(rawValue: String(cString: $0)) }
+
+if CommandLine.arguments.dropFirst() == ["list"] {
+    for target in FuzzTarget.allCases { print(target.rawValue) }
+    exit(0)
+}
+if target == nil {
+    Log.error("set GWNODE_FUZZ_TARGET to one of \(FuzzTarget.allCases.map(\.rawValue))")
+    exit(2)
+}
+Log.setLevel(.error)
+var (count, arguments) = (CommandLine.argc, CommandLine.unsafeArgv)
+let status = runLibFuzzer(&count, &arguments) { bytes, count in
+    target?.run(Array(UnsafeRawBufferPointer(start: bytes, count: count)))
+    return 0
+}
+exit(status)

@@ -1,16 +1,17 @@
+import HTTP
+
 /// Fuzzes a TLS ClientHello. A prefix must parse as `incomplete` or like the full input, a name may have only the
 /// characters that the access log writes unescaped, and the result must not depend on how records divide the message.
-func fuzzClientHello(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
-    let input = Array(UnsafeBufferPointer(start: data, count: size))
+func fuzzClientHello(_ input: [UInt8]) {
     let (result, name) = parseClientHello(input[...])
-    var sizes = PieceSizeGenerator(size)
+    var sizes = PieceSizeGenerator(input.count)
     var count = 0
-    while count < size {
+    while count < input.count {
         let part = parseClientHello(input[..<count])
         check(part.0 == .incomplete || part == (result, name), "\(part) after \(count) bytes, \(result) after all")
         count += sizes.next()
     }
-    guard case .complete = result else { return 0 }
+    guard case .complete = result else { return }
     check(name.allSatisfy("abcdefghijklmnopqrstuvwxyz0123456789-_.".utf8.contains), "the name is \(name)")
     var (rest, recordsOfOneByte) = (input[...], [UInt8]())
     while rest.count > 5 {
@@ -19,7 +20,6 @@ func fuzzClientHello(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
         rest = rest.dropFirst(5 + length)
     }
     check(parseClientHello(recordsOfOneByte[...]) == (result, name), "other records give another result")
-    return 0
 }
 
 private func parseClientHello(_ bytes: ArraySlice<UInt8>) -> (ClientHelloParser.Result, [UInt8]) {

@@ -1,13 +1,14 @@
+import Control
+import Model
 import Posix
 
 /// Fuzzes the records of a DNS response, whose record counts are the first three input bytes. The input is also parsed
 /// as each of the resolver's files. Every result must be a usable query target or address.
-func fuzzDNS(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
-    let bytes = Array(UnsafeBufferPointer(start: data, count: size))
+func fuzzDNS(_ bytes: [UInt8]) {
     check(!ResolvConf(parsing: bytes).servers.isEmpty, "resolv.conf yields no name server")
     _ = HostsFile(parsing: bytes)
     _ = NameServiceSwitch(parsing: bytes)
-    guard size >= 3 else { return 0 }
+    guard bytes.count >= 3 else { return }
     for kind in DNSQuestion.RecordType.allCases {
         let question = DNSQuestion("_http._tcp.app.internal", kind)!
         let query = question.encoded(id: 7)
@@ -20,5 +21,4 @@ func fuzzDNS(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
         check(answer.addresses.allSatisfy { !$0.isUnspecified }, "an address is unspecified")
         check(answer.services.allSatisfy { $0.port > 0 && !$0.target.isEmpty }, "an SRV record has no target or port")
     }
-    return 0
 }

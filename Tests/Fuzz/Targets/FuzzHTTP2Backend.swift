@@ -1,15 +1,18 @@
+import HTTP
+import Model
 import Posix
+import Proxy
 
 /// Fuzzes the HTTP/2 frames of a backend that has five requests in flight. Each stream must translate to HTTP/1.1
 /// interim heads and one final head with no trailing bytes, and the head's framing must match the framing of the
 /// stream.
-func fuzzHTTP2Backend(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
-    guard size > 1 else { return 0 }
+func fuzzHTTP2Backend(_ input: UnsafeRawBufferPointer) {
+    guard input.count > 1 else { return }
     var endpoint = HTTP2Endpoint(isFrontend: false)
     let (store, connection) = (endpoint.store, endpoint.connection)
-    checkCookieSplitting(UnsafeRawBufferPointer(start: data, count: size), store)
+    checkCookieSplitting(input, store)
     for request in requests { submit(request, connection) }
-    endpoint.receive(UnsafeRawBufferPointer(start: data, count: size)) { stream in
+    endpoint.receive(input) { stream in
         if stream.pointee.responseTranslator.hasFinalHead, !stream.pointee.inputHead.isEmpty {
             checkResponse(stream)
             store.pointee.pool.release(&stream.pointee.inputHead)
@@ -26,7 +29,6 @@ func fuzzHTTP2Backend(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
         HTTP2BackendSession.streamLimit(connection) <= BackendHTTP2Settings.standard.streamsPerConnection,
         "the stream limit exceeds the maximum")
     endpoint.close()
-    return 0
 }
 
 private let requests: [StaticString] = [
@@ -104,7 +106,8 @@ private func checkCookieSplitting(_ input: UnsafeRawBufferPointer, _ store: Unsa
     (Array("GET / HTTP/1.1\r\nHost: a\r\nCookie: ".utf8) + list + "\r\n\r\n".utf8).withUnsafeBytes { head in
         _ = HTTP1ToHTTP2Request(head, isSecure: false, into: &store.pointee.fields)
         let values = (4..<store.pointee.fields.count).map { store.pointee.fields[$0].value }
-        check(values.allSatisfy(HTTP2Field.isValidValue), "a cookie field has whitespace at an end")
+        let ends = values.flatMap { Array($0.prefix(1)) + $0.suffix(1) }
+        check(!ends.contains(where: " \t".utf8.contains), "a cookie field has whitespace at an end")
         check(values.joined(separator: "; ".utf8).elementsEqual(list), "the cookies changed")
     }
 }

@@ -1,9 +1,11 @@
+import HTTP
 import Posix
+import Proxy
 
 /// Fuzzes the frames of an HTTP/2 client. Each stream must translate to at most one HTTP/1.1 request with no trailing
 /// bytes. Every request gets a response, which must be encodable.
-func fuzzHTTP2Frontend(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
-    guard size > 1 else { return 0 }
+func fuzzHTTP2Frontend(_ input: UnsafeRawBufferPointer) {
+    guard input.count > 1 else { return }
     var endpoint = HTTP2Endpoint(isFrontend: true)
     let store = endpoint.store
     func handle(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
@@ -24,9 +26,8 @@ func fuzzHTTP2Frontend(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     }
     let preface = ConnectionPreface.text
     endpoint.receive(piece: UnsafeRawBufferPointer(start: preface.utf8Start, count: preface.utf8CodeUnitCount), handle)
-    endpoint.receive(UnsafeRawBufferPointer(start: data, count: size), handle)
+    endpoint.receive(input, handle)
     endpoint.close()
-    return 0
 }
 
 private func checkRequest(_ stream: UnsafeMutablePointer<HTTP2Stream>) {

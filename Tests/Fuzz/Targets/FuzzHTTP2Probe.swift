@@ -1,14 +1,16 @@
+import Control
+import Model
+
 /// Fuzzes the HTTP/2 frames that a backend sends to a health check. The result must not depend on how the bytes are
 /// split.
-func fuzzHTTP2Probe(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
-    guard size > 1 else { return 0 }
-    let frames = Array(UnsafeBufferPointer(start: data + 1, count: size - 1))
-    let step = max(1, Int(data[0]) * size / 256)
+func fuzzHTTP2Probe(_ input: UnsafeRawBufferPointer) {
+    guard input.count > 1 else { return }
+    let frames = Array(input.dropFirst())
+    let step = max(1, Int(input[0]) * input.count / 256)
     for probe in [HealthCheck.Probe.http(HealthCheck.HTTPProbe()), .grpc(HealthCheck.GRPCProbe(service: "a"))] {
         let atOnce = result(of: probe, frames, step: frames.count)
         check(atOnce == result(of: probe, frames, step: step), "the result depends on how the input is split")
     }
-    return 0
 }
 
 private func result(of probe: HealthCheck.Probe, _ frames: [UInt8], step: Int) -> HealthProbeResult? {

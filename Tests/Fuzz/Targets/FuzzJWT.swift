@@ -1,16 +1,17 @@
+import HTTP
+import Model
+
 /// Fuzzes an untrusted bearer token. The input is parsed as it is, and again as a JWT header and claims that are split
 /// at the offset in the first byte.
-func fuzzJWT(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
-    let bytes = Array(UnsafeBufferPointer(start: data, count: size))
+func fuzzJWT(_ bytes: [UInt8]) {
     checkToken(bytes)
     if let value = StrictJSON(bytes) {
         check(StrictJSON(Array(value.text.utf8))?.text == value.text, "JSON changes when it is written and read again")
     }
-    guard let first = bytes.first else { return 0 }
+    guard let first = bytes.first else { return }
     let text = bytes.dropFirst()
     let parts: [[UInt8]] = [Array(text.prefix(Int(first))), Array(text.dropFirst(Int(first))), [1, 2, 3]]
     checkToken(Array(parts.map { Base64.url.encode($0) }.joined(separator: ".").utf8))
-    return 0
 }
 
 private func checkToken(_ text: [UInt8]) {

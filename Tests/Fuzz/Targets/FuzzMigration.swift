@@ -1,63 +1,80 @@
 import Posix
+import Proxy
+import TLS
 import VirtualIP
 
-extension FuzzTarget {
-    static func runMigration(_ input: [UInt8]) {
-        checkRecords(input)
-        if let message = try? ConnectionMigrationMessage(decoding: input) {
-            precondition((try? ConnectionMigrationMessage(decoding: message.encoded())) == message)
-            if case .tunnels(let chunk) = message { checkTunnels(chunk) }
-            if case .shared(let records) = message { checkRecords(records) }
-        }
-        if let list = try? OrphanConnectionList(decoding: input) {
-            precondition((try? OrphanConnectionList(decoding: list.encoded())) == list)
-            _ = ConnectionRebuildRecord.all(of: list.images, list.tunnels)
-        }
-        if let tunnels = try? MigratedTunnel.read(input, [-1, -1]) {
-            precondition((try? MigratedTunnel.read(MigratedTunnel.encode(tunnels), [-1, -1]))?.count == 1)
-        }
-        var reader = BinaryReader(input)
-        _ = try? reader.read(GuardedTunnel.self)
+/// Fuzzes the connections in a move, in rebuild records and in a guard's list.
+func fuzzMigration(_ input: [UInt8]) {
+    checkRecords(input)
+    switch checkRoundTrip(input, decode: ConnectionMigrationMessage.init(decoding:), encode: { $0.encoded() }) {
+    case .tunnels(let chunk), .tunnelsWithKeys(let chunk): checkMove(chunk)
+    case .shared(let records), .abandoned(let records): checkRecords(records)
+    default: break
+    }
+    if let list = checkRoundTrip(input, decode: OrphanConnectionList.init(decoding:), encode: { $0.encoded() }) {
+        _ = ConnectionRebuildRecord.all(of: list.images, list.tunnels)
+    }
+}
+
+/// Fuzzes tunnels and their TLS sessions in the formats for another node, the next process and the guard.
+func fuzzTunnelHandover(_ input: [UInt8]) {
+    var writer = BinaryWriter()
+    for moveOrOffset: UInt64 in [1, 0] { writer.write(moveOrOffset) }
+    writer.write(bytes: input)
+    if let chunk = try? TunnelOfferChunk(prefixOf: writer.bytes) { checkMove(chunk) }
+    for count in 1...2 { checkUpgrade(input, tunnelCount: count) }
+    checkRoundTrip(input, decode: GuardedTunnel.init(prefixOf:), encode: \.encoding)
+    checkKeys(of: MigratedTLSSession(.init(input), plaintext: [1], unsent: [2]))
+}
+
+private func checkRecords(_ bytes: [UInt8]) {
+    checkRoundTrip(bytes, decode: ConnectionRebuildRecordBatch.init(decoding:)) { $0.encoded() }
+}
+
+private func checkMove(_ chunk: TunnelOfferChunk) {
+    guard let (tunnels, sessions) = try? chunk.contents(),
+        let first = TunnelOfferChunk.split(move: 1, tunnels, sessions: sessions).first
+    else { return }
+    let moved = try? first.contents()
+    check(moved?.tunnels == tunnels, "a move changes the tunnels")
+    check(moved?.sessions.mapValues(\.encoding) == sessions.mapValues(\.encoding), "a move changes the TLS sessions")
+    checkRecords(ConnectionRebuildRecordBatch(ConnectionRebuildRecord.all(of: [], tunnels)).encoded())
+    for session in sessions.values { checkKeys(of: session) }
+}
+
+private func checkUpgrade(_ input: [UInt8], tunnelCount: Int) {
+    let descriptors = [Int32](repeating: -1, count: 2 * tunnelCount)
+    guard let tunnels = try? MigratedTunnel.read(input, descriptors) else { return }
+    let encoded = MigratedTunnel.encode(tunnels)
+    // The list of sessions is omitted if no tunnel has one.
+    check(input == encoded || input == encoded + tunnels.map { _ in 0 }, "an upgrade changes the tunnels")
+    check((try? MigratedTunnel.read(encoded, descriptors))?.count == tunnelCount, "an upgrade loses tunnels")
+
+    let sockets = tunnels.flatMap { [$0.client.socket, $0.backend.socket] }
+    let passed = DetachedSocket.decode(file: DetachedSocket.encodeToFile(sockets)!, descriptors)
+    check(
+        passed.elementsEqual(sockets) { $0.unread == $1.unread && $0.tls?.encoding == $1.tls?.encoding },
+        "an upgrade changes the sockets")
+    for session in passed.compactMap(\.tls) { checkKeys(of: session) }
+}
+
+private func checkKeys(of session: MigratedTLSSession) {
+    let encoding = session.encoding
+    guard var connection = ExportedTLSConnection(taking: session) else { return }
+    check(ExportedTLSConnection(taking: session) == nil, "two workers can continue one session")
+    check(connection.takeSession(unsent: session.unsent).encoding == encoding, "a worker changes the session")
+    check(!connection.records.hasKeys, "a worker keeps the keys of an exported session")
+}
+
+extension BinaryCodable {
+    fileprivate init(prefixOf bytes: [UInt8]) throws {
+        var reader = BinaryReader(bytes)
+        self = try reader.read()
     }
 
-    static func runTunnels(_ input: [UInt8]) {
-        var reader = BinaryReader(input)
-        guard let bytes = try? reader.readBytes("records", limit: input.count),
-            let records = try? ConnectionRebuildRecordBatch(decoding: bytes).records
-        else { return }
-        let flows = records.flatMap { [$0.flow, $0.tunnel?.backendFlow ?? $0.flow] }
-        var now = Instant.zero
-        var machine = TunnelRebuildStateMachine(records, at: now)
-        while !flows.isEmpty, let choice = try? reader.read(UInt8.self),
-            let packet = try? reader.readBytes("segment", limit: input.count)
-        {
-            now = now + .milliseconds(UInt64(choice))
-            for probe in machine.turn(at: now) {
-                _ = probe.segment.encoded(from: probe.flow.local.ip, to: probe.flow.peer.ip)
-            }
-            let flow = flows[Int(choice) % flows.count]
-            guard let segment = TCPSegmentHeader(parsing: packet[...], total: packet.count),
-                let image = machine.handleSegment(segment, at: flow.local.ip, from: flow.peer.ip)?.image
-            else { continue }
-            precondition(
-                records.contains { $0.flow == image.client.flow && $0.tunnel?.offsets == image.offsets },
-                "a restored tunnel neither skips nor repeats a byte")
-        }
-        _ = machine.turn(at: now + TunnelRebuildStateMachine.Limit.totalTimeout)
-        precondition(machine.isFinished)
-    }
-
-    private static func checkRecords(_ bytes: [UInt8]) {
-        guard let batch = try? ConnectionRebuildRecordBatch(decoding: bytes) else { return }
-        precondition((try? ConnectionRebuildRecordBatch(decoding: batch.encoded())) == batch)
-    }
-
-    private static func checkTunnels(_ chunk: TunnelOfferChunk) {
-        guard let tunnels = try? chunk.contents().tunnels, let first = TunnelOfferChunk.split(move: 1, tunnels).first
-        else {
-            return
-        }
-        precondition((try? first.contents().tunnels) == tunnels)
-        checkRecords(ConnectionRebuildRecordBatch(ConnectionRebuildRecord.all(of: [], tunnels)).encoded())
+    fileprivate var encoding: [UInt8] {
+        var writer = BinaryWriter()
+        writer.write(self)
+        return writer.bytes
     }
 }

@@ -1,9 +1,10 @@
+import HTTP
 import Posix
 
 /// Fuzzes a PROXY header. Every prefix must parse as `incomplete` or like the full input, and a parsed header must
 /// survive being written and parsed again.
-func fuzzProxyHeader(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
-    Input.withCopy(UnsafeRawBufferPointer(start: data, count: size)) { copy in
+func fuzzProxyHeader(_ input: UnsafeRawBufferPointer) {
+    Input.withCopy(input) { copy in
         let input = UnsafeRawBufferPointer(copy)
         let outcome = ProxyHeaderParser.parse(input.bytes)
         for count in 0..<min(input.count, 300) {
@@ -16,7 +17,6 @@ func fuzzProxyHeader(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
             "the header is longer than the input or the limit")
         if let client = header.client { checkRoundTrip(client) }
     }
-    return 0
 }
 
 private func checkRoundTrip(_ client: SocketAddress) {

@@ -1,9 +1,9 @@
+import HTTP
 import Posix
 
 /// Fuzzes a request. Parsing it at once and in pieces must give the same outcome, and the forwarded head must parse
 /// again.
-func fuzzRequest(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
-    let input = UnsafeRawBufferPointer(start: data, count: size)
+func fuzzRequest(_ input: UnsafeRawBufferPointer) {
     Input.withCopy(input) { message in
         var progress = HeadParseProgress()
         let outcome = RequestParser.parse(message, fields: fields, progress: &progress)
@@ -17,7 +17,6 @@ func fuzzRequest(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
             checkForwarded(head, UnsafeRawBufferPointer(message), trusted)
         }
     }
-    return 0
 }
 
 /// Checks that the path has no dot segments left that a backend could resolve.

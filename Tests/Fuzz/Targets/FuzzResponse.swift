@@ -1,11 +1,12 @@
+import HTTP
 import Posix
 
 /// Fuzzes a response; the first input byte selects the request method. Parsing it at once and in pieces must give the
 /// same outcome, and the forwarded head must parse again.
-func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
-    guard size > 0 else { return 0 }
-    let method = HTTPMethod.allCases[Int(data[0]) % HTTPMethod.allCases.count]
-    let input = UnsafeRawBufferPointer(start: data + 1, count: size - 1)
+func fuzzResponse(_ bytes: UnsafeRawBufferPointer) {
+    guard bytes.count > 0 else { return }
+    let method = HTTPMethod.allCases[Int(bytes[0]) % HTTPMethod.allCases.count]
+    let input = UnsafeRawBufferPointer(rebasing: bytes.dropFirst())
     Input.withCopy(input) { message in
         var progress = HeadParseProgress()
         let source = UnsafeRawBufferPointer(message)
@@ -23,7 +24,6 @@ func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
         checkBody(
             UnsafeMutableRawBufferPointer(rebasing: message[head.byteCount...]), head.traits.framing, from: .backend)
     }
-    return 0
 }
 
 private func checkForwarded(_ head: ResponseHead, _ method: HTTPMethod, _ source: UnsafeRawBufferPointer) {

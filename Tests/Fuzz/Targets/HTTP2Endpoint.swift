@@ -1,4 +1,7 @@
+import HTTP
+import Model
 import Posix
+import Proxy
 
 /// One end of an HTTP/2 connection that receives a fuzz target's input. A separate HPACK decoder validates its output.
 struct HTTP2Endpoint: ~Copyable {

@@ -1,5 +1,6 @@
-/// Helpers that the fuzz targets share. The targets are compiled into one module with `Sources/Gateway/HTTP`; see
-/// `run`.
+import HTTP
+import Posix
+
 enum Input {
     /// Calls `body` with a copy of exactly the input's size, so that the address sanitizer detects every out-of-bounds
     /// access.
@@ -8,6 +9,13 @@ enum Input {
         defer { copy.deallocate() }
         copy.copyMemory(from: input)
         body(copy)
+    }
+
+    /// Splits the input into messages that each have a 32-bit length prefix.
+    static func messages(in input: [UInt8]) -> [[UInt8]] {
+        var (reader, messages) = (BinaryReader(input), [[UInt8]]())
+        while let message = try? reader.readBytes("message", limit: input.count) { messages.append(message) }
+        return messages
     }
 
     /// Parses the message incrementally, as if it arrived in pieces. The split points are derived from its length.
@@ -44,8 +52,18 @@ struct PieceSizeGenerator {
     }
 }
 
-func check(_ condition: Bool, _ failure: @autoclosure () -> String) {
-    if !condition { fatalError(failure()) }
+func check(_ condition: Bool, _ failure: @autoclosure () -> String, file: StaticString = #fileID, line: UInt = #line) {
+    if !condition { fatalError(failure(), file: file, line: line) }
+}
+
+/// Decodes `input`, and checks that a resulting value survives being encoded and decoded again.
+@discardableResult
+func checkRoundTrip<Value: Equatable>(
+    _ input: [UInt8], decode: ([UInt8]) throws -> Value?, encode: (Value) -> [UInt8]
+) -> Value? {
+    guard let value = try? decode(input) else { return nil }
+    check((try? decode(encode(value))) == value, "encoding changes \(value)")
+    return value
 }
 
 /// Checks that decoding `bytes` as a body gives the same result at once and in pieces.

@@ -3,7 +3,7 @@ import Model
 
 /// The client side of a health check over HTTP/2, without I/O: bytes go in and bytes come out. The connection has a
 /// single stream.
-struct HTTP2HealthProbe {
+package struct HTTP2HealthProbe {
     private static let stream: Int32 = 1
     /// The maximum number of response body bytes that are retained for inspection.
     private static let maxBodyBytes = 1024
@@ -23,7 +23,7 @@ struct HTTP2HealthProbe {
     private var responseBody: [UInt8] = []
     private var isEnded = false
 
-    init(_ check: HealthCheck.Probe, host: String, isSecure: Bool) {
+    package init(_ check: HealthCheck.Probe, host: String, isSecure: Bool) {
         self.check = check
         var fields = [
             (":method", "GET"), (":scheme", isSecure ? "https" : "http"), (":authority", host), (":path", "/"),
@@ -49,7 +49,7 @@ struct HTTP2HealthProbe {
     }
 
     /// Frees the memory of the HPACK decoder.
-    func deallocate() { decoder.deallocate() }
+    package func deallocate() { decoder.deallocate() }
 
     /// Encodes a `HealthCheckRequest` with its single field, preceded by the 5-byte gRPC message prefix.
     private static func healthCheckRequest(for service: String) -> [UInt8] {
@@ -94,13 +94,13 @@ struct HTTP2HealthProbe {
     }
 
     /// Removes and returns the bytes that are ready to be sent.
-    mutating func takeOutput() -> [UInt8] {
+    package mutating func takeOutput() -> [UInt8] {
         defer { output = [] }
         return output
     }
 
     /// Processes bytes from the backend. Returns the result of the health check, or nil if more bytes are needed.
-    mutating func receive(_ bytes: [UInt8]) -> HealthProbeResult? {
+    package mutating func receive(_ bytes: [UInt8]) -> HealthProbeResult? {
         input += bytes
         while result == nil, input.count >= HTTP2FrameHeader.byteCount {
             let head = input.withUnsafeBytes { HTTP2FrameHeader($0) }

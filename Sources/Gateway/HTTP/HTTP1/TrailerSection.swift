@@ -6,7 +6,7 @@ public struct TrailerSection {
     public static let maximumBytes = 8 * 1024
 
     /// The offset just after the empty line that ends the trailer section.
-    private(set) var end: Int
+    package private(set) var end: Int
     /// The location of the complete trailer lines that are forwarded.
     private(set) var forwardedLines: Range<Int>
     /// True if a malformed part of the trailer section was dropped.
@@ -14,7 +14,7 @@ public struct TrailerSection {
 
     /// Parses the trailer section at `start` and moves the lines to forward to its front. Returns nil while the section
     /// is incomplete.
-    static func parse(
+    package static func parse(
         _ bytes: UnsafeMutableRawBufferPointer, from start: Int, of sender: BodyOrigin
     ) throws(HTTPError) -> TrailerSection? {
         let part = UnsafeMutableRawBufferPointer(rebasing: bytes[start...].prefix(maximumBytes))

@@ -1,12 +1,12 @@
 /// The fields of one message, collected for HPACK encoding. Names and values are referenced, not copied.
 public struct HTTP2FieldList {
-    struct Field {
+    package struct Field {
         var name: UnsafeRawBufferPointer
-        var value: UnsafeRawBufferPointer
+        package var value: UnsafeRawBufferPointer
     }
 
     private var storage = UnsafeMutableBufferPointer<Field>.allocate(capacity: 256)
-    private(set) var count = 0
+    package private(set) var count = 0
     private var textBytes = 0
 
     public init() {}
@@ -14,7 +14,7 @@ public struct HTTP2FieldList {
     public func deallocate() { storage.deallocate() }
 
     @inline(__always)
-    subscript(index: Int) -> Field { storage[index] }
+    package subscript(index: Int) -> Field { storage[index] }
 
     public var maxEncodedSize: Int { textBytes + (count + 1) * HPACKEncoder.maxOverhead }
 

@@ -4,7 +4,7 @@ import Posix
 
 /// The HTTP/2 logic that is specific to backend connections, where the gateway is the client and streams deliver
 /// responses.
-enum HTTP2BackendSession {
+package enum HTTP2BackendSession {
     /// The initial receive window of a backend stream. It bounds how much of a response is buffered for a slow client.
     static let streamWindow = Int32(BackendHTTP2Settings.initialStreamWindowBytes)
     /// The connection window covers all stream windows, so that responses to slow clients never block the other
@@ -17,7 +17,8 @@ enum HTTP2BackendSession {
     /// A backend connection with this much unsent output gets no new streams.
     private static let maxBacklog = 256 << 10
 
-    static func configure(_ connection: UnsafeMutablePointer<HTTP2Connection>, _ settings: BackendHTTP2Settings) {
+    package static func configure(_ connection: UnsafeMutablePointer<HTTP2Connection>, _ settings: BackendHTTP2Settings)
+    {
         connection.pointee.phase = .awaitingSettings
         connection.pointee.maxStreams = settings.streamsPerConnection
         connection.pointee.maxStreamWindow = Int32(settings.streamWindowBytes)
@@ -26,7 +27,7 @@ enum HTTP2BackendSession {
     }
 
     /// Sends the client connection preface, the gateway's SETTINGS and the initial WINDOW_UPDATE.
-    static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+    package static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
         connection.pointee.isActive = true
         connection.pointee.settingsSentAt = connection.pointee.store.pointee.now
         let preface = ConnectionPreface.text
@@ -39,7 +40,7 @@ enum HTTP2BackendSession {
     }
 
     /// Returns how many concurrent streams the connection may have, or 0 if it must not get new streams.
-    static func streamLimit(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> Int {
+    package static func streamLimit(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> Int {
         guard connection.pointee.phase == .open, connection.pointee.isActive,
             connection.pointee.nextStreamID < Int32.max - 1024,
             connection.pointee.output.count < maxBacklog

@@ -3,10 +3,10 @@ import Posix
 
 /// Parses the incoming frames of an HTTP/2 connection (RFC 9113 section 4) and records their effects on its streams.
 /// `HTTP2Layer` then reports those effects to the worker. Connection errors are thrown.
-enum HTTP2FrameReader {
+package enum HTTP2FrameReader {
     private typealias Bytes = UnsafeRawBufferPointer
 
-    static func read(_ bytes: UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>)
+    package static func read(_ bytes: UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>)
         throws(HTTP2ErrorCode)
     {
         var input = bytes

@@ -4,10 +4,11 @@ import Posix
 
 /// The HTTP/2 logic that is specific to client connections, where the gateway is the server and streams deliver
 /// requests.
-enum HTTP2FrontendSession {
+package enum HTTP2FrontendSession {
     /// Sends the gateway's SETTINGS and the initial WINDOW_UPDATE, and prepares to read the client's preface.
-    static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>, limits: HTTP2Limits, offersWebSockets: Bool)
-    {
+    package static func start(
+        _ connection: UnsafeMutablePointer<HTTP2Connection>, limits: HTTP2Limits, offersWebSockets: Bool
+    ) {
         let maxStreams = limits.streamsPerConnection
         connection.pointee.isActive = true
         connection.pointee.prefaceBytesRemaining = ConnectionPreface.text.utf8CodeUnitCount

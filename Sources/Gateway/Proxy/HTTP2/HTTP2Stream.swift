@@ -2,32 +2,34 @@ import HTTP
 import Posix
 
 /// One HTTP/2 stream. To the worker it looks like an HTTP/1.1 connection that carries a single request.
-struct HTTP2Stream {
-    struct StreamFlags: OptionSet {
-        let rawValue: UInt32
+package struct HTTP2Stream {
+    package struct StreamFlags: OptionSet, Sendable {
+        package let rawValue: UInt32
+
+        package init(rawValue: UInt32) { self.rawValue = rawValue }
         /// The stream is linked into the queue of streams that may have an I/O event to report to the worker.
         static let inReadyQueue = StreamFlags(rawValue: 1 << 0)
-        static let wantsReceive = StreamFlags(rawValue: 1 << 1)
+        package static let wantsReceive = StreamFlags(rawValue: 1 << 1)
         /// The worker needs more input than the bytes that it put back unparsed, so its pending receive completes only
         /// when new bytes arrive.
         static let wantsMore = StreamFlags(rawValue: 1 << 2)
         /// The peer has sent END_STREAM.
-        static let inputEnded = StreamFlags(rawValue: 1 << 3)
+        package static let inputEnded = StreamFlags(rawValue: 1 << 3)
         /// The end of the input has been delivered to the worker.
         static let endReported = StreamFlags(rawValue: 1 << 4)
         /// The stream is closed at the protocol level, so no more frames are sent or accepted for it.
-        static let closedOnWire = StreamFlags(rawValue: 1 << 5)
+        package static let closedOnWire = StreamFlags(rawValue: 1 << 5)
         /// The stream was reset, or its connection failed, before the worker had finished with it.
         static let lost = StreamFlags(rawValue: 1 << 6)
         static let lossReported = StreamFlags(rawValue: 1 << 7)
         /// The worker is waiting for a `sent` event, which tells it that the stream's buffered output has drained.
         static let awaitsSent = StreamFlags(rawValue: 1 << 8)
         /// The worker has written the end of the request or response that it is sending on this stream.
-        static let outputEnded = StreamFlags(rawValue: 1 << 9)
+        package static let outputEnded = StreamFlags(rawValue: 1 << 9)
         /// The stream is linked into its connection's queue of streams that have data to send.
         static let inSendQueue = StreamFlags(rawValue: 1 << 10)
         /// The worker has finished with the stream and is waiting for it to close.
-        static let closing = StreamFlags(rawValue: 1 << 11)
+        package static let closing = StreamFlags(rawValue: 1 << 11)
         /// The stream has closed, but the `closed` event has yet to be reported to the worker.
         static let closedPending = StreamFlags(rawValue: 1 << 12)
         /// A frame with END_STREAM has been queued for the peer.
@@ -41,7 +43,7 @@ struct HTTP2Stream {
     }
 
     /// The reason why one stream has failed while its connection goes on.
-    enum Failure: Equatable {
+    package enum Failure: Equatable {
         /// The peer has reset the stream.
         case reset(HTTP2ErrorCode)
         /// The gateway has reset the stream because of what the peer sent.
@@ -52,28 +54,28 @@ struct HTTP2Stream {
 
     let connection: UnsafeMutablePointer<HTTP2Connection>
     /// The stream identifier. For a backend stream it is 0 until the request head is sent.
-    var id: Int32
+    package var id: Int32
     /// The connection slot by which the worker addresses this HTTP/2 stream. It is `.none` until the worker accepts a
     /// client's new stream.
     var slot = ConnectionSlot.none
-    var flags: StreamFlags = []
-    var failure: Failure?
-    var traits = HTTP2ToHTTP1Request.StreamTraits()
+    package var flags: StreamFlags = []
+    package var failure: Failure?
+    package var traits = HTTP2ToHTTP1Request.StreamTraits()
     /// The Sec-WebSocket-Key of the HTTP/1.1 handshake, if the stream is a WebSocket.
-    var webSocketKey: WebSocketKey?
+    package var webSocketKey: WebSocketKey?
 
     // MARK: Input for the worker
 
     /// The received head, translated to HTTP/1.1, that has not been delivered to the worker yet.
-    var inputHead = PooledBuffer.none
-    var inputData = PooledBuffer.none
-    var inputTrailer = PooledBuffer.none
+    package var inputHead = PooledBuffer.none
+    package var inputData = PooledBuffer.none
+    package var inputTrailer = PooledBuffer.none
     /// The number of bytes at the end of a backend stream's last delivery that are trailer lines, not body data.
     var deliveredTrailerBytes = 0
     /// Input that the worker has received but put back unparsed. The next receive returns these bytes first.
     var unread = PooledBuffer.none
     /// The state for translating a backend's HTTP/2 response to HTTP/1.1. Only backend streams use it.
-    var responseTranslator = HTTP2ToHTTP1Response()
+    package var responseTranslator = HTTP2ToHTTP1Response()
     var receiveLimit = 0
     /// `receiveWindow` limits how much the peer may send before the worker asks for more. `consumedSinceGrowth` counts
     /// the bytes consumed since `growthCheckedAt`, when it was last decided whether to enlarge that window.
@@ -91,7 +93,7 @@ struct HTTP2Stream {
     // MARK: Output for the peer
 
     var outputState = HTTP2StreamWritePhase.awaitingHead
-    var output = PooledBuffer.none
+    package var output = PooledBuffer.none
     /// The tail of the pending output, which still points into the worker's buffer. It must be framed or copied before
     /// the send call returns.
     var borrowedOutput = UnsafeRawBufferPointer.empty

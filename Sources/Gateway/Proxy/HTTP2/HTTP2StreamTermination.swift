@@ -3,7 +3,7 @@ import Posix
 
 /// The state transitions that end HTTP/2 streams on both client and backend connections, and the related flood and
 /// flow-control accounting.
-enum HTTP2StreamTermination {
+package enum HTTP2StreamTermination {
     static func didSendEndStream(of stream: UnsafeMutablePointer<HTTP2Stream>) {
         stream.pointee.flags.insert(.endSent)
         if stream.pointee.flags.contains(.inputEnded) { return close(stream, .noError) }
@@ -91,7 +91,7 @@ enum HTTP2StreamTermination {
 
     /// Credits consumed or discarded data to the stream and connection windows, and sends WINDOW_UPDATE frames when
     /// they are due.
-    static func creditWindows(_ count: Int, of stream: UnsafeMutablePointer<HTTP2Stream>) {
+    package static func creditWindows(_ count: Int, of stream: UnsafeMutablePointer<HTTP2Stream>) {
         let connection = stream.pointee.connection
         creditConnectionWindow(count, connection)
         guard stream.pointee.flags.isDisjoint(with: [.inputEnded, .closedOnWire]) else { return }

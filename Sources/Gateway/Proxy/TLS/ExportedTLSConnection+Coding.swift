@@ -10,7 +10,7 @@ extension ExportedTLSConnection {
     private static let protocols: [ApplicationProtocol?] = [nil, .http1, .http2]
 
     /// Moves the keys into a session, and erases them here.
-    mutating func takeSession(unsent: [UInt8]) -> MigratedTLSSession {
+    package mutating func takeSession(unsent: [UInt8]) -> MigratedTLSSession {
         defer { records.wipe() }
         let keys = MigratedTLSSession.Keys(encodedWithoutUnread())
         return MigratedTLSSession(keys, plaintext: unread, unsent: unsent)
@@ -34,7 +34,7 @@ extension ExportedTLSConnection {
     }
 
     /// Takes the keys out of the session. Returns nil if they are malformed or have been taken before.
-    init?(taking session: MigratedTLSSession) {
+    package init?(taking session: MigratedTLSSession) {
         guard let connection = session.keys.take({ try? Self(decoding: $0, unread: session.plaintext) }) else {
             return nil
         }

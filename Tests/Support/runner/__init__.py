@@ -1,0 +1,1 @@
+"""The code of Tests/run, which needs only the standard library."""

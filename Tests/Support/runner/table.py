@@ -1,0 +1,294 @@
+"""All test suites. They start in this order, so the long ones of a tier come first."""
+
+import math
+import os
+import shlex
+from dataclasses import replace
+from functools import partial
+
+from runner.suite import Requirement, Suite
+
+GWNODE = Requirement(".build/release/gwnode", "build")
+QUICK_TESTS = Requirement(".build-quick/release/gwnodePackageTests.xctest", "build-quick-tests")
+OPTIMISED_TESTS = Requirement(".build/release/gwnodePackageTests.xctest", "build-tests")
+
+CHROMIUM = [Requirement("chromium", "setup-test"), Requirement("chromedriver", "setup-test")]
+NAMESPACE_TOOLS = [Requirement("ip", "setup-test"), Requirement("nft", "setup-test")]
+PEBBLE = [Requirement("pebble", "setup-test"), Requirement("pebble-challtestsrv", "setup-test")]
+KNOT = Requirement("knotd", "setup-test")
+CHECKERS = Requirement(".build-python/bin/python", "checkers")
+KUBERNETES = [Requirement("etcd", "setup-interop"), Requirement(".build/kubernetes/bin/kubectl", "tool-kubernetes")]
+ROUTERS = [Requirement("nft", "setup-interop"), Requirement(".build/routers/complete", "tool-routers")]
+# Only Debian's own Python, /usr/bin/python3, can import this package.
+PYTHON_H2 = Requirement("/usr/lib/python3/dist-packages/h2", "setup-interop")
+
+SWIFT = '"$PROGRAM" --testing-library swift-testing "$@"'
+IN_PROCESS = "--skip '^(Cluster|Network)Tests'"
+# Tests that only check headers are not repeated with other ways of doing I/O.
+IO_ONLY = "--skip '(Access|LocalResponse|Header|Rewrite|Split|Sticky|Example)FlowTests'"
+# CI runs as root on Debian 12, at any time.
+UNIT_SKIPS = ["root may read every file", "needs OpenSSL 3.5", "a new month has begun"]
+SANITIZER_SKIPS = [*UNIT_SKIPS, "needs an optimised", "needs an unsanitised build"]
+RELEASED_PROGRAMS = [shlex.quote(path) for path in os.environ.get("GWNODE_RELEASED", "").split(":") if path]
+DEBIAN_PACKAGE = 'package=$(packaging/debian/build "$PROGRAM" .build/packages)'
+
+
+def python(path: str, interpreter: str = "python3") -> str:
+    return f'{interpreter} Tests/{path} "$PROGRAM" "$@"'
+
+
+def unshared(options: str, command: str) -> str:
+    return f'unshare --map-root-user --net {options} bash -ec {shlex.quote(f"ip link set lo up; {command}")} - "$@"'
+
+
+debian_python = partial(python, interpreter="/usr/bin/python3")
+system = partial(Suite, program=GWNODE)
+namespaced = partial(system, requires=NAMESPACE_TOOLS, uses_ports=False)
+in_process = partial(Suite, command=SWIFT, program=OPTIMISED_TESTS, allowed_skips=UNIT_SKIPS, is_cpu_bound=True)
+clusters = partial(Suite, command=f"{SWIFT} --no-parallel", cores=0.2)
+# These suites measure times or use every core, so each runs alone.
+nightly = partial(system, cores=math.inf, timeout_minutes=120)
+
+QUICK = [
+    in_process(
+        "units",
+        program=QUICK_TESTS,
+        arguments=[f"{IN_PROCESS} --skip '^(Simulation|Fuzz)Tests'"],
+        allowed_skips=[*UNIT_SKIPS, "needs an optimised, unsanitised build"],
+        timeout_minutes=40,
+    ),
+    in_process(
+        "quick-simulations",
+        program=QUICK_TESTS,
+        arguments=["--filter ^SimulationTests"],
+        allowed_skips=["needs an optimised build"],
+        timeout_minutes=40,
+    ),
+    clusters("quick-clusters", program=QUICK_TESTS, shards="^ClusterTests"),
+    in_process("fuzz-corpus", program=QUICK_TESTS, arguments=["--filter ^FuzzTests"], allowed_skips=[]),
+    Suite(
+        "mutants-apply",
+        """copy=$(mktemp -d); trap 'rm -rf "$copy"' EXIT; "$PROGRAM" "$PWD" "$copy" """,
+        Requirement(".build-quick/release/write-mutants", "build-quick-tests"),
+        uses_ports=False,
+    ),
+    Suite("runner", 'python3 Tests/System/Runner/main.py "$@"', uses_ports=False),
+]
+
+CLIENTS = system(
+    "clients",
+    python("Interop/Clients/main.py", ".build/clients/bin/python"),
+    requires=[Requirement(".build/clients/bin/python", "checkers")],
+    # These take long to install. The nightly suite all-clients requires them.
+    allowed_skips=["there is no go", "there is no php", "there is no docker"],
+    cores=0.5,
+)
+
+SYSTEM = [
+    namespaced(
+        "networks",
+        f"{SWIFT} --no-parallel",
+        program=OPTIMISED_TESTS,
+        arguments=["--filter ^NetworkTests --skip LoneHolderFaultTests"],
+        cores=0.2,
+    ),
+    in_process("simulations", arguments=["--filter ^SimulationTests"], allowed_skips=[]),
+    namespaced("upgrade", python("System/Upgrade/main.py"), arguments=["--lab"], cores=0.5),
+    system("acme", python("Interop/ACME/main.py"), requires=PEBBLE, cores=0.2),
+    CLIENTS,
+    system(
+        "packaging",
+        f"""Tests/System/Packaging/schemas "$PROGRAM"
+        {DEBIAN_PACKAGE}
+        archive=$(packaging/archive/build "$PROGRAM" .build/packages)
+        Tests/System/Packaging/run "$package"
+        Tests/System/Packaging/quick-start "$package" "$@"
+        Tests/System/Packaging/first-minute "$package" "$archive" """,
+        requires=[CHECKERS],
+        uses_ports=False,
+    ),
+    system("api", python("System/API/main.py", CHECKERS.name), requires=[CHECKERS], cores=0.5),
+    system("docs", python("System/Docs/main.py"), requires=[Requirement("curl", "setup-test")]),
+    in_process(
+        "proxy-epoll",
+        command=f"GWNODE_ENGINE=epoll {SWIFT} {IO_ONLY}",
+        arguments=[
+            "--filter '^ProxyTests.*(Flow|Departure|Failover|Tunnel|Chaos|WorkerPool|ClientPolicy|Allocation)Tests'"
+        ],
+    ),
+    system(
+        "browser",
+        f"{python('System/Browser/main.py')}; {python('System/Browser/sign_in.py')}",
+        requires=CHROMIUM,
+        cores=0.5,
+    ),
+    system("dns-01", python("Interop/ACME/dns01.py"), requires=[*PEBBLE, KNOT], cores=0.2),
+    system(
+        "recipes",
+        f"PATH=$PWD/.build/recipes/bin:$PWD/.build/minio/bin:$PATH {python('Interop/Recipes/main.py')}",
+        requires=[*CHROMIUM, Requirement(".build/recipes/bin/python", "checkers")],
+        cores=0.5,
+    ),
+    system("examples", python("Interop/Examples/main.py"), requires=[Requirement("curl", "setup-test")], cores=0.2),
+    in_process(
+        "proxy-tls",
+        command=f"GWNODE_TEST_TLS=1 {SWIFT} {IO_ONLY} --skip requestsComeThroughOrAreRefused",
+        arguments=["--filter '^ProxyTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests'"],
+        allowed_skips=[*UNIT_SKIPS, "counts what a plain socket takes"],
+    ),
+    namespaced("faults", python("System/Faults/main.py"), arguments=["--faults 8 --seed 49 --timing cautious"]),
+    namespaced(
+        "moves",
+        python("System/Moves/main.py"),
+        arguments=["--count 8 --seed 49", "--spread --count 3 --seed 4 --only drain --only kill"],
+        cores=0.5,
+    ),
+    namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
+    namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
+    in_process(
+        "proxy-whole-buffers",
+        command=f"GWNODE_WHOLE_BUFFERS=1 {SWIFT} {IO_ONLY}",
+        arguments=["--filter '^ProxyTests.*(Engine|Flow|Tunnel)Tests'"],
+    ),
+    system(
+        "tls",
+        f"{python('Interop/TLS/main.py', CHECKERS.name)}; {python('Interop/TLS/records.py', CHECKERS.name)}",
+        requires=[CHECKERS],
+    ),
+    clusters("clusters", program=OPTIMISED_TESTS, shards="^ClusterTests"),
+    system(
+        "released",
+        f"""[ $# != 0 ] || exec echo 'SKIPPED released: GWNODE_RELEASED is not set'
+        {python("System/Released/main.py")}""",
+        arguments=RELEASED_PROGRAMS or [""],
+        # A clone has no released program. The nightly suite last-release builds one.
+        allowed_skips=["GWNODE_RELEASED is not set"],
+        cores=0.2,
+    ),
+    in_process("allocations", arguments=["--filter AllocationTests"], allowed_skips=[]),
+    Suite("move-checks", "python3 -m unittest discover Tests/System/Moves", uses_ports=False),
+    Suite("setup", "Tests/System/Setup/run", uses_ports=False),
+]
+
+INTEROP = [
+    nightly(
+        "mutants",
+        'unset GWNODE_ASSERTIONS; "$PROGRAM" list | xargs -n 1 -P "$(nproc)" "$PROGRAM"',
+        program=Requirement(".build-mutants/.build/release/hunt", "build-mutants"),
+        is_cpu_bound=True,
+    ),
+    nightly("spellings", debian_python("Interop/Servers/main.py"), requires=[PYTHON_H2]),
+    nightly("tls-peers", debian_python("Interop/TLS/peers.py"), requires=[Requirement("gnutls-cli", "setup-interop")]),
+    nightly("http2-isolation", debian_python("Interop/Servers/isolation.py"), requires=[PYTHON_H2]),
+    nightly("server-failures", debian_python("Interop/Servers/failures.py"), requires=[PYTHON_H2]),
+    nightly("ntlm", debian_python("Interop/Servers/ntlm.py"), requires=[Requirement("apache2", "setup-interop")]),
+    nightly(
+        "traces",
+        python("Interop/Servers/traces.py", ".build/opentelemetry/bin/python"),
+        requires=[Requirement(".build/opentelemetry/bin/python", "tool-opentelemetry")],
+    ),
+    nightly(
+        "survival",
+        f"PYTHONPATH+=:$PWD/Tests/System/Moves {debian_python('Interop/Servers/survival.py')}",
+        requires=[Requirement("mosquitto", "setup-interop")],
+    ),
+    nightly(
+        "identity",
+        f'PYTHONPATH+=:$PWD/Tests/System/Browser {debian_python("Interop/Servers/identity.py")} "$PWD/.build/identity"',
+        requires=[Requirement(".build/identity/oauth2-proxy", "tool-identity")],
+    ),
+    nightly(
+        "dns",
+        unshared("--mount --uts", f'{python("Interop/Servers/names.py")} "$PWD/.build/consul/bin/consul"'),
+        requires=[Requirement(".build/consul/bin/consul", "tool-consul")],
+    ),
+    nightly(
+        "dns-01-authoritative",
+        unshared("--mount --uts", f"{python('Interop/ACME/dns01.py')} --authoritative"),
+        requires=[*PEBBLE, KNOT],
+    ),
+    nightly("bgp-failover", f"ROUTING_DAEMONS=.build/routers {python('System/Routers/failover.py')}", requires=ROUTERS),
+    nightly("bgp-anycast", f"ROUTING_DAEMONS=.build/routers {python('System/Routers/anycast.py')}", requires=ROUTERS),
+    nightly(
+        "anycast-scale", f"ROUTING_DAEMONS=.build/routers {python('System/Routers/anycast_scale.py')}", requires=ROUTERS
+    ),
+    nightly("real-examples", f"{python('Interop/Examples/main.py')} --real .build/kubernetes", requires=KUBERNETES),
+    nightly(
+        "kubernetes",
+        # The API refuses endpoints on loopback, so the pods get a network. /run will hold a service account.
+        unshared(
+            "--pid --fork --kill-child --mount-proc",
+            f"""ip route add local 10.9.0.0/16 dev lo
+            mount -t tmpfs tmpfs /run
+            PATH+=:$PWD/.build/kubernetes/bin {python("Interop/Examples/kubernetes_services.py")}""",
+        ),
+        requires=KUBERNETES,
+    ),
+    nightly(
+        "stream-moves", f"{python('System/Moves/main.py')} --streams", arguments=["--count 30"], requires=NAMESPACE_TOOLS
+    ),
+    nightly(
+        "tls-moves", f"{debian_python('System/Moves/main.py')} --tls", arguments=["--count 30"], requires=[PYTHON_H2]
+    ),
+    nightly("planned-moves", debian_python("System/Moves/planned.py"), requires=[PYTHON_H2]),
+]
+
+NIGHTLY = [
+    nightly(
+        "address-sanitizer",
+        # The Swift runtime's permanent allocations would count as leaks.
+        f"ASAN_OPTIONS=detect_leaks=0 {SWIFT}",
+        program=Requirement(".build-address/debug/gwnodePackageTests.xctest", "build-address"),
+        arguments=[IN_PROCESS],
+        allowed_skips=SANITIZER_SKIPS,
+    ),
+    nightly(
+        "thread-sanitizer",
+        SWIFT,
+        program=Requirement(".build-thread/debug/gwnodePackageTests.xctest", "build-thread"),
+        # Simulations are single-threaded and cannot race.
+        arguments=[f"{IN_PROCESS} --skip SimulationTests"],
+        allowed_skips=SANITIZER_SKIPS,
+    ),
+    nightly("fuzzers", 'Tests/Fuzz/run "$@"', program=None),
+    nightly(
+        "differential",
+        python("Fuzz/Differential/compare.py", ".build/h11/bin/python"),
+        program=Requirement(".build-quick/release/forward-messages", "build-forward-messages"),
+        requires=[Requirement(".build/h11/bin/python", "tool-h11")],
+    ),
+    nightly(
+        "soak",
+        '"$PROGRAM" "$@"',
+        program=Requirement(".build/release/soak", "build-soak"),
+        arguments=["--seeds 1000000000 --seconds 600"],
+    ),
+    nightly(
+        "lone-holder",
+        f"GWNODE_LONE_FAULTS=${{GWNODE_LONE_FAULTS:-300}} {SWIFT}",
+        program=OPTIMISED_TESTS,
+        arguments=["--filter LoneHolderFaultTests"],
+        requires=NAMESPACE_TOOLS,
+        timeout_minutes=240,
+    ),
+    nightly(
+        "image",
+        f'{DEBIAN_PACKAGE}; Tests/System/Packaging/image "$package"',
+        requires=[Requirement("buildah", "setup-image"), Requirement(".build/debian-12.tar", "tool-debian")],
+        # The image's build needs the machine's network to reach Debian's mirror.
+        uses_ports=False,
+    ),
+    nightly("acme-scale", python("Interop/ACME/scale.py"), requires=PEBBLE),
+    nightly(
+        "last-release",
+        python("System/Released/main.py"),
+        arguments=RELEASED_PROGRAMS or ['"$PWD/.build-released/gwnode"'],
+        requires=[] if RELEASED_PROGRAMS else [Requirement(".build-released/gwnode", "build-released")],
+    ),
+    replace(
+        CLIENTS, name="all-clients", requires=[*CLIENTS.requires, Requirement("php", "setup-clients")], allowed_skips=[]
+    ),
+    *INTEROP,
+]
+
+TIERS = {"quick": QUICK, "system": SYSTEM, "nightly": NIGHTLY, "interop": INTEROP}

@@ -27,17 +27,20 @@ jobs:
     timeout-minutes: 60
     container:
       image: ${{ needs.toolchain.outputs.image }}
-      # Without these rights, the tests of network namespaces, io_uring and packages are skipped.
+      # The tests of network namespaces, io_uring and packages need these rights.
       options: --privileged --init
     steps:
-      - name: Install make
-        run: apt-get update && apt-get install --yes --no-install-recommends make
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - name: Trust the checkout, which belongs to the runner's user
-        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/prepare
       - run: .ci/run
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: test-logs
+          include-hidden-files: true
+          path: .build/test-logs
       - name: Build the packages
         if: github.ref_type == 'tag'
         run: |

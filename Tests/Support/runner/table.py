@@ -13,10 +13,11 @@ QUICK_TESTS = Requirement(".build-quick/release/gwnodePackageTests.xctest", "bui
 OPTIMISED_TESTS = Requirement(".build/release/gwnodePackageTests.xctest", "build-tests")
 
 CHROMIUM = [Requirement("chromium", "setup-test"), Requirement("chromedriver", "setup-test")]
-NAMESPACE_TOOLS = [Requirement("ip", "setup-test"), Requirement("nft", "setup-test")]
+NAMESPACE_TOOLS = [Requirement("ip", "setup-network"), Requirement("nft", "setup-network")]
 PEBBLE = [Requirement("pebble", "setup-test"), Requirement("pebble-challtestsrv", "setup-test")]
 KNOT = Requirement("knotd", "setup-test")
 CHECKERS = Requirement(".build-python/bin/python", "checkers")
+PYTHON_CLIENTS = Requirement(".build/clients/bin/python", "tool-clients")
 KUBERNETES = [Requirement("etcd", "setup-interop"), Requirement(".build/kubernetes/bin/kubectl", "tool-kubernetes")]
 ROUTERS = [Requirement("nft", "setup-interop"), Requirement(".build/routers/complete", "tool-routers")]
 # Only Debian's own Python, /usr/bin/python3, can import this package.
@@ -77,8 +78,8 @@ QUICK = [
 
 CLIENTS = system(
     "clients",
-    python("Interop/Clients/main.py", ".build/clients/bin/python"),
-    requires=[Requirement(".build/clients/bin/python", "checkers")],
+    python("Interop/Clients/main.py", PYTHON_CLIENTS.name),
+    requires=[PYTHON_CLIENTS, Requirement("curl", "setup-test")],
     # These take long to install. The nightly suite all-clients requires them.
     allowed_skips=["there is no go", "there is no php", "there is no docker"],
     cores=0.5,
@@ -108,7 +109,7 @@ SYSTEM = [
         uses_ports=False,
     ),
     system("api", python("System/API/main.py", CHECKERS.name), requires=[CHECKERS], cores=0.5),
-    system("docs", python("System/Docs/main.py"), requires=[Requirement("curl", "setup-test")]),
+    system("docs", python("System/Docs/main.py"), requires=[Requirement("jq", "setup-test")]),
     in_process(
         "proxy-epoll",
         command=f"GWNODE_ENGINE=epoll {SWIFT} {IO_ONLY}",
@@ -185,7 +186,10 @@ INTEROP = [
     nightly(
         "traces",
         python("Interop/Servers/traces.py", ".build/opentelemetry/bin/python"),
-        requires=[Requirement(".build/opentelemetry/bin/python", "tool-opentelemetry")],
+        requires=[
+            Requirement("curl", "setup-interop"),
+            Requirement(".build/opentelemetry/bin/python", "tool-opentelemetry"),
+        ],
     ),
     nightly(
         "survival",
@@ -195,12 +199,15 @@ INTEROP = [
     nightly(
         "identity",
         f'PYTHONPATH+=:$PWD/Tests/System/Browser {debian_python("Interop/Servers/identity.py")} "$PWD/.build/identity"',
-        requires=[Requirement(".build/identity/oauth2-proxy", "tool-identity")],
+        requires=[
+            Requirement("chromium", "setup-interop"),
+            Requirement(".build/identity/oauth2-proxy", "tool-identity"),
+        ],
     ),
     nightly(
         "dns",
         unshared("--mount --uts", f'{python("Interop/Servers/names.py")} "$PWD/.build/consul/bin/consul"'),
-        requires=[Requirement(".build/consul/bin/consul", "tool-consul")],
+        requires=[Requirement("ip", "setup-interop"), Requirement(".build/consul/bin/consul", "tool-consul")],
     ),
     nightly(
         "dns-01-authoritative",
@@ -225,7 +232,10 @@ INTEROP = [
         requires=KUBERNETES,
     ),
     nightly(
-        "stream-moves", f"{python('System/Moves/main.py')} --streams", arguments=["--count 30"], requires=NAMESPACE_TOOLS
+        "stream-moves",
+        f"{python('System/Moves/main.py')} --streams",
+        arguments=["--count 30"],
+        requires=NAMESPACE_TOOLS,
     ),
     nightly(
         "tls-moves", f"{debian_python('System/Moves/main.py')} --tls", arguments=["--count 30"], requires=[PYTHON_H2]
@@ -240,6 +250,7 @@ NIGHTLY = [
         f"ASAN_OPTIONS=detect_leaks=0 {SWIFT}",
         program=Requirement(".build-address/debug/gwnodePackageTests.xctest", "build-address"),
         arguments=[IN_PROCESS],
+        requires=NAMESPACE_TOOLS,
         allowed_skips=SANITIZER_SKIPS,
     ),
     nightly(
@@ -248,14 +259,15 @@ NIGHTLY = [
         program=Requirement(".build-thread/debug/gwnodePackageTests.xctest", "build-thread"),
         # Simulations are single-threaded and cannot race.
         arguments=[f"{IN_PROCESS} --skip SimulationTests"],
+        requires=NAMESPACE_TOOLS,
         allowed_skips=SANITIZER_SKIPS,
     ),
     nightly("fuzzers", 'Tests/Fuzz/run "$@"', program=None),
     nightly(
         "differential",
-        python("Fuzz/Differential/compare.py", ".build/h11/bin/python"),
+        python("Fuzz/Differential/compare.py", PYTHON_CLIENTS.name),
         program=Requirement(".build-quick/release/forward-messages", "build-forward-messages"),
-        requires=[Requirement(".build/h11/bin/python", "tool-h11")],
+        requires=[PYTHON_CLIENTS],
     ),
     nightly(
         "soak",

@@ -66,4 +66,5 @@ class Gateway(Cluster):
             found = {self.certificate(n, name) for n in nodes}
             return found.pop() if len(found) == 1 and not found & {None, besides} else None
 
-        return wait_for(f"one certificate for {name} at nodes {nodes}", find, TIMEOUT)
+        # A renewal takes most of a minute, and each poll costs a handshake for each node.
+        return wait_for(f"one certificate for {name} at nodes {nodes}", find, TIMEOUT, interval=0.25)

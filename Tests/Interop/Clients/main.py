@@ -1,4 +1,7 @@
-"""Runs each client that is installed against each backend that is, through one gateway; exit 1 if one of them fails."""
+"""Runs each client that is installed against each backend that is, through one gateway; exit 1 if one of them fails.
+
+`Tests/run clients -- NAME…` runs only these clients or backends.
+"""
 
 import contextlib
 import os

@@ -1,4 +1,4 @@
-"""Three nodes follow a rolling update that was recorded from a real Kubernetes API; see run-kubernetes."""
+"""Three nodes follow a rolling update that was recorded from a real Kubernetes API by kubernetes_services.py."""
 
 import contextlib
 import http.client

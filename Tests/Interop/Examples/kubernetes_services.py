@@ -1,4 +1,9 @@
-"""Services of a real Kubernetes API as backends. Start this with run-kubernetes."""
+"""Services of a real Kubernetes API as backends.
+
+    Tests/run kubernetes [-- PART… --record]
+
+The parts are rollouts, credentials and scale. --record replaces the responses in Tests/Corpus/kubernetes.
+"""
 
 import argparse
 import contextlib

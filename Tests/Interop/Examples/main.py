@@ -27,7 +27,7 @@ REAL: dict[str, Scenario] = {"patroni": patroni_cluster.run, "redis": redis_pair
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary")
-    parser.add_argument("--real", type=Path, metavar="FOLDER", help="where install-kubernetes has put its programs")
+    parser.add_argument("--real", type=Path, metavar="FOLDER", help="the folder of `make tool-kubernetes`")
     parser.add_argument("examples", nargs="*")
     arguments = parser.parse_intermixed_args()
     scenarios = REAL if arguments.real else QUICK

@@ -1,4 +1,4 @@
-"""Runs each recipe of the page with a node of its own."""
+"""Runs each recipe of the page with a node of its own. `Tests/run recipes -- WORD…` selects by heading."""
 
 import contextlib
 import shutil

@@ -1,6 +1,6 @@
 """Breaks the services behind a cluster, and checks that status, health, metrics and top agree with what clients get.
 
-failures.py BINARY [OLDER_BINARY]    with OLDER_BINARY, the third node runs that version
+Tests/run server-failures [-- OLDER_BINARY]    with OLDER_BINARY, the third node runs that version
 """
 
 import contextlib

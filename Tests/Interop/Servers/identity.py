@@ -1,6 +1,6 @@
 """Chromium signs in at Glewlwyd: through gwnode itself, and through oauth2-proxy with the manual's recipe.
 
-Usage: identity.py BINARY TOOLS, where TOOLS is the folder that install-identity-tools fills.
+`Tests/run identity` passes the binary and the folder that `make tool-identity` fills.
 """
 
 import contextlib

@@ -1,6 +1,6 @@
 """A PostgreSQL transaction and an MQTT subscription outlive each kind of failover, in the lab of Tests/System/Moves.
 
-survival.py BINARY
+Tests/run survival
 """
 
 import contextlib

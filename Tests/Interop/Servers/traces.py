@@ -1,4 +1,4 @@
-"""Decodes a gateway's spans with OpenTelemetry's own schema, and then takes the collector away: traces.py BINARY."""
+"""Decodes a gateway's spans with OpenTelemetry's own schema, and then takes the collector away: Tests/run traces."""
 
 import http.client
 import json

@@ -1,6 +1,6 @@
 """Sends data through a node and back with GnuTLS, Go, Java and Chromium, with every cipher suite.
 
-    Tests/Interop/TLS/peers.py BINARY [PEER…]
+    Tests/run tls-peers [-- PEER…]
 
 A relay in between reads the suite from the ServerHello, so that no peer can pass with another one.
 """

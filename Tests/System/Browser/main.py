@@ -1,4 +1,7 @@
-"""Chromium uses the dashboard of a real cluster: main.py BINARY [DIRECTORY FOR SCREENSHOTS]."""
+"""Chromium uses the dashboard of a real cluster.
+
+[BROWSER_ROUTES=10000] Tests/run browser [-- DIRECTORY FOR SCREENSHOTS]
+"""
 
 import itertools
 import os

@@ -1,4 +1,4 @@
-"""Chromium signs in by OpenID Connect through three nodes: sign_in.py BINARY.
+"""Chromium signs in by OpenID Connect through three nodes: Tests/run browser.
 
 Tests/Interop/Servers runs the same scenario with a real provider.
 """

@@ -1,6 +1,7 @@
 """Runs the commands of README.md and docs/, and checks links and anchors.
 
 Each section of a page has a cluster of its own, in namespaces of its own, so that it says all that a reader needs.
+`Tests/run docs -- PAGE…` checks only these pages.
 """
 
 import concurrent.futures
@@ -173,7 +174,7 @@ def wrong_mentions(binary: Path, page: pages.Page) -> list[str]:
 SHOWN = re.compile(r"(```sh\ngwnode help\n```\n\n```text\n)(.*?)(```\n)", re.DOTALL)
 
 
-REFERENCE = "<!-- All below is written by `Tests/System/Docs/run BINARY --record`. -->\n"
+REFERENCE = "<!-- All below is written by `Tests/run docs -- --record`. -->\n"
 COMMAND = re.compile(r"^  ([a-z-]+(?: [a-z-]+)?)  +[A-Z]", re.MULTILINE)
 CONNECTION = re.compile(r"Connection options:\n(?:.+\n)+\n?")
 

@@ -286,9 +286,10 @@ def main():
         print(run.summary())
     if failure:
         only = "".join(f" --only '{event.value}'" for event in options.only or [])
-        print(f"FAILED: {failure}; again: Tests/System/Moves/run {options.binary} --seed {options.seed} --count {options.count} "
+        print(f"FAILED: {failure}; again: Tests/run --binary {options.binary} {'tls-' * options.tls}moves -- "
+              f"--seed {options.seed} --count {options.count} "
               f"--timing {options.timing}{' --spread' if options.spread else ''}"
-              f"{f' --streams --buffer-kb {options.buffer_kb}' if options.streams else ''}{' --tls' * options.tls}{only}")
+              f"{f' --streams --buffer-kb {options.buffer_kb}' if options.streams else ''}{only}")
         return 1
     shutil.rmtree(directory)
     print(f"seed {options.seed}: {options.count} moves and kills in {time.monotonic() - began:.0f} s, nothing lost, "

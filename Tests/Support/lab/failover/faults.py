@@ -226,7 +226,7 @@ def main(options, context):
             cluster.stop()
         backend.kill()
         if complaint or sys.exc_info()[0]:
-            print(f"{complaint}; the logs are in {directory}; again: benchmarks/failover/faults --timing {options.timing} "
+            print(f"{complaint}; the logs are in {directory}; again: Tests/run faults -- --timing {options.timing} "
                   f"--seed {options.seed} --faults {sum(counts.values())}")
         else:
             shutil.rmtree(directory, ignore_errors=True)

@@ -74,7 +74,8 @@ def check_hanging_backend(cluster: Cluster, port: int) -> None:
         assert code == 1
         assert all(text in status for text in ["client-gone", "gwnode requests --upstream shop"])
         assert b'gwnode_upstream_failing{upstream="shop",reason="client-gone"} 1' in cluster.get(1, "/metrics")
-        failing = json.loads(cluster.get(2, "/v1/live"))["failing"]
+        # The live view is sampled, so it can lag behind the health.
+        failing = wait_for("the live view", lambda: json.loads(cluster.get(2, "/v1/live")).get("failing"))
         assert [(row["kind"], row["node"]) for row in failing] == [("upstream", "gw1"), ("route", "gw1")], failing
         assert cluster.get(1, "/readyz") == b"ready\n"
         hanging.clear()

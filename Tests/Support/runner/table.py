@@ -46,7 +46,7 @@ debian_python = partial(python, interpreter="/usr/bin/python3")
 system = partial(Suite, program=GWNODE)
 namespaced = partial(system, requires=NAMESPACE_TOOLS, uses_ports=False)
 in_process = partial(Suite, command=SWIFT, program=OPTIMISED_TESTS, allowed_skips=UNIT_SKIPS, is_cpu_bound=True)
-clusters = partial(Suite, command=f"{SWIFT} --no-parallel", cores=0.2)
+clusters = partial(Suite, command=f"{SWIFT} --no-parallel")
 # These suites measure times or use every core, so each runs alone.
 nightly = partial(system, cores=math.inf, timeout_minutes=120)
 
@@ -65,7 +65,12 @@ QUICK = [
         allowed_skips=["needs an optimised build"],
         timeout_minutes=40,
     ),
-    clusters("quick-clusters", program=QUICK_TESTS, shards="^ClusterTests"),
+    clusters(
+        "quick-clusters",
+        program=QUICK_TESTS,
+        # With unoptimised nodes, all ClusterTests would take minutes of processor time.
+        shards="^ClusterTests.*/(Drill|Failover|FaultyNode|Membership|Recovery|Restart|Witness)Tests/",
+    ),
     in_process("fuzz-corpus", program=QUICK_TESTS, arguments=["--filter ^FuzzTests"], allowed_skips=[]),
     Suite(
         "mutants-apply",

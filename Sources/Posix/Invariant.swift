@@ -18,3 +18,8 @@ public func assertInvariant(
 func checkInvariant(_ condition: () -> Bool, _ message: () -> String, file: StaticString, line: UInt) {
     if !condition() { fatalError(message(), file: file, line: line) }
 }
+
+/// Whether the product's modules are optimized. Tests cannot tell from their own build settings, because they are never
+/// optimized and are linked against either kind of build.
+@inline(never)
+public var isOptimizedBuild: Bool { !_isDebugAssertConfiguration() }

@@ -8,16 +8,10 @@ import Testing
 @testable import GatewayTestKit
 
 /// Checks that the request path does not allocate. Unlike timings, allocation counts are reliable on a noisy machine.
+/// In unoptimised builds, unspecialised generic code allocates.
 @Suite(.serialized) struct AllocationTests {
-    /// In unoptimised builds, unspecialised generic code allocates, so these tests need `swift test -c release`.
-    #if DEBUG
-        private static let isOptimised = false
-    #else
-        private static let isOptimised = true
-    #endif
-
     @Test(
-        .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
+        .enabled(if: isOptimizedBuild && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
         arguments: [AccessLogFormat?.none, .json], EngineHarness.engines)
     func keepAliveRequestsDoNotAllocate(format: AccessLogFormat?, engine: IOEngineKind) throws {
         let backend = try TestBackend(named: "one")
@@ -29,7 +23,7 @@ import Testing
         try expectNoAllocation(TestGateway([backend.address], options: options))
     }
 
-    @Test(.enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
+    @Test(.enabled(if: isOptimizedBuild && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
     func recordsDoNotAllocate() throws {
         let backend = try TestBackend(named: "one")
         var options = DataPlaneOptions(limits: TestGateway.limits)
@@ -40,7 +34,7 @@ import Testing
 
     /// The route uses match conditions, a rewrite, header templates, an IP allow list, CORS and error pages.
     @Test(
-        .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
+        .enabled(if: isOptimizedBuild && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
         arguments: EngineHarness.engines)
     func routesWithPoliciesDoNotAllocate(engine: IOEngineKind) throws {
         let backend = try TestBackend(named: "one")
@@ -61,7 +55,7 @@ import Testing
         #expect(backend.requests.last?.startLine == "GET /inner/ HTTP/1.1")
     }
 
-    @Test(.enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
+    @Test(.enabled(if: isOptimizedBuild && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
     func parametersAndCapturesDoNotAllocate() throws {
         let backend = try TestBackend(responding: { _ in
             "HTTP/1.1 200 OK\r\nLocation: http://test/c/7\r\nSet-Cookie: a=1; Path=/c/7\r\nContent-Length: 3\r\n\r\none"
@@ -79,7 +73,7 @@ import Testing
 
     /// The capital letter in the protected path forces the router to check a second interpretation of every request
     /// path.
-    @Test(.enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
+    @Test(.enabled(if: isOptimizedBuild && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
     func alternativePathInterpretationsDoNotAllocate() throws {
         let backend = try TestBackend(named: "one")
         var options = DataPlaneOptions(limits: TestGateway.limits)
@@ -91,7 +85,7 @@ import Testing
     }
 
     @Test(
-        .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
+        .enabled(if: isOptimizedBuild && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
         arguments: EngineHarness.engines)
     func cachedFilesDoNotAllocate(engine: IOEngineKind) throws {
         let site = try FileSite(["index.html": "one"])
@@ -142,6 +136,10 @@ import Testing
             }
             return count
         }
+        // The first peak also grows the set in which assertions track the buffers.
+        _ = try allocationsAtPeak()
+        harness.trim()
+        harness.trim()
         #expect(try allocationsAtPeak() == 4)
         harness.trim()
         #expect(try allocationsAtPeak() == 0)

@@ -12,13 +12,7 @@ import Testing
 @Suite struct ResponseDesyncTests {
     /// `GWNODE_SURPLUS_REQUESTS` overrides the number of requests.
     private static let requestCount =
-        getenv("GWNODE_SURPLUS_REQUESTS").flatMap { Int(String(cString: $0)) } ?? defaultRequestCount
-    #if DEBUG
-        // The gateway is many times slower in debug builds.
-        private static let defaultRequestCount = 400
-    #else
-        private static let defaultRequestCount = 4000
-    #endif
+        getenv("GWNODE_SURPLUS_REQUESTS").flatMap { Int(String(cString: $0)) } ?? (isOptimizedBuild ? 4000 : 400)
     private static let clientCount = 8
 
     /// How a backend responds to a request. The request's path selects the case.

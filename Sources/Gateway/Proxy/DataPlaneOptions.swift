@@ -137,6 +137,9 @@ package struct DataPlaneTimings: Sendable {
     /// How long an idle connection that cannot follow its virtual address stays open for a last request, whose response
     /// tells the client to reconnect.
     package var lastRequest: Nanoseconds
+    /// How long a request waits for others to fetch a response into the cache, before it goes to the backend itself.
+    package var cacheLock = DataPlaneTimings.defaultCacheLock
+    package static var defaultCacheLock: Nanoseconds { .seconds(5) }
 
     package init(
         linger: Nanoseconds = .seconds(2), avoidance: Nanoseconds = .seconds(5),

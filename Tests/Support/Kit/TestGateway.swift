@@ -35,6 +35,9 @@ final class TestGateway {
         isUsable: (BackendKey) -> Bool = { _ in true }
     ) throws {
         try options.engine.skipIfUnavailable()
+        // On a busy machine, requests would stop waiting for a response that a test holds back.
+        var options = options
+        options.timings.cacheLock = .seconds(60)
         self.pki = pki
         registry = CrossReloadStateRegistry(roundRobinOffset: 0, workers: options.workers)
         let table = RoutingTable(

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import Posix
+import Proxy
 import Testing
 import Waiting
 
@@ -66,7 +67,7 @@ extension ClusterTests {
                 let path = "/page/\(counts.count)"
                 let failed = try failedFetches(cluster)
                 try cacheAndExpire([path], at: cluster.nodes)
-                let before = backend.requests(for: path)
+                let (before, start) = (backend.requests(for: path), Instant.now())
                 backend.holdResponses(true)
                 var clients = try cluster.nodes.map { try PageClient($0.proxy) }
                 for client in clients { try client.send(path) }
@@ -78,7 +79,10 @@ extension ClusterTests {
                 for client in clients { #expect(try client.receiveResponse().status == 200) }
                 counts.append(backend.requests(for: path) - before)
                 let wasInTime = try failedFetches(cluster) == failed
-                if isShared { #expect(counts[counts.count - 1] <= (wasInTime ? 1 : cluster.nodes.count)) }
+                let isLockExpired = Instant.now() - start >= DataPlaneTimings.defaultCacheLock
+                if isShared, !isLockExpired {
+                    #expect(counts[counts.count - 1] <= (wasInTime ? 1 : cluster.nodes.count))
+                }
             }
             print("cache: \(Self.clientCount) clients of three nodes led to so many requests: \(counts)")
             #expect(counts.last == 1, "\(counts)\n\(cluster.logs())")

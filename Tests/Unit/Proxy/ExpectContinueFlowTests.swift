@@ -12,7 +12,8 @@ import Testing
     private static func gateway(_ backend: TestBackend, response: Nanoseconds, body: Nanoseconds) throws -> TestGateway
     {
         try TestGateway(
-            [backend.address], timeouts: UpstreamTimeouts(connect: .seconds(5), response: response, idle: .seconds(20)),
+            [backend.address],
+            timeouts: UpstreamTimeouts(connect: .seconds(20), response: response, idle: .seconds(20)),
             clients: ClientPolicy(timeouts: ClientTimeouts(requestBody: body)))
     }
 

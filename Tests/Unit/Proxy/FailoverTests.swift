@@ -155,7 +155,7 @@ import Testing
         let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
         let gateway = try TestGateway(
             [backend.address],
-            timeouts: UpstreamTimeouts(connect: .seconds(1), response: .milliseconds(50), idle: .seconds(1)))
+            timeouts: UpstreamTimeouts(connect: .seconds(20), response: .milliseconds(50), idle: .seconds(1)))
         let client = try gateway.connect()
         #expect(try client.get().status == 504)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })

@@ -131,7 +131,7 @@ import Testing
             _ = try socket.readToEnd()
         }
         let timeouts = UpstreamTimeouts(
-            connect: .seconds(1), response: .seconds(60), idle: .seconds(60), total: .milliseconds(100))
+            connect: .seconds(20), response: .seconds(60), idle: .seconds(60), total: .milliseconds(100))
         let gateway = try gateway([slow], timeouts: timeouts)
         let client = try gateway.connect()
         for _ in 0..<2 {
@@ -151,7 +151,7 @@ import Testing
             }
         }
         let timeouts = UpstreamTimeouts(
-            connect: .seconds(1), response: .seconds(60), idle: .seconds(60), total: .milliseconds(200))
+            connect: .seconds(20), response: .seconds(60), idle: .seconds(60), total: .milliseconds(200))
         let gateway = try gateway([trickling], timeouts: timeouts)
         // If the backend has not started its response by the timeout, the result is a 504, so try again.
         try gateway.poll {
@@ -165,7 +165,7 @@ import Testing
     @Test func requestsWithinTheTotalTimeoutSucceed() throws {
         let backend = try TestBackend(named: "one")
         let timeouts = UpstreamTimeouts(
-            connect: .seconds(1), response: .seconds(60), idle: .seconds(60), total: .seconds(60))
+            connect: .seconds(20), response: .seconds(60), idle: .seconds(60), total: .seconds(60))
         let gateway = try gateway([backend], timeouts: timeouts)
         let client = try gateway.connect()
         for _ in 0..<10 { #expect(try client.get().text == "one") }

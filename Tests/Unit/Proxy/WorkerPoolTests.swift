@@ -159,16 +159,26 @@ import Testing
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))
         let client = try gateway.connect()
         try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 100000\r\n\r\n")
-        #expect(gateway.wait { gateway.activeRequests(backend.address) == 1 })
+        #expect(gateway.wait { gateway.pool.statistics.requests == 1 })
         try client.send("a few")
         #expect(try client.readMessage().status == 408)
     }
 
+    /// Returns a keep-alive connection, because only there the head timeout waits for the first byte.
+    private func connectWithShortHeadTimeout(to backend: TestBackend) throws -> (TestGateway, TestSocket) {
+        var configuration = TestGateway.configuration([backend.address])
+        let gateway = try TestGateway(configuration)
+        let client = try gateway.connect()
+        #expect(try client.get().status == 200)
+        configuration.clients.timeouts.requestHead = .milliseconds(100)
+        gateway.publish(configuration)
+        #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
+        return (gateway, client)
+    }
+
     @Test func incompleteHeadGets408() throws {
         let backend = try TestBackend(named: "one")
-        let timeouts = ClientTimeouts(requestHead: .milliseconds(100))
-        let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))
-        let client = try gateway.connect()
+        let (gateway, client) = try connectWithShortHeadTimeout(to: backend)
         try client.send("GET / HTTP/1.1\r\nHo")
         #expect(try client.readMessage().status == 408)
         let silent = try gateway.connect()
@@ -178,9 +188,7 @@ import Testing
     /// The timeout covers the whole head and does not restart with each byte.
     @Test func tricklingHeadGets408() throws {
         let backend = try TestBackend(named: "one")
-        let timeouts = ClientTimeouts(requestHead: .milliseconds(100))
-        let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))
-        let client = try gateway.connect()
+        let (gateway, client) = try connectWithShortHeadTimeout(to: backend)
         try client.send("GET / HTTP/1.1\r\nHost: test\r\nX: ")
         var drips = 0
         // Stop before the head reaches 32 KB, which would get a 431 instead.
@@ -189,7 +197,8 @@ import Testing
             drips += 1
         }
         #expect(try client.readMessage().status == 408)
-        #expect(backend.requests.isEmpty)
+        #expect(backend.requests.count == 1)
+        withExtendedLifetime(gateway) {}
     }
 
     @Test func stalledBodyGets408() throws {

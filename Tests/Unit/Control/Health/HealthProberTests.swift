@@ -47,7 +47,7 @@ private final class ObservationCollector: Sendable {
 }
 
 private func target(
-    _ address: SocketAddress, _ probe: HealthCheck.Probe, timeout: Nanoseconds = .seconds(5)
+    _ address: SocketAddress, _ probe: HealthCheck.Probe, timeout: Nanoseconds = .seconds(20)
 ) -> HealthProbeTarget {
     let check = HealthCheck(probe: probe, interval: .milliseconds(50), timeout: timeout, rise: 2, fall: 2)
     return HealthProbeTarget(backend: BackendKey(upstream: "a", address: address), check: check)

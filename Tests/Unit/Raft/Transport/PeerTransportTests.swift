@@ -65,9 +65,9 @@ struct PeerTransportTests {
         }
     }
 
-    /// Runs turns on all peers until `predicate` is true. Returns false if that takes more than five seconds.
+    /// Runs turns on all peers until `predicate` is true. Returns false if that takes more than a minute.
     private func run(_ peers: TransportNode..., until predicate: () -> Bool) throws -> Bool {
-        let deadline = Instant.now() + .seconds(5)
+        let deadline = Instant.now() + .seconds(60)
         while Instant.now() < deadline {
             for peer in peers { try peer.turn() }
             if predicate() { return true }

@@ -24,8 +24,6 @@ package final class CacheFill: @unchecked Sendable {
         }
     }
 
-    /// How long a request waits for others to fetch a response into the cache, before it goes to the backend itself.
-    static var lockTimeout: Nanoseconds { .seconds(5) }
     /// A fill advances only as fast as its client reads, so no further request waits for one that is idle this long.
     private static var stallTimeout: Nanoseconds { .milliseconds(500) }
 
@@ -33,6 +31,7 @@ package final class CacheFill: @unchecked Sendable {
     /// Orders the fills, purges and invalidations of one shard.
     let sequence: UInt64
     let startedAt: Instant
+    private let lockTimeout: Nanoseconds
     let coding: ContentCoding?
     /// The names belong to the routing table, which the fetching request keeps alive.
     let ignoredCookies: IgnoredNames
@@ -71,6 +70,7 @@ package final class CacheFill: @unchecked Sendable {
         self.entry = entry
         self.sequence = sequence
         startedAt = now
+        lockTimeout = lookup.lockTimeout
         coding = lookup.coding
         ignoredCookies = lookup.ignoredCookies
         isPersonal = lookup.isPersonal
@@ -87,7 +87,7 @@ package final class CacheFill: @unchecked Sendable {
     var expectsEncodings: Bool { expectedSelector.variesByEncoding }
 
     func isStalled(at now: Instant) -> Bool {
-        now >= startedAt + Self.lockTimeout || body.idleTime(at: now) >= Self.stallTimeout
+        now >= startedAt + lockTimeout || body.idleTime(at: now) >= Self.stallTimeout
     }
 
     /// Whether the response is likely to match the request of `lookup` too, so that this request can wait for it.

@@ -1,4 +1,5 @@
 import HTTP
+import Model
 import Posix
 
 /// The properties of a request that the response cache needs for a lookup.
@@ -24,6 +25,7 @@ package struct CacheLookupRequest {
     var staleIfError: Int64 = 0
     /// Whether the request may wait for a response that another request is fetching.
     var mayWait = true
+    var lockTimeout = DataPlaneTimings.defaultCacheLock
     /// Whether the cache lookup is for another node's request. Such a request is never served a stale response, because
     /// that node has a stale copy of its own.
     var isPeerRequest = false

@@ -47,7 +47,8 @@ extension Worker where E: ~Copyable {
             key: key, hash: options.cache.hash(key), host: variables.host, path: head.normalizedPath(of: bytes, fields),
             query: query,
             variantBuffer: UnsafeMutableRawBufferPointer(rebasing: space.suffix(VariantSelector.maxKeyBytes)))
-        let waitDeadline = request.pointee.startedAt + CacheFill.lockTimeout
+        lookup.lockTimeout = options.timings.cacheLock
+        let waitDeadline = request.pointee.startedAt + lookup.lockTimeout
         lookup.isQueryFiltered = rules.filtersQuery
         lookup.hasIgnoredParameters =
             rules.filtersQuery && variables.hasQuery && (query.isEmpty || query.count != variables.query.count)

@@ -93,7 +93,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Ends a cache fill, and resumes the requests that waited for it. If a worker's mailbox is full, its request resumes
-    /// only after `CacheFill.lockTimeout`.
+    /// only after `DataPlaneTimings.cacheLock`.
     func finish(_ fill: CacheFill, _ outcome: CacheFill.Outcome, skipPeersDuration: Nanoseconds = .zero) {
         for waiter in options.cache.finish(fill, outcome, skipPeersDuration: skipPeersDuration, at: now) {
             _ = scheduler.allWorkers[waiter.worker].mailbox.post(.resume(waiter, .cacheFill))

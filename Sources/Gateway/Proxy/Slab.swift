@@ -1,3 +1,5 @@
+import Posix
+
 /// An index into a `Slab`. Each kind of element has its own index type, so that the compiler rejects an index into the
 /// wrong slab.
 package protocol SlabIndex: Hashable, Sendable {
@@ -15,9 +17,12 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
     package let firstIndex: UInt32
     package let capacity: Int
     package private(set) var count = 0
-    private let free: UnsafeMutablePointer<UInt32>
-    private var freeCount = 0
-    private var highWaterMark = 0
+    /// For each touched slot, either `live` or the offset of the next free slot.
+    private let links: UnsafeMutablePointer<UInt32>
+    /// The head of the free list, which ends with the first untouched slot.
+    private var firstFree: UInt32 = 0
+    private var highWaterMark: UInt32 = 0
+    private static var live: UInt32 { .max }
 
     /// Creates a slab whose slots are numbered from `firstIndex`, so that several slabs can share the index space of
     /// one engine.
@@ -27,12 +32,12 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
         self.firstIndex = firstIndex
         self.capacity = capacity
         elements = .allocate(capacity: capacity)
-        free = .allocate(capacity: capacity)
+        links = .allocate(capacity: capacity)
     }
 
     deinit {
         elements.deallocate()
-        free.deallocate()
+        links.deallocate()
     }
 
     @inline(__always)
@@ -40,35 +45,62 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
         slot.index >= firstIndex && slot.index - firstIndex < UInt32(capacity)
     }
 
+    /// Whether the slot holds an element. Code that may have a stale slot must ask before it uses the subscript.
+    package func isLive(_ slot: Index) -> Bool {
+        let offset = slot.index &- firstIndex
+        return offset < highWaterMark && links[Int(offset)] == Self.live
+    }
+
     /// Stores `element` in a free slot and returns its index, or nil if the slab is full.
     package mutating func insert(_ element: Element) -> Index? {
-        let offset: Int
-        if freeCount > 0 {
-            freeCount -= 1
-            offset = Int(free[freeCount])
-        } else if highWaterMark < capacity {
-            offset = highWaterMark
+        guard count < capacity else { return nil }
+        let offset = firstFree
+        if offset == highWaterMark {
             highWaterMark += 1
+            firstFree = highWaterMark
         } else {
-            return nil
+            firstFree = links[Int(offset)]
         }
+        links[Int(offset)] = Self.live
         count += 1
-        (elements + offset).initialize(to: element)
-        return Index(firstIndex + UInt32(offset))
+        (elements + Int(offset)).initialize(to: element)
+        return Index(firstIndex + offset)
     }
 
     package mutating func remove(_ slot: Index) {
-        (free + freeCount).initialize(to: slot.index - firstIndex)
-        freeCount += 1
+        assertInvariant(isLive(slot), "double free of a slot")
+        let offset = slot.index - firstIndex
+        links[Int(offset)] = firstFree
+        firstFree = offset
         count -= 1
     }
 
     @inline(__always)
     package subscript(slot: Index) -> UnsafeMutablePointer<Element> {
         precondition(contains(slot), "the slot belongs to another slab")
+        // Only unoptimized builds check this, because `assertInvariant` would be inlined in thousands of places.
+        assert(isLive(slot), "access to a free slot")
         return elements + Int(slot.index &- firstIndex)
     }
 
     /// The indices of all slots that have ever been used, including those that are free again.
-    package var touchedSlots: Range<UInt32> { firstIndex..<(firstIndex + UInt32(highWaterMark)) }
+    package var touchedSlots: Range<UInt32> { firstIndex..<(firstIndex + highWaterMark) }
+
+    /// The slots that hold an element. A slot that is freed before the iteration reaches it is left out.
+    package var liveSlots: LiveSlots { LiveSlots(links: links, firstIndex: firstIndex, offsets: 0..<highWaterMark) }
+
+    package struct LiveSlots: Sequence, IteratorProtocol {
+        package typealias Element = Index
+
+        fileprivate let links: UnsafeMutablePointer<UInt32>
+        fileprivate let firstIndex: UInt32
+        fileprivate var offsets: Range<UInt32>
+
+        package mutating func next() -> Index? {
+            while let offset = offsets.popFirst() {
+                if links[Int(offset)] == Slab.live { return Index(firstIndex + offset) }
+            }
+            return nil
+        }
+    }
 }

@@ -12,6 +12,7 @@ struct WorkerAccessLogger: ~Copyable {
     /// The queue to the writer thread, or nil if access logging is disabled.
     private let queue: AccessLogQueue?
     private var freeEntries: [UnsafeMutablePointer<AccessLogEntry>] = []
+    private(set) var allocations = AllocationTracker()
     private let buffer = UnsafeMutableRawBufferPointer.allocate(
         byteCount: AccessLogOptions.maxLineBytes, alignment: 64)
     private var timestamp: AccessLogTimestamp
@@ -57,6 +58,7 @@ struct WorkerAccessLogger: ~Copyable {
 
     /// Writes the entry's log line unless sampling skips it, and releases the entry.
     mutating func finishEntry(_ entry: UnsafeMutablePointer<AccessLogEntry>, _ record: RequestRecord) {
+        allocations.recordReleased(entry)
         if shouldLog(entry, record) { write(entry, record) }
         if freeEntries.count < WorkerAccessLogger.maxFreeEntries {
             freeEntries.append(entry)
@@ -88,6 +90,7 @@ struct WorkerAccessLogger: ~Copyable {
 
     private mutating func acquireEntry() -> UnsafeMutablePointer<AccessLogEntry> {
         let entry = freeEntries.popLast() ?? AccessLogEntry.allocate()
+        allocations.recordAcquired(entry)
         AccessLogEntry.reset(entry)
         return entry
     }

@@ -116,13 +116,18 @@ extension AttemptScheduler {
         // The wakeup may be stale: the request slot may now hold another request, which could even have the same queue
         // ticket at a different upstream.
         guard attempts.wait.ticket == waiter.ticket, attempts.upstream?.pointee.gate == upstream.gate else {
-            if let next = upstream.gate.pointee.dequeue() { postWakeup(next, upstream) }
+            passOnWakeup(at: upstream)
             return false
         }
         attempts.wait.isWoken = true
         // The request has waited out part of an outage, so let it try again the backends at which it failed earlier.
         if attempts.wait.isForBackend { attempts.tried = TriedBackends() }
         return true
+    }
+
+    /// Wakes the next queued request in place of one that has ended.
+    func passOnWakeup(at upstream: SharedUpstreamState) {
+        if let next = upstream.gate.pointee.dequeue() { postWakeup(next, upstream) }
     }
 
     /// Removes a request from its upstream's queue because it ends before it was woken, or before it handled the

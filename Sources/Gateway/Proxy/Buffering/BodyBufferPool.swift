@@ -23,14 +23,16 @@ struct BodyBufferPool: ~Copyable {
     }
 
     deinit {
-        for index in slab.touchedSlots {
-            let buffer = slab[RequestSlot(index)].pointee
+        for slot in slab.liveSlots {
+            let buffer = slab[slot].pointee
             buffer.memory.base?.deallocate()
             buffer.loaded.base?.deallocate()
             buffer.ending.base?.deallocate()
             buffer.file?.release()
         }
     }
+
+    var count: Int { slab.count }
 
     mutating func trim() { memory.trim() }
 

@@ -2,7 +2,7 @@ import Glibc
 import Model
 
 /// A buffer borrowed from a `BufferPool`, together with the range of its bytes that is in use.
-struct PooledBuffer: BitwiseCopyable {
+package struct PooledBuffer: BitwiseCopyable {
     enum SizeClass: UInt32 {
         case tiny, small, large
         /// The largest buffer size class. Such a buffer is allocated on demand and never pooled.
@@ -15,7 +15,7 @@ struct PooledBuffer: BitwiseCopyable {
     private(set) var base: UnsafeMutableRawPointer?
     /// The offset of the first used byte in the low 30 bits, and the size class in the top two.
     private var startAndSize: UInt32
-    private(set) var count: UInt32
+    package private(set) var count: UInt32
 
     init(base: UnsafeMutableRawPointer, start: Int = 0, count: Int = 0, size: SizeClass) {
         self.base = base
@@ -40,10 +40,10 @@ struct PooledBuffer: BitwiseCopyable {
     var freeSpace: Int { base == nil ? 0 : BufferPool.capacity(size) - start - Int(count) }
 
     @inline(__always)
-    var isEmpty: Bool { count == 0 }
+    package var isEmpty: Bool { count == 0 }
 
     @inline(__always)
-    var bytes: UnsafeRawBufferPointer {
+    package var bytes: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: base.map { UnsafeRawPointer($0 + start) }, count: Int(count))
     }
 
@@ -77,7 +77,7 @@ struct PooledBuffer: BitwiseCopyable {
 
 /// A pool of buffers in three size classes. The free lists are LIFO, so the buffer most likely to be in the CPU cache
 /// is reused first.
-struct BufferPool: ~Copyable {
+package struct BufferPool: ~Copyable {
     /// Large enough for most messages without a body, and small enough that hundreds of these buffers fit into the CPU
     /// caches.
     static let tinyCapacity = 2 << 10
@@ -93,8 +93,9 @@ struct BufferPool: ~Copyable {
     private var large: FreeList
     private let softLimitBytes: Int
     private(set) var bytesInUse = 0
+    private(set) var allocations = AllocationTracker()
 
-    init(_ limits: WorkerMemoryLimits) {
+    package init(_ limits: WorkerMemoryLimits) {
         tiny = FreeList(limit: limits.spareTiny)
         small = FreeList(limit: limits.spareSmall)
         large = FreeList(limit: limits.spareLarge)
@@ -127,16 +128,21 @@ struct BufferPool: ~Copyable {
     mutating func acquireLarge() -> UnsafeMutableRawPointer { acquire(.large) }
 
     @inline(__always)
-    mutating func release(_ buffer: inout PooledBuffer) {
+    package mutating func release(_ buffer: inout PooledBuffer) {
         guard let base = buffer.base else { return }
-        bytesInUse -= BufferPool.capacity(buffer.size)
-        switch buffer.size {
+        release(base, buffer.size)
+        buffer = .none
+    }
+
+    private mutating func release(_ base: UnsafeMutableRawPointer, _ size: PooledBuffer.SizeClass) {
+        allocations.recordReleased(base)
+        bytesInUse -= BufferPool.capacity(size)
+        switch size {
         case .tiny: tiny.push(base)
         case .small: small.push(base)
         case .large: large.push(base)
         case .huge: base.deallocate()
         }
-        buffer = .none
     }
 
     @inline(__always)
@@ -160,7 +166,9 @@ struct BufferPool: ~Copyable {
             case .large: large.pop()
             case .huge: nil
             }
-        return spare ?? .allocate(byteCount: capacity, alignment: 64)
+        let base = spare ?? .allocate(byteCount: capacity, alignment: 64)
+        allocations.recordAcquired(base)
+        return base
     }
 
     private func size(for count: Int) -> PooledBuffer.SizeClass {
@@ -171,7 +179,7 @@ struct BufferPool: ~Copyable {
     }
 
     /// Copies `bytes` into a buffer of the smallest size class that fits.
-    mutating func acquire(copying bytes: UnsafeRawBufferPointer) -> PooledBuffer {
+    package mutating func acquire(copying bytes: UnsafeRawBufferPointer) -> PooledBuffer {
         let size = size(for: bytes.count)
         let base = acquire(size)
         base.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
@@ -179,7 +187,7 @@ struct BufferPool: ~Copyable {
     }
 
     /// Appends `bytes` to `buffer`, moving it to a larger size class if necessary.
-    mutating func append(_ bytes: UnsafeRawBufferPointer, to buffer: inout PooledBuffer) {
+    package mutating func append(_ bytes: UnsafeRawBufferPointer, to buffer: inout PooledBuffer) {
         guard !bytes.isEmpty, let source = bytes.baseAddress else { return }
         reserve(bytes.count, after: &buffer).copyMemory(from: source, byteCount: bytes.count)
         buffer.grow(by: bytes.count)
@@ -202,7 +210,7 @@ struct BufferPool: ~Copyable {
     }
 
     /// Discards the first `count` bytes of `buffer`, and releases the buffer if it becomes empty.
-    mutating func removeFirst(_ count: Int, of buffer: inout PooledBuffer) {
+    package mutating func removeFirst(_ count: Int, of buffer: inout PooledBuffer) {
         buffer.removeFirst(count)
         if buffer.isEmpty { release(&buffer) }
     }

@@ -4,14 +4,14 @@ import Model
 import Posix
 
 /// The tables, buffers and queues that all HTTP/2 connections and streams of one worker share.
-struct HTTP2WorkerState: ~Copyable {
+package struct HTTP2WorkerState: ~Copyable {
     private static let maxSpareTranslators = 8
     private static let maxSpareStreams = 1024
 
     /// The worker's HTTP/2 streams, indexed by connection slot. The entry is nil for a slot that is not a stream.
     let streams: UnsafeMutablePointer<UnsafeMutablePointer<HTTP2Stream>?>
     let connections: UnsafeMutablePointer<UnsafeMutablePointer<HTTP2Connection>?>
-    var pool: BufferPool
+    package var pool: BufferPool
     /// The buffer in which a stream's input is assembled for the worker. The data starts after
     /// `ReceiveBufferLayout.headroom`.
     let receiveBuffer: UnsafeMutableRawPointer
@@ -19,8 +19,8 @@ struct HTTP2WorkerState: ~Copyable {
         ReceiveBufferLayout.headroom + ReceiveBufferLayout.capacity + HeadLimits.maximumBytes + (64 << 10)
             + ReceiveBufferLayout.tailroom
     }
-    let hpackScratch: UnsafeMutableRawPointer
-    var fields = HTTP2FieldList()
+    package let hpackScratch: UnsafeMutableRawPointer
+    package var fields = HTTP2FieldList()
     var now = Instant.zero
     var turn: UInt64 = 1
     var random = SystemRandomNumberGenerator()
@@ -37,9 +37,10 @@ struct HTTP2WorkerState: ~Copyable {
     private var reservedConnections: [ConnectionSlot] = []
     private var spareTranslators: [UnsafeMutablePointer<HTTP2ToHTTP1Request>] = []
     private var spareStreams: [UnsafeMutablePointer<HTTP2Stream>] = []
+    private var allocations = AllocationTracker()
     private var streamTable = HTTP2StreamTable()
 
-    init(capacity: Int, memory: WorkerMemoryLimits) {
+    package init(capacity: Int, memory: WorkerMemoryLimits) {
         // `calloc` does not touch large zeroed allocations, so slots that are never used cost no physical memory.
         streams = calloc(capacity, MemoryLayout<UnsafeMutablePointer<HTTP2Stream>?>.stride)!
             .bindMemory(to: UnsafeMutablePointer<HTTP2Stream>?.self, capacity: capacity)
@@ -61,21 +62,28 @@ struct HTTP2WorkerState: ~Copyable {
         for spare in spareStreams { spare.deallocate() }
     }
 
+    var hasMemoryInUse: Bool { allocations.count > 0 || pool.bytesInUse > 0 }
+
     mutating func makeWebSocketKey() -> WebSocketKey { WebSocketKey(random.next(), random.next()) }
 
     // MARK: Request translators
 
     mutating func acquireTranslator(maxHeadBytes: Int) -> UnsafeMutablePointer<HTTP2ToHTTP1Request> {
         while let translator = spareTranslators.popLast() {
-            if translator.pointee.maxHeadBytes == maxHeadBytes { return translator }
+            if translator.pointee.maxHeadBytes == maxHeadBytes {
+                allocations.recordAcquired(translator)
+                return translator
+            }
             Self.deallocate(translator)
         }
         let translator = UnsafeMutablePointer<HTTP2ToHTTP1Request>.allocate(capacity: 1)
         translator.initialize(to: HTTP2ToHTTP1Request(maxHeadBytes: maxHeadBytes))
+        allocations.recordAcquired(translator)
         return translator
     }
 
     mutating func releaseTranslator(_ translator: UnsafeMutablePointer<HTTP2ToHTTP1Request>) {
+        allocations.recordReleased(translator)
         if spareTranslators.count < Self.maxSpareTranslators {
             spareTranslators.append(translator)
         } else {
@@ -88,7 +96,7 @@ struct HTTP2WorkerState: ~Copyable {
         translator.deallocate()
     }
 
-    mutating func releaseBuffers(_ connection: inout HTTP2Connection) {
+    package mutating func releaseBuffers(_ connection: inout HTTP2Connection) {
         pool.release(&connection.partialFrame)
         pool.release(&connection.partialField)
         pool.release(&connection.output)
@@ -102,10 +110,13 @@ struct HTTP2WorkerState: ~Copyable {
     /// Creates a stream on the connection.
     ///
     /// - Parameter id: The stream ID, or 0 for a backend stream whose request has not been sent yet.
-    mutating func insert(_ id: Int32, on connection: UnsafeMutablePointer<HTTP2Connection>) -> UnsafeMutablePointer<
-        HTTP2Stream
-    > {
+    package mutating func insert(_ id: Int32, on connection: UnsafeMutablePointer<HTTP2Connection>)
+        -> UnsafeMutablePointer<
+            HTTP2Stream
+        >
+    {
         let stream = spareStreams.popLast() ?? .allocate(capacity: 1)
+        allocations.recordAcquired(stream)
         stream.initialize(to: HTTP2Stream(0, on: connection))
         stream.pointee.next = connection.pointee.firstStream
         connection.pointee.firstStream?.pointee.previous = stream
@@ -115,7 +126,7 @@ struct HTTP2WorkerState: ~Copyable {
     }
 
     /// Assigns the stream its ID and registers it, so that incoming frames can find it.
-    mutating func open(_ stream: UnsafeMutablePointer<HTTP2Stream>, as id: Int32) {
+    package mutating func open(_ stream: UnsafeMutablePointer<HTTP2Stream>, as id: Int32) {
         stream.pointee.id = id
         stream.pointee.connection.pointee.openStreams += 1
         stream.pointee.connection.pointee.recentStream = stream
@@ -149,7 +160,8 @@ struct HTTP2WorkerState: ~Copyable {
 
     /// Frees an HTTP/2 stream and its buffers. The stream must not be in the queue of streams with events for the
     /// worker.
-    mutating func remove(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
+    package mutating func remove(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
+        allocations.recordReleased(stream)
         closeOnWire(stream)
         if let previous = stream.pointee.previous {
             previous.pointee.next = stream.pointee.next
@@ -185,7 +197,7 @@ struct HTTP2WorkerState: ~Copyable {
     }
 
     @inline(__always)
-    mutating func popReady() -> UnsafeMutablePointer<HTTP2Stream>? {
+    package mutating func popReady() -> UnsafeMutablePointer<HTTP2Stream>? {
         guard let stream = firstReady else { return nil }
         firstReady = stream.pointee.nextReady
         if firstReady == nil { lastReady = nil }
@@ -193,7 +205,7 @@ struct HTTP2WorkerState: ~Copyable {
         return stream
     }
 
-    mutating func addToSendQueue(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
+    package mutating func addToSendQueue(_ stream: UnsafeMutablePointer<HTTP2Stream>) {
         if stream.pointee.flags.contains(.inSendQueue) { return }
         let connection = stream.pointee.connection
         stream.pointee.flags.insert(.inSendQueue)
@@ -249,14 +261,14 @@ struct HTTP2WorkerState: ~Copyable {
     }
 
     @inline(__always)
-    mutating func popDirty() -> UnsafeMutablePointer<HTTP2Connection>? {
+    package mutating func popDirty() -> UnsafeMutablePointer<HTTP2Connection>? {
         guard let connection = firstDirty else { return nil }
         firstDirty = connection.pointee.nextDirty
         connection.pointee.isDirty = false
         return connection
     }
 
-    mutating func removeFromDirtyList(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+    package mutating func removeFromDirtyList(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
         guard connection.pointee.isDirty else { return }
         if firstDirty == connection {
             firstDirty = connection.pointee.nextDirty
@@ -280,7 +292,7 @@ struct HTTP2WorkerState: ~Copyable {
         changedConnections.append(connection.pointee.slot)
     }
 
-    mutating func popChangedConnection() -> ConnectionSlot? { changedConnections.popLast() }
+    package mutating func popChangedConnection() -> ConnectionSlot? { changedConnections.popLast() }
 
     var hasWork: Bool {
         firstReady != nil || firstDirty != nil || !changedConnections.isEmpty || !reservedConnections.isEmpty

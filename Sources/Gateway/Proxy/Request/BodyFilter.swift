@@ -15,6 +15,7 @@ struct BodyFilterPool: ~Copyable {
     private let limit: Int
     private var spare: [UnsafeMutablePointer<BodyFilter>] = []
     private var compressorsInUse = 0
+    private(set) var allocations = AllocationTracker()
     private static let maxSpare = 16
 
     init(limit: Int) { self.limit = limit }
@@ -33,6 +34,7 @@ struct BodyFilterPool: ~Copyable {
             if filter.pointee.encoder?.reset(level: level, length: length) ?? true {
                 if coding != nil { compressorsInUse += 1 }
                 (filter.pointee.hasUnflushedData, filter.pointee.fillsCache) = (false, false)
+                allocations.recordAcquired(filter)
                 return filter
             }
             BodyFilterPool.free(filter)
@@ -42,10 +44,12 @@ struct BodyFilterPool: ~Copyable {
         let filter = UnsafeMutablePointer<BodyFilter>.allocate(capacity: 1)
         filter.initialize(to: BodyFilter(coding: coding, encoder: encoder))
         if coding != nil { compressorsInUse += 1 }
+        allocations.recordAcquired(filter)
         return filter
     }
 
     mutating func release(_ filter: UnsafeMutablePointer<BodyFilter>) {
+        allocations.recordReleased(filter)
         if filter.pointee.coding != nil { compressorsInUse -= 1 }
         // A Brotli compressor cannot be reset, so it is never reused.
         if filter.pointee.coding == .br || spare.count >= BodyFilterPool.maxSpare { return BodyFilterPool.free(filter) }

@@ -55,8 +55,8 @@ extension Worker where E: ~Copyable {
 
     private mutating func drainClients(until deadline: Instant) {
         startDraining(until: deadline)
-        for index in clients.touchedSlots where clients[ConnectionSlot(index)].pointee.isActive {
-            closeWhenIdle(ConnectionSlot(index), clients[ConnectionSlot(index)])
+        for slot in clients.liveSlots where clients[slot].pointee.isActive {
+            closeWhenIdle(slot, clients[slot])
         }
     }
 
@@ -78,14 +78,14 @@ extension Worker where E: ~Copyable {
     /// takes it over. Idle connections close now, and others after the response in flight.
     private mutating func removeListener(_ listener: ListenerID) {
         closeListener(listener)
-        for index in clients.touchedSlots {
-            let client = clients[ConnectionSlot(index)]
+        for slot in clients.liveSlots {
+            let client = clients[slot]
             guard client.pointee.listener == listener, client.pointee.isActive else { continue }
             // A client that has connected during a planned move is about to send its request.
             if client.pointee.state == .http2 || client.pointee.isLateArrival {
-                closeAfterResponse(ConnectionSlot(index), client)
+                closeAfterResponse(slot, client)
             } else {
-                closeWhenIdle(ConnectionSlot(index), client)
+                closeWhenIdle(slot, client)
             }
         }
     }

@@ -13,6 +13,7 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     mutating func setTimer(_ timer: Request.Timer, _ request: UnsafeMutablePointer<Request>, _ delay: Nanoseconds) {
         request.pointee.timer = timer
+        assert(requests.isLive(request.pointee.slot), "a timer for a request that has ended")
         requestTimers.set(request.pointee.slot, at: min(now + delay, request.pointee.deadline))
     }
 

@@ -172,9 +172,9 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         listeners.closeAll()
         // Free the buffers of requests that were still in flight when the drain deadline cut them off. All other
         // requests have released theirs.
-        for index in clients.touchedSlots { clients[ConnectionSlot(index)].pointee.longHead.base?.deallocate() }
-        for index in requests.touchedSlots {
-            let request = requests[RequestSlot(index)]
+        for slot in clients.liveSlots { clients[slot].pointee.longHead.base?.deallocate() }
+        for slot in requests.liveSlots {
+            let request = requests[slot]
             request.pointee.replayBuffer.base?.deallocate()
             request.pointee.steps.variablesBuffer.base?.deallocate()
             request.pointee.steps.authentication.responseLines.base?.deallocate()
@@ -185,8 +185,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             if let filter = request.pointee.response.filter { BodyFilterPool.free(filter) }
             if request.pointee.cacheStatus.hasContext { cacheContexts[request].pointee.release() }
         }
-        for index in backendConnections.touchedSlots {
-            backendConnections[ConnectionSlot(index)].pointee.longHead.base?.deallocate()
+        for slot in backendConnections.liveSlots {
+            backendConnections[slot].pointee.longHead.base?.deallocate()
         }
     }
 
@@ -213,7 +213,31 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             if publishingScanner != nil { shareConnections() }
         }
         resetTCPConnections()
+        assertInvariant(leakedResource == nil, "a drained worker has leaked \(leakedResource ?? "")")
         engine.stop()
+    }
+
+    /// Names something that is missing from its pool although no connection or request holds it.
+    private var leakedResource: String? {
+        for slot in requests.liveSlots where !requests[slot].pointee.isSubrequest {
+            let client = requests[slot].pointee.client
+            if !clients.isLive(client) || clients[client].pointee.request != slot { return "a request" }
+        }
+        // Requests that the drain deadline has cut off still hold their resources.
+        guard requests.count == 0 else { return nil }
+        var longHeads = 0
+        for slot in clients.liveSlots where clients[slot].pointee.longHead.base != nil { longHeads += 1 }
+        for slot in backendConnections.liveSlots {
+            if backendConnections[slot].pointee.state == .serving { return "a backend connection" }
+            if backendConnections[slot].pointee.longHead.base != nil { longHeads += 1 }
+        }
+        if buffers.allocations.count != longHeads { return "a buffer" }
+        if !subrequests.isEmpty { return "a subrequest" }
+        if bodyBuffers.count > 0 { return "a body buffer" }
+        if bodyFilters.allocations.count > 0 { return "a body filter" }
+        if accessLog.allocations.count > 0 { return "an access log entry" }
+        let hasConnections = clients.count + backendConnections.count > 0
+        return !hasConnections && engine.store.pointee.hasMemoryInUse ? "HTTP/2 memory" : nil
     }
 
     private mutating func trimBuffers() {

@@ -39,6 +39,7 @@ extension Worker where E: ~Copyable {
     /// Continues a request of this worker that was woken from its upstream's queue because a backend may now be able to
     /// take it.
     mutating func handleWakeup(_ waiter: UpstreamRequestQueue.Waiter, _ upstream: SharedUpstreamState) {
+        guard requests.isLive(waiter.request) else { return scheduler.passOnWakeup(at: upstream) }
         let request = requests[waiter.request]
         guard scheduler.acceptWakeup(&request.pointee.attempts, as: waiter, at: upstream) else { return }
         if moveToCurrentTable(request) { connectToBackend(request) } else { handleEvent(.unavailable, request) }

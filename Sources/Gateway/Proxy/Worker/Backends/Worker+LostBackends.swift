@@ -6,8 +6,8 @@ import Posix
 extension Worker where E: ~Copyable {
     mutating func closeTunnelsOfLostBackends() {
         var counts: [String: Int] = [:]
-        for index in clients.touchedSlots {
-            guard let request = request(on: clients[ConnectionSlot(index)]), request.pointee.exchange.isTunnel,
+        for slot in clients.liveSlots {
+            guard let request = request(on: clients[slot]), request.pointee.exchange.isTunnel,
                 hasLostBackend(request), let backend = request.pointee.backend
             else { continue }
             counts["\(request.pointee.attempts.upstreamName) \(backend.pointee.address)", default: 0] += 1

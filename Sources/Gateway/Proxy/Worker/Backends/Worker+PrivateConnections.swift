@@ -109,10 +109,10 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func closeObsoletePrivateConnections() {
-        for index in backendConnections.touchedSlots {
-            let connection = backendConnections[ConnectionSlot(index)]
+        for slot in backendConnections.liveSlots {
+            let connection = backendConnections[slot]
             guard connection.pointee.state == .reserved, !idlePool.isCurrentBackend(connection) else { continue }
-            closeBackendConnection(ConnectionSlot(index))
+            closeBackendConnection(slot)
         }
     }
 

@@ -17,8 +17,8 @@ extension Worker where E: ~Copyable {
     /// cannot migrate stay, and the clients of other connections that cannot migrate get `Connection: close` or GOAWAY.
     private mutating func releaseToNewProcess(_ departing: DepartingConnections) {
         migration.depart(departing, idleUntil: .distantFuture)
-        for index in clients.touchedSlots {
-            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
+        for slot in clients.liveSlots {
+            let client = clients[slot]
             guard client.pointee.isActive, !departIfDue(slot), request(on: client)?.pointee.exchange.isTunnel != true
             else { continue }
             checkTLSMobility(slot, client)
@@ -37,8 +37,8 @@ extension Worker where E: ~Copyable {
         // Hand connections to the new process of an in-place upgrade once more: one that the kernel accepted just
         // before its listener closed has missed the first pass.
         if let departure = migration.departure, departure.isUpgrade { releaseToNewProcess(departure) }
-        for index in clients.touchedSlots {
-            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
+        for slot in clients.liveSlots {
+            let client = clients[slot]
             guard client.pointee.isActive, client.pointee.request == .none else { continue }
             let leavesAfterSend =
                 migration.isDeparting && migration.migrates(client.pointee) && client.pointee.afterSend == .nextRequest
@@ -87,7 +87,7 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func dropConnections(_ addresses: Set<IPAddress>) {
-        let slots = clients.touchedSlots.map { ConnectionSlot($0) }.filter { slot in
+        let slots = clients.liveSlots.filter { slot in
             clients[slot].pointee.isActive && engine.localAddress(slot).map { addresses.contains($0.ip) } == true
         }
         let connections = slots.filter { !clients[$0].pointee.isStream }

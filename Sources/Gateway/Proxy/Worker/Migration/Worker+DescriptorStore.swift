@@ -41,7 +41,7 @@ extension Worker where E: ~Copyable {
         let first = max(storeScanner?.cursor ?? 0, slots.lowerBound)
         let end = min(first + DescriptorStoreScanner.slotsPerTurn, slots.upperBound)
         var needsRescan = storeScanner?.needsRescan == true
-        for index in first..<max(first, end) {
+        for index in first..<max(first, end) where clients.isLive(ConnectionSlot(index)) {
             let client = clients[ConnectionSlot(index)]
             if client.pointee.guardState.isUpToDate(with: guardGeneration) { continue }
             needsRescan = examineForDescriptorStore(ConnectionSlot(index), client, guardGeneration) || needsRescan

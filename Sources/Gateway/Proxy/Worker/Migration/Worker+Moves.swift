@@ -12,8 +12,8 @@ extension Worker where E: ~Copyable {
     mutating func announceDeparture(_ departing: DepartingConnections) {
         migration.announce(departing)
         var awaited = 0
-        for index in clients.touchedSlots {
-            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
+        for slot in clients.liveSlots {
+            let client = clients[slot]
             client.pointee.isAwaitedByMigration = false
             guard isServed(slot), isMovingAway(slot) else { continue }
             let isTunnel = request(on: client)?.pointee.exchange.isTunnel == true
@@ -42,8 +42,7 @@ extension Worker where E: ~Copyable {
         migration.depart(departing, idleUntil: limits.idleDeadline)
         // Streams come first, because they need their HTTP/2 connection to send their last frames.
         for wantsStreams in [true, false] {
-            for index in clients.touchedSlots {
-                let slot = ConnectionSlot(index)
+            for slot in clients.liveSlots {
                 guard clients[slot].pointee.isStream == wantsStreams, isServed(slot), isMovingAway(slot) else {
                     continue
                 }

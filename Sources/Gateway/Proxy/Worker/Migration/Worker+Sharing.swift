@@ -16,8 +16,10 @@ extension Worker where E: ~Copyable {
         var index = max(publishingScanner?.cursor ?? 0, slots.lowerBound)
         let end = min(index + ConnectionPublishingScanner.slotsPerScan, slots.upperBound)
         while index < end, publishingScanner?.isFull == false {
-            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
-            if !client.pointee.isStream, isServed(slot) { examineForSharing(slot, client) }
+            let slot = ConnectionSlot(index)
+            if clients.isLive(slot), !clients[slot].pointee.isStream, isServed(slot) {
+                examineForSharing(slot, clients[slot])
+            }
             index += 1
         }
         publishingScanner?.cursor = index < slots.upperBound ? index : slots.lowerBound

@@ -47,6 +47,7 @@ extension Worker where E: ~Copyable {
 
     /// Returns the request that a handle refers to, or nil if it has been resumed or has ended.
     func request(waitingAs suspension: SuspendedRequestHandle) -> UnsafeMutablePointer<Request>? {
+        guard requests.isLive(suspension.request) else { return nil }
         let request = requests[suspension.request]
         return request.pointee.steps.suspensionID == suspension.suspensionID ? request : nil
     }

@@ -54,13 +54,15 @@ struct WorkerSubrequests: ~Copyable {
     init(capacity: Int) { slab = Slab(firstIndex: 0, capacity: capacity) }
 
     deinit {
-        for index in slab.touchedSlots {
-            let subrequest = slab[RequestSlot(index)]
+        for slot in slab.liveSlots {
+            let subrequest = slab[slot]
             subrequest.pointee.preamble.base?.deallocate()
             if case .peerFetch(let fetch) = subrequest.pointee.purpose { fetch.release() }
             if case .backgroundFill(let background) = subrequest.pointee.purpose { background.release() }
         }
     }
+
+    var isEmpty: Bool { slab.count == 0 }
 
     /// Allocates the state of a new subrequest. Returns nil if the worker has too many subrequests.
     mutating func insert(_ purpose: Subrequest.Purpose) -> UnsafeMutablePointer<Subrequest>? {

@@ -151,8 +151,8 @@ extension Worker where E: ~Copyable {
 
     /// Ends the connections that are still open when the worker has run out of time to drain.
     mutating func resetTCPConnections() {
-        for index in clients.touchedSlots where tcpConnections.count > 0 {
-            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
+        for slot in clients.liveSlots where tcpConnections.count > 0 {
+            let client = clients[slot]
             guard client.pointee.isTCP else { continue }
             if let request = request(on: client) {
                 abortTunnel(request, .shutdown)
@@ -180,8 +180,8 @@ extension Worker where E: ~Copyable {
                 positions[backend.runtimeID] = (Int32(target), Int32(position))
             }
         }
-        for index in clients.touchedSlots {
-            let client = clients[ConnectionSlot(index)]
+        for slot in clients.liveSlots {
+            let client = clients[slot]
             guard client.pointee.isTCP, let request = request(on: client), request.pointee.exchange.isTunnel,
                 let backend = request.pointee.backend, let position = positions[backend.pointee.runtimeID]
             else { continue }

@@ -2,7 +2,7 @@ import HTTP
 import Posix
 
 /// The state of one HTTP/2 connection to a client or a backend. The worker deals only with its streams.
-struct HTTP2Connection {
+package struct HTTP2Connection {
     /// The lifecycle of an HTTP/2 connection, from setup to graceful shutdown (RFC 9113 section 6.8).
     enum Phase {
         /// The connection to a backend is waiting for the first SETTINGS frame, which gives the stream limit.
@@ -58,12 +58,12 @@ struct HTTP2Connection {
         }
     }
 
-    let store: UnsafeMutablePointer<HTTP2WorkerState>
+    package let store: UnsafeMutablePointer<HTTP2WorkerState>
     let slot: ConnectionSlot
     /// True if the peer is a client, and false if it is a backend.
     let isFrontend: Bool
     /// The size limit for a message head received on this connection.
-    let maxHeadBytes: Int
+    package let maxHeadBytes: Int
     /// True if the backend may select HTTP/1.1 instead of HTTP/2 through ALPN.
     var allowsHTTP1 = false
     /// True if any frame has arrived since the worker last checked the backend's liveness.
@@ -87,9 +87,11 @@ struct HTTP2Connection {
     /// True if the peer's flow-control window limited the previous DATA frame to a tiny size. Consecutive tiny frames
     /// count towards flood detection.
     var wasLastFrameTiny = false
+    /// Data that does not fit into the peer's window waits until the window has at least this size.
+    var minUsableWindow: Int32 = 1
     /// Translates the client's header block that is being received to HTTP/1.1. It is nil between blocks.
     var requestTranslator: UnsafeMutablePointer<HTTP2ToHTTP1Request>?
-    var firstStream: UnsafeMutablePointer<HTTP2Stream>?
+    package var firstStream: UnsafeMutablePointer<HTTP2Stream>?
     /// True while the connection is linked into the list of connections that have output to flush.
     var isDirty = false
     var nextDirty: UnsafeMutablePointer<HTTP2Connection>?
@@ -100,7 +102,7 @@ struct HTTP2Connection {
     // MARK: Inbound state
 
     /// True while frames are processed and sent, from when the connection is established until either side ends it.
-    var isActive = false
+    package var isActive = false
     var prefaceBytesRemaining = 0
     var hasPeerSettings = false
     var incomingData = IncomingDataFrame()
@@ -110,7 +112,7 @@ struct HTTP2Connection {
     var partialFrame = PooledBuffer.none
     var partialField = PooledBuffer.none
     var decoder: HPACKDecoder
-    var receiveWindow = ReceiveWindow()
+    package var receiveWindow = ReceiveWindow()
     /// The size up to which the receive window of a stream grows.
     var maxStreamWindow: Int32 = 0
     /// The part of `receiveWindow` that is not promised to any stream, and by which stream windows may still grow.
@@ -122,7 +124,7 @@ struct HTTP2Connection {
     /// `highestPeerStreamID` is the highest stream that the peer has opened. `lastAcceptedStreamID` is the highest one
     /// that was accepted, which GOAWAY reports.
     var highestPeerStreamID: Int32 = 0
-    var lastAcceptedStreamID: Int32 = 0
+    package var lastAcceptedStreamID: Int32 = 0
     /// Caches the most recently used stream, to skip the hash table lookup for consecutive frames.
     var recentStream: UnsafeMutablePointer<HTTP2Stream>?
     /// True while reading is paused because the peer does not read its output.
@@ -131,13 +133,13 @@ struct HTTP2Connection {
     // MARK: Outbound state
 
     /// Serialized HTTP/2 frames that have not been handed to the I/O layer below yet.
-    var output = PooledBuffer.none
+    package var output = PooledBuffer.none
     /// The number of unsent SETTINGS and PING acknowledgements in `output`. It is limited, to detect a peer that floods
     /// without reading.
     var pendingAcks = 0
     /// The total number of output bytes that have been handed to the I/O layer below. It shows which requests never
     /// left the gateway if the connection fails.
-    var flushedBytes: UInt64 = 0
+    package var flushedBytes: UInt64 = 0
     var encoder: HPACKEncoder
     /// `sendWindow` is the peer's connection-level flow-control window. `initialStreamWindow` is its
     /// SETTINGS_INITIAL_WINDOW_SIZE.
@@ -150,9 +152,9 @@ struct HTTP2Connection {
     var peerAllowsConnect = false
     /// The largest value that `sendWindow` has had, which approximates the size of the peer's buffer.
     var peakSendWindow = ReceiveWindow.defaultSize
-    var nextStreamID: Int32 = 1
+    package var nextStreamID: Int32 = 1
     /// The number of streams that are open or half-closed.
-    var openStreams = 0
+    package var openStreams = 0
     /// The gateway's own limit for concurrent streams.
     var maxStreams = 0
     /// The queue of streams whose data is waiting to be scheduled or is blocked by flow control.
@@ -160,12 +162,14 @@ struct HTTP2Connection {
     var sendQueueTail: UnsafeMutablePointer<HTTP2Stream>?
     var reservation: SendReservation?
     /// A connection error that was detected where it could not be thrown, such as while writing a frame.
-    var pendingError: HTTP2ErrorCode?
+    package var pendingError: HTTP2ErrorCode?
 
     /// The receive window with which a stream starts.
     var initialReceiveWindow: Int32 { isFrontend ? ReceiveWindow.defaultSize : HTTP2BackendSession.streamWindow }
 
-    init(_ slot: ConnectionSlot, isFrontend: Bool, maxHeadBytes: Int, store: UnsafeMutablePointer<HTTP2WorkerState>) {
+    package init(
+        _ slot: ConnectionSlot, isFrontend: Bool, maxHeadBytes: Int, store: UnsafeMutablePointer<HTTP2WorkerState>
+    ) {
         self.slot = slot
         self.isFrontend = isFrontend
         self.maxHeadBytes = maxHeadBytes

@@ -2,7 +2,7 @@ import HTTP
 
 /// Serializes the outgoing frames of an HTTP/2 connection (RFC 9113 section 6). They are buffered in the connection's
 /// output, usually until the end of the event loop iteration.
-enum HTTP2FrameWriter {
+package enum HTTP2FrameWriter {
     /// DATA frames may fill the connection's output up to this size, and further data waits on its stream. HEADERS and
     /// control frames may exceed it.
     private static let maxBufferedData = 256 << 10
@@ -10,6 +10,8 @@ enum HTTP2FrameWriter {
     private static let maxOutputBytes = BufferPool.hugeCapacity
     /// A DATA frame that flow control limits to fewer bytes than this counts as tiny for flood detection.
     private static let tinyFrameThreshold = 256
+    /// A client whose initial stream window is smaller than this has asked for its tiny frames.
+    private static let minOrdinaryWindow: Int32 = 4096
 
     /// Reserves space at the end of the connection's output. Returns nil if the connection is no longer active or its
     /// output limit would be exceeded.
@@ -67,7 +69,7 @@ enum HTTP2FrameWriter {
         sendFrame(.rstStream, on: streamID, UInt64(reason.rawValue), bytes: 4, to: connection)
     }
 
-    static func sendGoAway(
+    package static func sendGoAway(
         _ lastStreamID: Int32, _ reason: HTTP2ErrorCode, to connection: UnsafeMutablePointer<HTTP2Connection>
     ) {
         sendFrame(.goAway, [], UInt64(lastStreamID) << 32 | UInt64(reason.rawValue), bytes: 8, to: connection)
@@ -78,7 +80,7 @@ enum HTTP2FrameWriter {
     /// HPACK-encodes the fields that were collected in `HTTP2WorkerState.fields` and queues them as a HEADERS frame,
     /// with CONTINUATION frames if necessary. Header blocks are never deferred, because they must be sent in the order
     /// in which they update the HPACK dynamic table.
-    static func sendHeaders(on stream: UnsafeMutablePointer<HTTP2Stream>, endsStream: Bool) {
+    package static func sendHeaders(on stream: UnsafeMutablePointer<HTTP2Stream>, endsStream: Bool) {
         let connection = stream.pointee.connection
         let store = connection.pointee.store
         let maxLength = store.pointee.fields.maxEncodedSize
@@ -121,7 +123,7 @@ enum HTTP2FrameWriter {
     // MARK: DATA frames
 
     /// Queues DATA frames for the streams in the send queue, as far as flow control and the output limit allow.
-    static func sendQueuedData(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+    package static func sendQueuedData(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
         let store = connection.pointee.store
         while canBufferData(connection), let stream = nextStreamToSend(connection) {
             _ = sendDataFrame(of: stream, connection)
@@ -154,12 +156,21 @@ enum HTTP2FrameWriter {
         var next = connection.pointee.sendQueueHead
         while let stream = next {
             next = stream.pointee.nextInSendQueue
-            let canSend =
-                stream.pointee.outputCount == 0 || min(connection.pointee.sendWindow, stream.pointee.sendWindow) > 0
+            let canSend = stream.pointee.outputCount == 0 || sendableBytes(of: stream, connection) > 0
             guard canSend, connection.pointee.reservation?.defers(stream) != true else { continue }
             if first.map({ stream.pointee.precedes($0.pointee) }) ?? true { first = stream }
         }
         return first
+    }
+
+    /// The number of the stream's pending bytes that flow control allows now.
+    @inline(__always)
+    private static func sendableBytes(
+        of stream: UnsafeMutablePointer<HTTP2Stream>, _ connection: UnsafeMutablePointer<HTTP2Connection>
+    ) -> Int {
+        let window = min(connection.pointee.sendWindow, stream.pointee.sendWindow)
+        if stream.pointee.outputCount <= Int(window) { return stream.pointee.outputCount }
+        return window < connection.pointee.minUsableWindow ? 0 : Int(window)
     }
 
     /// Queues as much of one stream's data as flow control and the output limit allow.
@@ -174,8 +185,7 @@ enum HTTP2FrameWriter {
         of stream: UnsafeMutablePointer<HTTP2Stream>, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) -> Bool {
         let pending = stream.pointee.outputCount
-        let window = Int(max(0, min(connection.pointee.sendWindow, stream.pointee.sendWindow)))
-        let count = min(pending, window, HTTP2FrameHeader.maxPayloadSize)
+        let count = min(sendableBytes(of: stream, connection), HTTP2FrameHeader.maxPayloadSize)
         guard count > 0 || pending == 0, recordFrameSize(count, of: pending, connection) else { return false }
         let isLast = count == pending && stream.pointee.flags.contains(.outputEnded)
         let hasTrailer = isLast && !stream.pointee.outputTrailer.isEmpty
@@ -202,16 +212,23 @@ enum HTTP2FrameWriter {
     }
 
     /// Records, for flood detection, that flow control allows a DATA frame of `count` of the `pending` bytes. Returns
-    /// false, and fails the connection, if a client keeps opening its windows by only a few bytes. A single tiny frame
-    /// is not counted, because it may just be the remainder of a window.
+    /// false, and fails the connection, if a client keeps opening small windows by only a few bytes. A single tiny
+    /// frame is not counted, because it may just be the remainder of a window.
     private static func recordFrameSize(
         _ count: Int, of pending: Int, _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) -> Bool {
         let (isTiny, wasTiny) = (count < pending && count < tinyFrameThreshold, connection.pointee.wasLastFrameTiny)
         connection.pointee.wasLastFrameTiny = isTiny
-        if !isTiny || !wasTiny || HTTP2StreamTermination.checkFlood(.windows, connection) { return true }
-        connection.pointee.pendingError = .enhanceYourCalm
-        return false
+        guard isTiny, wasTiny, connection.pointee.isFrontend else { return true }
+        guard connection.pointee.initialStreamWindow >= minOrdinaryWindow else {
+            return HTTP2StreamTermination.checkFlood(.windows, connection)
+        }
+        // A client that credits each frame fragments even a large window: the silly window syndrome of RFC 9293 section
+        // 3.8.6.2. Waiting for more credit is the last resort, because other clients credit only an exhausted window.
+        if !connection.pointee.floodGuard.record(.windows, at: connection.pointee.store.pointee.now) {
+            connection.pointee.minUsableWindow = Int32(tinyFrameThreshold)
+        }
+        return true
     }
 
     /// Moves the next `count` bytes of the stream's pending output to `target`.

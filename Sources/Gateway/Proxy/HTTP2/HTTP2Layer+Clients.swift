@@ -10,7 +10,8 @@ extension HTTP2Layer where Base: ~Copyable {
         let backlog = base.unsentBytes(stream.pointee.connection.pointee.slot)
         let sent = Int(stream.pointee.connection.pointee.flushedBytes) - backlog
         defer { stream.pointee.connectionSentAtCheck = sent }
-        return stream.pointee.sendWindow > 0 || backlog > 0 ? sent - stream.pointee.connectionSentAtCheck : 0
+        let isWindowOpen = stream.pointee.sendWindow >= stream.pointee.connection.pointee.minUsableWindow
+        return isWindowOpen || backlog > 0 ? sent - stream.pointee.connectionSentAtCheck : 0
     }
 
     /// Returns how many body bytes the stream's connection has received since the last call.

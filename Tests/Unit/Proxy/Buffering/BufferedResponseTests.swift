@@ -63,10 +63,6 @@ import Testing
         let client = try HTTP2TestPeer(harness.gateway)
         try client.sendRequest(1, HTTP2TestPeer.get())
         #expect(waitUntilReleased(backend, harness))
-        // Crediting each frame by itself can fragment the window until the flood detector closes the connection.
-        client.sendsWindowUpdates = false
-        let credit = HTTP2TestPeer.Frame.number(UInt32(Self.body.count))
-        try client.send(.init(.windowUpdate, stream: 0, credit), .init(.windowUpdate, stream: 1, credit))
         let response = try client.readResponse(1)
         #expect(response.reset == nil && response.body.isSame(as: Self.body))
         #expect(response.trailers.map(\.name) == (framing == .chunked ? ["x-sum"] : []))

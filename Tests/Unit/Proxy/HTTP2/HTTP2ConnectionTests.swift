@@ -198,14 +198,48 @@ import Testing
             case (.resets, _):
                 try? client.send(
                     Frame(.headers, flags: 5, stream: stream, block), Frame(.reset, stream: stream, Frame.number(8)))
-            case (_, 1): try client.send(Frame(.headers, flags: kind == .windows ? 5 : 1, stream: 1, block))
+            case (.continuations, 1): try client.send(Frame(.headers, flags: 1, stream: 1, block))
+            // With a single stream, the round trips of a busy machine would stay below the permitted rate.
+            case (.windows, ..<100): try client.send(Frame(.headers, flags: 5, stream: stream, block))
             case (.windows, _):
-                _ = try? client.next(.data)
-                try? client.send(Frame(.windowUpdate, stream: 1, Frame.number(1)))
+                if let data = try? client.next(.data) {
+                    try? client.send(Frame(.windowUpdate, stream: data.stream, Frame.number(1)))
+                }
             default: try? client.send(Frame(.continuation, stream: 1))
             }
         }
         #expect(gateway.wait { gateway.pool.statistics.floods[kind] == 1 })
+    }
+
+    /// A client that credits each DATA frame can end up with its window in fragments of one byte.
+    @Test func fragmentsOfAnOrdinaryWindowAreCoalesced() throws {
+        let (window, fragments) = (4096, 256)
+        let text = String(repeating: "a", count: window + fragments)
+        let backend = try TestBackend(responding: { _ in
+            "HTTP/1.1 200 OK\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)"
+        })
+        let gateway = try TestGateway([backend.address], acceptsHTTP2: true)
+        let client = try HTTP2TestPeer(gateway, settings: [0, 4] + Frame.number(UInt32(window)))
+        client.sendsWindowUpdates = false
+        try client.send(Frame(.windowUpdate, Frame.number(1 << 20)))
+        let streams = Array(stride(from: UInt32(1), to: 200, by: 2))
+        for stream in streams { try client.sendRequest(stream, HTTP2TestPeer.get()) }
+        func countFrames(bytesPerStream: Int) throws -> Int {
+            var (frames, bytes) = (0, 0)
+            while bytes < streams.count * bytesPerStream {
+                let frame = try client.next { _ in true }
+                if frame.kind == .data { (frames, bytes) = (frames + 1, bytes + frame.payload.count) }
+            }
+            return frames
+        }
+        _ = try countFrames(bytesPerStream: window)
+        let credits = streams.flatMap { Frame(.windowUpdate, stream: $0, Frame.number(1)).bytes }
+        for _ in 0..<fragments {
+            try client.socket.send(credits)
+            try client.synchronize()
+        }
+        #expect(try countFrames(bytesPerStream: fragments) < streams.count * fragments / 2)
+        #expect(gateway.pool.statistics.floods[.windows] == 0)
     }
 
     /// CVE-2025-8671: the client provokes resets without sending any RST_STREAM itself.

@@ -22,8 +22,6 @@ extension ClusterTests {
                 #expect(eventually { serial("good") } != nil, "\(cluster.logs())")
             }
 
-            deinit { cluster.killStrayNodes() }
-
             private func certificatePath(_ site: String) -> String { "\(cluster.directory)/\(site).crt" }
 
             func issueCertificate(_ site: String) throws {

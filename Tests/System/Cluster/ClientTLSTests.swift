@@ -57,7 +57,6 @@ extension ClusterTests {
         /// Without kernel fencing, a killed gateway's connections end with it.
         @Test func drillMeasuresHTTPSAndCountsOpenConnections() throws {
             let (cluster, _) = try makeCluster()
-            defer { cluster.killStrayNodes() }
             let unknown = try cluster.runWithRetries(["drill", "--listener", "other"])
             #expect(unknown.output.contains("there is no listener other; use secure, "), "\(unknown.output)")
             let expected =

@@ -9,7 +9,6 @@ extension ClusterTests {
         @Test(arguments: ["kill", "stop", "transfer"])
         func injectsFaultMeasuresAndRecovers(kind: String) throws {
             let cluster = try TestCluster()
-            defer { cluster.killStrayNodes() }
             try cluster.waitUntilCaughtUp()
             let before = try #require(cluster.status())
             let drill = try cluster.run(["drill", "--kind", kind, "--count", "2"])
@@ -29,7 +28,6 @@ extension ClusterTests {
 
         @Test func printsJSONAndProvesTheLeadersDeath() throws {
             let cluster = try TestCluster()
-            defer { cluster.killStrayNodes() }
             try cluster.waitUntilCaughtUp()
             let isProven = { (1...3).contains { cluster.log(of: $0).contains("has ended, and with it its lease") } }
             // On a slow machine, a leader can be killed before it has told the others of its lease.

@@ -58,17 +58,8 @@ final class TestCluster {
     deinit {
         for node in nodes { killAndWait(node.process) }
         for backend in backends { killAndWait(backend.process) }
-        killUpgradedNodes()
+        killStrayNodes()
         _ = try? FileManager.default.removeItem(atPath: directory)
-    }
-
-    /// The process that replaces a node in an upgrade is not a child of the test, so it is found by its node file.
-    private func killUpgradedNodes() {
-        let arguments = Array("take-over\0\(directory)/".utf8)
-        for pid in ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap({ pid_t($0) }) {
-            guard let commandLine = try? readFile("/proc/\(pid)/cmdline", limit: 4096) else { continue }
-            if commandLine.drop(while: { $0 != 0 }).dropFirst().starts(with: arguments) { Glibc.kill(pid, SIGKILL) }
-        }
     }
 
     private func killAndWait(_ process: ChildProcess?) {
@@ -252,9 +243,9 @@ final class TestCluster {
             TestCluster.binary, arguments, output: output.raw, environment: ["GWNODE_ADMIN=\(admins)"])
     }
 
-    /// Kills this cluster's nodes, including those that another process started, and waits until none can write to the
-    /// cluster's directory.
-    func killStrayNodes() {
+    /// Kills this cluster's nodes, including those that an upgrade or a drill started, and waits until none can write
+    /// to the cluster's directory.
+    private func killStrayNodes() {
         _ = eventually { () -> Bool? in
             var areGone = true
             for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? [] {
@@ -358,7 +349,7 @@ final class TestCluster {
             }.joined(separator: ", ")
             return """
                 { name: "\(algorithm)", algorithm: "\(algorithm)", backends: [\(list)],
-                  health: { type: "http", path: "/", interval: "250ms", timeout: "250ms", rise: 1, fall: 3 } }
+                  health: { type: "http", path: "/", interval: "500ms", timeout: "500ms", rise: 1, fall: 3 } }
                 """
         }.joined(separator: ",\n")
         let routes = algorithms.map { "{ path: \"/\($0)\", upstream: \"\($0)\" }" }.joined(separator: ", ")

@@ -12,7 +12,7 @@ final class TestPKI {
     /// If `GWNODE_TEST_TLS` is set, all data path tests connect to the gateway over TLS.
     static let isTLSForced = getenv("GWNODE_TEST_TLS") != nil
     static var scheme: String { isTLSForced ? "https" : "http" }
-    static var ifTLSForced: TestPKI? { isTLSForced ? try? TestPKI() : nil }
+    static var ifTLSForced: TestPKI? { isTLSForced ? try! TestPKI() : nil }
 
     /// Creates the CA and a server certificate that is valid for `names`.
     init(_ names: [String] = ["test"], days: Int = 10) throws {

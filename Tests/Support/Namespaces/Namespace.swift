@@ -10,6 +10,10 @@ package enum Namespace {
         case none
     }
 
+    private struct Failure: Error, CustomStringConvertible {
+        let description: String
+    }
+
     private static let environmentVariable = "GWNODE_TEST_NAMESPACE"
     private static let rootOptions = [
         "--user", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
@@ -34,17 +38,30 @@ package enum Namespace {
         return attempt?.succeeded == true ? nil : "this machine does not permit user and network namespaces"
     }()
 
-    /// Runs the tests whose identifiers match `filter` in new namespaces.
-    package static func run(filter: String, _ privilege: Privilege) throws(SystemError) -> Program.Outcome {
+    /// Runs the tests whose identifiers match `filter` in new namespaces, and prints their skips. Throws if one
+    /// fails or none runs.
+    package static func run(filter: String, _ privilege: Privilege) throws {
         guard let executable = executablePath() else { throw SystemError("find the executable of the tests") }
         let options =
             switch privilege {
             case .root: rootOptions
             case .none: unprivilegedOptions
             }
-        return try Program.run(
+        let outcome = try Program.run(
             "unshare", options + ["--", executable, "--testing-library", "swift-testing", "--filter", filter],
             environment: ["\(environmentVariable)=\(privilege.rawValue)"])
+        var hasRunTest = false
+        for line in outcome.output.split(separator: "\n") {
+            if line.hasPrefix("SKIPPED ") {
+                print(line)
+            } else if let skip = line.wholeMatch(of: /\S+ Test (.+) skipped[:.] ?"?(.*?)"?/) {
+                print("SKIPPED \(skip.1): \(skip.2)")
+            } else if line.prefixMatch(of: /\S+ Test (?!run with ).+ passed after/) != nil {
+                hasRunTest = true
+            }
+        }
+        guard outcome.succeeded else { throw Failure(description: outcome.output) }
+        guard hasRunTest else { throw Failure(description: "no test of \(filter) has run\n\(outcome.output)") }
     }
 
     /// Runs `body` with the calling thread in the network namespace at `path`.

@@ -30,7 +30,7 @@ import Testing
         #expect(throws: AdminTokenError.readableByOthers(path, mode)) { try AdminToken(file: path) }
     }
 
-    @Test(.enabled(if: geteuid() == 0)) func rootOwnedFileMayBeGroupReadable() throws {
+    @Test(.enabled(if: geteuid() == 0, "needs root")) func rootOwnedFileMayBeGroupReadable() throws {
         let path = try Self.file(Self.text, mode: 0o640)
         defer { unlink(path) }
         #expect(chown(path, 0, 61000) == 0)

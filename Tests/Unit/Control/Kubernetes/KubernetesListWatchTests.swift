@@ -5,7 +5,7 @@ import Testing
 
 @testable import GatewayTestKit
 
-/// Returns a response of kube-apiserver that `Tests/Interop/Examples/run-kubernetes --record` has saved.
+/// Returns a response of kube-apiserver that `Tests/run kubernetes -- --record` has saved.
 private func recorded(_ name: String) throws -> [UInt8] {
     let tests = "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
     return try readFile("\(tests)/Corpus/kubernetes/\(name)", limit: 1 << 20)

@@ -90,7 +90,7 @@ import Waiting
         let client = try gateway.connect()
         let month = QuotaPeriod(.monthly, at: .now())
         let responses = try (0..<3).map { _ in try client.get() }
-        if QuotaPeriod(.monthly, at: .now()) != month { try Test.cancel("a new month has begun") }
+        if QuotaPeriod(.monthly, at: .now()) != month { try skipCase(because: "a new month has begun") }
         #expect(responses.map(\.status) == [200, 200, 429])
         #expect(responses[0]["RateLimit-Policy"] == "\"plan\";q=2")
         #expect(responses[0]["RateLimit"]?.hasPrefix("\"plan\";r=1;") == true)

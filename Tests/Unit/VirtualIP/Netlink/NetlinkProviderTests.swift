@@ -14,8 +14,7 @@ private var later: Instant { .now() + .seconds(60) }
 struct NetlinkProviderTests {
     @Test(arguments: [("NetlinkAsRoot", Namespace.Privilege.root), ("NetlinkUnprivileged", .none)])
     fileprivate func inANamespace(suite: String, _ privilege: Namespace.Privilege) throws {
-        let outcome = try Namespace.run(filter: suite, privilege)
-        #expect(outcome.succeeded && outcome.output.contains(/Test run with [1-9]/), "\(outcome.output)")
+        try Namespace.run(filter: suite, privilege)
     }
 }
 

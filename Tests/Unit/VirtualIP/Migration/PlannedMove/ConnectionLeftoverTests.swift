@@ -8,8 +8,7 @@ import Waiting
 @Suite(.enabled(if: Namespace.unavailableReason == nil, Comment(rawValue: Namespace.unavailableReason ?? "")))
 struct ConnectionLeftoverTests {
     @Test func inANamespace() throws {
-        let outcome = try Namespace.run(filter: "LeftoversAsRoot", .root)
-        #expect(outcome.succeeded && outcome.output.contains(/Test run with [1-9]/), "\(outcome.output)")
+        try Namespace.run(filter: "LeftoversAsRoot", .root)
     }
 }
 

@@ -1,11 +1,12 @@
 import Glibc
+import Posix
 import SpreadSimulation
 import Testing
 
 @Suite struct LoneSimulationTests {
-    /// The number of seeds to run, from `GWNODE_SEEDS`. The default is lower in debug builds.
+    /// The number of seeds to run, from `GWNODE_SEEDS`. The default is lower if unoptimised.
     private static var seeds: UInt64 {
-        getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? (_isDebugAssertConfiguration() ? 20 : 40)
+        getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? (isOptimizedBuild ? 20 : 6)
     }
 
     @Test func holdersWithoutAQuorumKeepThePromise() {

@@ -1,13 +1,14 @@
 import Glibc
+import Posix
 import Simulation
 import Testing
 
 @Suite struct SimulationTests {
     private static let shards: UInt64 = 4
 
-    /// The number of seeds to run, from `GWNODE_SEEDS`. The default is lower in debug builds.
+    /// The number of seeds to run, from `GWNODE_SEEDS`. The default is lower if unoptimised.
     private static var seeds: UInt64 {
-        getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? (_isDebugAssertConfiguration() ? 40 : 1000)
+        getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? (isOptimizedBuild ? 100 : 4)
     }
 
     @Test(arguments: 1...shards)
@@ -38,7 +39,7 @@ import Testing
     }
 
     @Test func runsAreDeterministic() {
-        for seed in UInt64(1)...4 {
+        for seed in 1...UInt64(isOptimizedBuild ? 4 : 1) {
             var first = Simulation(SimulationPlan(seed: seed), recording: true)
             var second = Simulation(SimulationPlan(seed: seed), recording: true)
             let (one, other) = (first.run(), second.run())

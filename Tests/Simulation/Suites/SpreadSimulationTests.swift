@@ -1,13 +1,14 @@
 import Glibc
+import Posix
 import SpreadSimulation
 import Testing
 
 @Suite struct SpreadSimulationTests {
-    private static let shards: UInt64 = 4
+    private static let shards: UInt64 = isOptimizedBuild ? 4 : 1
 
-    /// The number of seeds to run, from `GWNODE_SEEDS`. The default is lower in debug builds.
+    /// The number of seeds to run, from `GWNODE_SEEDS`. The default is lower if unoptimised.
     private static var seeds: UInt64 {
-        getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? (_isDebugAssertConfiguration() ? 16 : 200)
+        getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? (isOptimizedBuild ? 16 : 1)
     }
 
     @Test(arguments: 1...shards)

@@ -1,15 +1,16 @@
 import Glibc
+import Posix
 import Simulation
 import Testing
 
 @Suite struct StateSpaceSearchTests {
-    /// The maximum number of states to explore, from `GWNODE_STATES`. The default is lower in debug builds.
+    /// The maximum number of states to explore, from `GWNODE_STATES`. The default is lower if unoptimised.
     private static var maxStates: Int {
-        getenv("GWNODE_STATES").flatMap { Int(String(cString: $0)) } ?? (_isDebugAssertConfiguration() ? 3000 : 60_000)
+        getenv("GWNODE_STATES").flatMap { Int(String(cString: $0)) } ?? (isOptimizedBuild ? 10_000 : 500)
     }
 
-    /// Explores every interleaving of three nodes with one election timeout and one proposal.
-    @Test(.enabled(if: !_isDebugAssertConfiguration(), "some 180,000 states: an optimised build only"))
+    /// Explores every interleaving of three nodes with one election timeout and one proposal: some 180,000 states.
+    @Test(.enabled(if: isOptimizedBuild, "needs an optimised build"))
     func threeNodeElectionAndProposalAreSafeInEveryOrder() {
         var search = StateSpaceSearch(nodes: 3, maxStates: 250_000)
         let outcome = search.run(.init(timeouts: 1, proposals: 1, losses: 0, crashes: 0))

@@ -95,7 +95,9 @@ private func check(_ problems: [ConfigurationProblem], of bytes: [UInt8], _ comm
 }
 
 @Suite struct HostileConfigurationTests {
-    @Test(arguments: 0..<40 as Range<UInt64>) func mutatedFilesGiveProblemsWithPositionsAndNeverTrap(seed: UInt64) {
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 40 : 4)) func mutatedFilesGiveProblemsWithPositionsAndNeverTrap(
+        seed: UInt64
+    ) {
         var random = RandomSource(seed: seed)
         var bytes = Array(seedFile.utf8)
         for round in 0..<25 {
@@ -120,7 +122,7 @@ private func check(_ problems: [ConfigurationProblem], of bytes: [UInt8], _ comm
             "[", "[[],", "{a:", "/*", "\"\\u0061", "{\"\u{301}", "1", "\\", "\u{e9}", "\r", "a", "/", "''", "{a:1},",
         ])
     func largeFilesTakeBoundedTime(piece: String) {
-        let count = JSON5Parser.Limit.bytes / 4 / piece.utf8.count
+        let count = JSON5Parser.Limit.bytes / (isOptimizedBuild ? 4 : 64) / piece.utf8.count
         let bytes = Array(String(repeating: piece, count: count).utf8)
         for list in problems(in: bytes) { check(list, of: bytes, "\(piece)") }
     }

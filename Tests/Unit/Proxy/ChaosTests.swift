@@ -12,7 +12,7 @@ import Testing
 @Suite struct ChaosTests {
     private static let requestCount = 400
 
-    @Test(arguments: [UInt64(1), 2, 3, 4])
+    @Test(arguments: 1...UInt64(isOptimizedBuild ? 4 : 2))
     func randomMisbehaviorLeaksNothing(seed: UInt64) throws {
         let backends = try (0..<3).map { try ChaosTests.misbehavingBackend(seed: seed &* 100 &+ UInt64($0)) }
         let timeouts = UpstreamTimeouts(

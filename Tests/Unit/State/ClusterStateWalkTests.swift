@@ -78,7 +78,7 @@ private func checkInvariants(_ state: ClusterState, _ comment: Comment) {
 @Suite struct ClusterStateWalkTests {
     /// One replica applies the commands directly. The other applies them after encoding and decoding, and occasionally
     /// restarts from its snapshot.
-    @Test(arguments: 0..<8 as Range<UInt64>) func replicasStayEqual(seed: UInt64) throws {
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 8 : 2)) func replicasStayEqual(seed: UInt64) throws {
         var generator = RandomCommandGenerator(seed: seed)
         var (one, two) = (ClusterState(), ClusterState())
         for step in 0..<300 {

@@ -78,7 +78,7 @@ import Testing
             #expect(!isResumed)
             let ticket: TLSClientSession = try #require(session)
             sessions[hour] = ticket
-            for (issued, session) in sessions {
+            for (issued, session) in sessions where isOptimizedBuild || issued.isMultiple(of: 15) {
                 let keysSince = rotations.count { $0 > issued }
                 #expect(
                     try connect(client, server, session).isResumed

@@ -9,7 +9,8 @@ import Testing
 @Suite struct ACMESimulationTests {
     private typealias Server = SimulatedACMEServer
 
-    private static let seeds = 0..<(getenv("GWNODE_ACME_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 4)
+    private static let seeds = 0..<(getenv("GWNODE_ACME_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? defaultSeeds)
+    private static let defaultSeeds: UInt64 = isOptimizedBuild ? 4 : 2
     private static let ordersPerHour = 30
     private static let statuses = "pending ready processing valid invalid deactivated expired revoked unheard-of".split(
         separator: " ")

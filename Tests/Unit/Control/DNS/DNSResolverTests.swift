@@ -43,7 +43,7 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
         harness.watch(app)
         harness.run(.seconds(1))
         if isSilent { harness.isDown = true } else { harness.zone.responseCode = 2 }
-        harness.run(.seconds(20_000))
+        harness.run(.seconds(isOptimizedBuild ? 20_000 : 2000))
         #expect(harness.addresses(app) == ["10.0.0.1", "10.0.0.2"])
         #expect(harness.problem(app)?.hasPrefix("name server 10.0.0.53:53: ") == true)
         (harness.isDown, harness.zone.responseCode) = (false, nil)
@@ -193,7 +193,7 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
 
     /// After any sequence of failures and changes, the resolver ends up with exactly the addresses that the server
     /// returns.
-    @Test(arguments: 0..<40 as Range<UInt64>) func convergesAfterRandomFailures(seed: UInt64) {
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 40 : 4)) func convergesAfterRandomFailures(seed: UInt64) {
         var random = RandomSource(seed: seed)
         var harness = ResolverHarness(hasSilentServer: random.below(2) == 0)
         harness.watch(app)

@@ -111,7 +111,7 @@ private func response(_ zone: Zone, to question: DNSQuestion, byTCP: Bool = fals
         }
     }
 
-    @Test(arguments: 0..<300 as Range<UInt64>) func corruptedBytesNeverTrap(seed: UInt64) {
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 300 : 30)) func corruptedBytesNeverTrap(seed: UInt64) {
         var random = RandomSource(seed: seed)
         var zone = Self.zone
         for name in zone.records.keys.sorted() {

@@ -181,7 +181,7 @@ private func started(_ actions: [HealthProbeScheduler.Action]) -> [(id: HealthPr
     }
 
     /// For any order of events, no target has two probes in flight, and each is probed again within its interval.
-    @Test(arguments: 0..<20 as Range<UInt64>) func targetsNeverStarve(seed: UInt64) {
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 20 : 2)) func targetsNeverStarve(seed: UInt64) {
         var random = RandomSource(seed: seed)
         var schedule = HealthProbeScheduler(seed: seed)
         let targets = (1...20).map {

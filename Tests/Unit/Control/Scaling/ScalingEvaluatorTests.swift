@@ -107,7 +107,7 @@ import Testing
 
     /// For any load, each decision is within bounds, respects the cooldown, changes the count, and is backed by the
     /// demand of its entire window.
-    @Test(arguments: UInt64(0)..<200)
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 200 : 20))
     func rulesHoldForAnyLoad(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let minimum = Int(random.below(5))

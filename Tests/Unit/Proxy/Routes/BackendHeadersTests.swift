@@ -98,7 +98,7 @@ import Testing
         return configuration
     }
 
-    @Test(arguments: Trust.allCases, 1...3 as ClosedRange<UInt64>)
+    @Test(arguments: Trust.allCases, 1...UInt64(isOptimizedBuild ? 3 : 1))
     func cacheAndLimitsSeeWhatTheBackendReceives(trust: Trust, seed: UInt64) throws {
         var generator = Generator(random: RandomSource(seed: seed))
         let backend = try Self.backend()

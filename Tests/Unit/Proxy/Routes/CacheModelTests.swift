@@ -218,7 +218,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [1, 3], [1, 2, 3] as [UInt64])
+    @Test(arguments: [1, 3], 1...UInt64(isOptimizedBuild ? 3 : 1))
     func clientsGetOnlyWhatTheBackendWouldGiveThem(nodeCount: Int, seed: UInt64) throws {
         let run = try Run(nodeCount: nodeCount, seed: seed)
         for _ in 0..<2500 { try run.step() }

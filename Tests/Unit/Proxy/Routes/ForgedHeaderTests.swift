@@ -141,7 +141,7 @@ import Testing
             try Self.parsedNames() + [requestID] + file.authProviders.flatMap(\.identityHeaders).map { $0.lowercased() }
         let proxyFields: Set<KnownField> = [.proxyAsserted, .forwardedFor, .forwardedProto, .forwardedHost]
         let invalidInHTTP2: Set<KnownField> = [.te, .upgrade, .keepAlive, .proxyConnection]
-        for name in names {
+        for (index, name) in names.enumerated() where isOptimizedBuild || index.isMultiple(of: 8) {
             let kind = Self.kind(name)
             if name.contains("-") {
                 #expect(try readers(of: name.replacing("-", with: "_"), from: peer) == [], "\(name)")

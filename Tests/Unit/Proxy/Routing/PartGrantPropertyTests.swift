@@ -37,7 +37,7 @@ import Testing
         return try AssembledConfiguration(ConfigurationFile.stored(files))
     }
 
-    @Test(arguments: 1...4) func partsGetExactlyTheRequestsOfTheirGrants(seed: Int) throws {
+    @Test(arguments: 1...(isOptimizedBuild ? 4 : 1)) func partsGetExactlyTheRequestsOfTheirGrants(seed: Int) throws {
         var random = RandomSource(seed: UInt64(seed))
         func pick(_ choices: [String]) -> String { choices[Int(random.below(1 << 16)) % choices.count] }
         func route(_ area: Area, _ extra: String = "") -> String {

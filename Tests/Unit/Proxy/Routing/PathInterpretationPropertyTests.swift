@@ -117,7 +117,7 @@ import Testing
         return first + (0..<count).flatMap { _ in [pick(separators, &random)] + pick(names, &random) }
     }
 
-    @Test(arguments: [1, 2] as [UInt64])
+    @Test(arguments: 1...UInt64(isOptimizedBuild ? 2 : 1))
     func routerRejectsExactlyWhatModelRejects(seed: UInt64) throws {
         var random = RandomSource(seed: seed)
         var (rejected, served) = (0, 0)

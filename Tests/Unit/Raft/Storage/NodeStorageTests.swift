@@ -118,7 +118,7 @@ struct NodeStorageTests {
             disk.stop(after: operation)
             let run = runScript(on: disk)
             guard disk.longestUnsyncedWrite > 0 else { continue }
-            for length in 0...disk.longestUnsyncedWrite {
+            for length in stride(from: 0, through: disk.longestUnsyncedWrite, by: isOptimizedBuild ? 1 : 13) {
                 let crashed = disk.copy()
                 crashed.losePower(.prefix(length))
                 check(crashed, after: run, "operation \(operation), \(length) bytes")

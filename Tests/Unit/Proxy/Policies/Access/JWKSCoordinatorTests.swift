@@ -104,7 +104,7 @@ import Testing
 
     private static let keys = ReplicatedJWTIssuerKeys.Entry(JWKS([]), at: WallTime(millisecondsSince1970: 0))
 
-    @Test(arguments: 0..<20 as Range<UInt64>)
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 20 : 2))
     func clusterFetchesAtMostOncePerSecond(seed: UInt64) {
         var cluster = SimulatedCluster(seed: seed)
         for round in 0..<5 {

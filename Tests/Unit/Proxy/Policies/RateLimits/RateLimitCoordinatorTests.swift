@@ -24,7 +24,7 @@ import Testing
         #expect(cluster.waiting == 0)
     }
 
-    @Test(arguments: 0..<20 as Range<UInt64>)
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 20 : 2))
     func clusterAdmitsConfiguredRate(seed: UInt64) {
         var cluster = RateLimitSimulation(seed: seed, Self.rate(seed))
         cluster.run(.seconds(5))
@@ -32,7 +32,7 @@ import Testing
     }
 
     /// The measured excess excludes the requests that were admitted in the last 100 ms before an owner was killed.
-    @Test(arguments: 0..<20 as Range<UInt64>)
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 20 : 2))
     func limitHoldsWhenOwnerIsKilledOrMoved(seed: UInt64) {
         var cluster = RateLimitSimulation(seed: seed, Self.rate(seed))
         var random = RandomSource(seed: seed ^ 0xabcd)

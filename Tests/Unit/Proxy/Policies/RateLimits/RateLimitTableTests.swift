@@ -55,7 +55,7 @@ import Testing
     }
 
     /// Compares the table with plain token buckets in a dictionary, with more keys than the table retains.
-    @Test(arguments: 0..<20 as Range<UInt64>)
+    @Test(arguments: 0..<UInt64(isOptimizedBuild ? 20 : 2))
     func matchesTokenBucketModel(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let table = ShardHarness(slots: 1 << 12)

@@ -25,6 +25,7 @@ PYTHON_H2 = Requirement("/usr/lib/python3/dist-packages/h2", "setup-interop")
 
 SWIFT = '"$PROGRAM" --testing-library swift-testing "$@"'
 IN_PROCESS = "--skip '^(Cluster|Network)Tests'"
+UNITS = f"{IN_PROCESS} --skip '^(Simulation|Fuzz)Tests'"
 # Tests that only check headers are not repeated with other ways of doing I/O.
 IO_ONLY = "--skip '(Access|LocalResponse|Header|Rewrite|Split|Sticky|Example)FlowTests'"
 # CI runs as root on Debian 12, at any time.
@@ -54,7 +55,7 @@ QUICK = [
     in_process(
         "units",
         program=QUICK_TESTS,
-        arguments=[f"{IN_PROCESS} --skip '^(Simulation|Fuzz)Tests'"],
+        arguments=[UNITS],
         allowed_skips=[*UNIT_SKIPS, "needs an optimised, unsanitised build"],
         timeout_minutes=40,
     ),
@@ -98,6 +99,8 @@ SYSTEM = [
         arguments=["--filter ^NetworkTests --skip LoneHolderFaultTests"],
         cores=0.2,
     ),
+    # Property tests try more cases here, and allocations are counted only here.
+    in_process("optimised-units", arguments=[UNITS], allowed_skips=[*UNIT_SKIPS, "needs an unoptimised build"]),
     in_process("simulations", arguments=["--filter ^SimulationTests"], allowed_skips=[]),
     namespaced("upgrade", python("System/Upgrade/main.py"), arguments=["--lab"], cores=0.5),
     system("acme", python("Interop/ACME/main.py"), requires=PEBBLE, cores=0.2),
@@ -171,7 +174,6 @@ SYSTEM = [
         allowed_skips=["GWNODE_RELEASED is not set"],
         cores=0.2,
     ),
-    in_process("allocations", arguments=["--filter AllocationTests"], allowed_skips=[]),
     Suite("move-checks", "python3 -m unittest discover Tests/System/Moves", uses_ports=False),
     Suite("setup", "Tests/System/Setup/run", uses_ports=False),
 ]

@@ -8,6 +8,13 @@ let strict: [SwiftSetting] = [
     .enableUpcomingFeature("MemberImportVisibility"),
 ]
 
+/// Modules off the request path are optimised for size, which takes less time to compile.
+let controlPlane = strict + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
+
+/// The commands parse arguments, wait for a node and print. Optimising them would keep one core busy for a minute at the end of
+/// every build.
+let unoptimised = strict + [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+
 /// Tests are compiled without optimisation and in batches, which halves the time until they run. Batches are large because each
 /// one parses all files of its module. Nothing imports a test module, so none is emitted separately, and `#expect` knows its line
 /// without debug information. SwiftPM needs an index of the tests to link them, but not of what they import.
@@ -41,11 +48,12 @@ let selfContained: [LinkerSetting] = [
 /// A module below `Sources/Gateway`.
 ///
 /// - Parameter links: System libraries to link statically, because users' machines may lack the shared ones.
-@MainActor func gateway(_ name: String, uses dependencies: [Target.Dependency], links libraries: [String] = [])
-    -> Target
-{
+@MainActor func gateway(
+    _ name: String, uses dependencies: [Target.Dependency], links libraries: [String] = [],
+    settings: [SwiftSetting] = controlPlane
+) -> Target {
     .target(
-        name: name, dependencies: dependencies, path: "Sources/Gateway/\(name)", swiftSettings: strict,
+        name: name, dependencies: dependencies, path: "Sources/Gateway/\(name)", swiftSettings: settings,
         linkerSettings: libraries.map { .linkedLibrary(":lib\($0).a") })
 }
 
@@ -81,14 +89,19 @@ let package = Package(
         .target(name: "Dashboard", exclude: ["dashboard.html", "scripts", "styles"]),
         .target(name: "TLS", dependencies: ["COpenSSL", "Posix"], swiftSettings: strict),
         .target(name: "Raft", dependencies: ["TLS", "Posix", "CLinux"], swiftSettings: strict),
-        .target(name: "VirtualIP", dependencies: ["Raft", "Posix", "CLinux"], swiftSettings: strict),
-        gateway("HTTP", uses: ["COpenSSL", "Posix", "TLS"]),
+        .target(
+            name: "VirtualIPModel", dependencies: ["Posix"], path: "Sources/VirtualIP/Model", swiftSettings: strict),
+        .target(
+            name: "VirtualIP", dependencies: ["VirtualIPModel", "Raft", "Posix", "CLinux"], exclude: ["Model"],
+            swiftSettings: strict),
+        gateway("HTTP", uses: ["COpenSSL", "Posix", "TLS"], settings: strict),
         gateway(
-            "Model", uses: ["HTTP", "CCrypt", "COpenSSL", "Posix", "Raft", "TLS", "VirtualIP"], links: ["crypt"]),
+            "Model", uses: ["HTTP", "CCrypt", "COpenSSL", "Posix", "Raft", "TLS", "VirtualIPModel"], links: ["crypt"],
+            settings: strict),
         gateway(
             "Proxy", uses: ["HTTP", "Model", "CCompression", "CLinux", "Posix", "Raft", "TLS", "VirtualIP"],
-            links: ["z", "zstd", "brotlienc", "brotlidec", "brotlicommon"]),
-        gateway("Configuration", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIP"]),
+            links: ["z", "zstd", "brotlienc", "brotlidec", "brotlicommon"], settings: strict),
+        gateway("Configuration", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIPModel"]),
         gateway("State", uses: ["HTTP", "Model", "Posix", "Raft", "TLS", "VirtualIP"]),
         gateway(
             "Control",
@@ -100,12 +113,12 @@ let package = Package(
                 "HTTP", "Model", "Configuration", "State", "Control", "CLinux", "Dashboard", "Posix", "Raft", "TLS",
                 "VirtualIP",
             ]),
+        gateway("Node", uses: gatewayModules + ["CLinux", "VirtualIP", "Raft", "TLS", "Posix"]),
         .target(
-            name: "gwnode", dependencies: gatewayModules + ["CLinux", "VirtualIP", "Raft", "TLS", "Posix"],
-            exclude: ["Main"],
-            swiftSettings: strict),
+            name: "gwnode", dependencies: gatewayModules + ["Node", "CLinux", "VirtualIP", "Raft", "TLS", "Posix"],
+            exclude: ["Main"], swiftSettings: unoptimised),
         .executableTarget(
-            name: "gwnode-main", dependencies: ["gwnode", "Posix"], path: "Sources/gwnode/Main",
+            name: "gwnode-main", dependencies: ["gwnode", "Node", "Posix"], path: "Sources/gwnode/Main",
             swiftSettings: strict, linkerSettings: selfContained),
 
         .target(
@@ -175,14 +188,17 @@ let package = Package(
         gatewayTests("Control"),
         gatewayTests("Admin"),
         .testTarget(
+            name: "NodeTests", dependencies: gatewayModules + ["Node", "Raft", "TLS", "Posix"], path: "Tests/Unit/Node",
+            swiftSettings: smallTest),
+        .testTarget(
             name: "gwnodeTests",
-            dependencies: gatewayModules + ["CLinux", "gwnode", "VirtualIP", "Raft", "TLS", "Ports", "Posix"],
+            dependencies: gatewayModules + ["CLinux", "gwnode", "Node", "VirtualIP", "Raft", "TLS", "Ports", "Posix"],
             path: "Tests/Unit/gwnode",
             swiftSettings: smallTest),
         .testTarget(
             name: "ClusterTests",
             dependencies: gatewayModules + [
-                "CLinux", "Harness", "NameServer", "Raft", "TLS", "Ports", "Posix", "Waiting", "gwnode",
+                "CLinux", "Harness", "NameServer", "Raft", "TLS", "Ports", "Posix", "Waiting",
             ], path: "Tests/System/Cluster",
             swiftSettings: smallTest),
         .testTarget(

@@ -1,6 +1,7 @@
 import Configuration
 import Control
 import Glibc
+import Node
 import Posix
 import VirtualIP
 

@@ -3,7 +3,7 @@ import Model
 import Posix
 import Raft
 import TLS
-import VirtualIP
+import VirtualIPModel
 
 /// The schema of the node file (one node's local configuration): its keys with their ranges, defaults and
 /// documentation.

@@ -1,7 +1,7 @@
 import HTTP
 import Model
 import Posix
-import VirtualIP
+import VirtualIPModel
 
 extension VirtualIPProviderSettings {
     /// The virtual address provider as it is written in the node file, in JSON5 syntax.

@@ -11,7 +11,7 @@ import TLS
 import VirtualIP
 
 /// A running gateway node. It creates the components of the process, wires them together, and stops them.
-final class GatewayNode: Sendable {
+package final class GatewayNode: Sendable {
     /// The time that in-flight requests get to finish when the node stops.
     private static let drainTimeout = Nanoseconds.seconds(30)
 
@@ -43,13 +43,13 @@ final class GatewayNode: Sendable {
     /// process, which holds the virtual addresses. Nil if there is no guard process.
     let passGuard: (@Sendable () -> VirtualIPGuardUpgradeHandoff?)?
     /// The progress of an in-place upgrade that replaces this process.
-    let upgradeState = Lock(UpgradeState.none)
+    package let upgradeState = Lock(UpgradeState.none)
     /// False while this process was started by an in-place upgrade that the old process may still roll back.
     private let isProvenFlag: Atomic<Bool>
 
     /// Starts all components, taking over from `oldProcess` if this is an upgrade. Errors are thrown with a one-line
     /// message.
-    init(
+    package init(
         _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?,
         oldProcess: UpgradePredecessorProcess?
     ) throws(StartupError) {
@@ -204,7 +204,7 @@ final class GatewayNode: Sendable {
 
     /// Stops the workers after an upgrade. Connections that could not move to the new process get the drain timeout to
     /// finish.
-    func drainRemainingConnections() { workers.stop(drainingUntil: .now() + GatewayNode.drainTimeout) }
+    package func drainRemainingConnections() { workers.stop(drainingUntil: .now() + GatewayNode.drainTimeout) }
 
     private static func makeRaft(
         _ configuration: NodeConfiguration, inheriting inherited: InheritedRaftState?
@@ -229,14 +229,14 @@ final class GatewayNode: Sendable {
 
     /// The reason why the node must stop: Raft has failed, or the node was removed from the cluster. Nil while the node
     /// can run.
-    var failureReason: RaftNodeError? {
+    package var failureReason: RaftNodeError? {
         if let reason = failure.withLock({ $0 }) { return reason }
         let removed = MemberDirectory(of: view.current, configuration).removed
         return removed.contains(configuration.node.id) ? .removed : nil
     }
 
     /// Releases the virtual addresses and leadership, lets in-flight requests finish, and stops all threads.
-    func stop(finishingWithin timeout: Nanoseconds = GatewayNode.drainTimeout) {
+    package func stop(finishingWithin timeout: Nanoseconds = GatewayNode.drainTimeout) {
         Log.info("stopping: moving the virtual addresses, then finishing open requests")
         let held = view.current?.heldAddresses ?? []
         mover.handOverBeforeShutdown()
@@ -258,9 +258,9 @@ final class GatewayNode: Sendable {
         admin.stop()
     }
 
-    func reloadCertificates() { _ = events.post(.reloadCertificates) }
+    package func reloadCertificates() { _ = events.post(.reloadCertificates) }
 
     /// Reopens the access log file, for log rotation.
-    func reopenLogs() { workers.reopenAccessLog() }
+    package func reopenLogs() { workers.reopenAccessLog() }
 
 }

@@ -4,18 +4,18 @@ import Posix
 import State
 
 /// The gateway file that a node proposes as revision 1 while the cluster has no configuration.
-struct SeedConfiguration: Sendable {
+package struct SeedConfiguration: Sendable {
     let path: String
     private let source: String
     private let configuration: GatewayConfiguration
     /// The feature level that the cluster must have before this configuration can be proposed.
     let requiredLevel: FeatureLevelRequirement?
 
-    enum LoadError: Error, CustomStringConvertible {
+    package enum LoadError: Error, CustomStringConvertible {
         case unreadable(SystemError)
         case invalid(ConfigurationProblems)
 
-        var description: String {
+        package var description: String {
             switch self {
             case .unreadable(let error): "\(error); \(error.hint) (gatewayFile in the node file)"
             case .invalid(let problems): problems.description
@@ -23,7 +23,7 @@ struct SeedConfiguration: Sendable {
         }
     }
 
-    init(path: String) throws(LoadError) {
+    package init(path: String) throws(LoadError) {
         self.path = path
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try readFile(path, limit: ClusterStateCommand.Limit.sourceBytes) } catch {

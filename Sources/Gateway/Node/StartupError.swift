@@ -1,12 +1,12 @@
 import Posix
 
 /// The reason why a node could not start, as a one-line message with a hint on how to fix it.
-struct StartupError: Error, CustomStringConvertible {
-    let description: String
+package struct StartupError: Error, CustomStringConvertible {
+    package let description: String
 
-    init(_ description: String) { self.description = description }
+    package init(_ description: String) { self.description = description }
 
-    static func wrap<Value: ~Copyable>(_ body: () throws(SystemError) -> Value) throws(StartupError) -> Value {
+    package static func wrap<Value: ~Copyable>(_ body: () throws(SystemError) -> Value) throws(StartupError) -> Value {
         do throws(SystemError) { return try body() } catch { throw StartupError("\(error); \(error.hint)") }
     }
 }

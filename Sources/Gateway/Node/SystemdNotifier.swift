@@ -3,22 +3,22 @@ import Glibc
 import Posix
 
 /// Reports the service's state to systemd (sd_notify(3)). Does nothing if NOTIFY_SOCKET is not set.
-struct SystemdNotifier: Sendable {
+package struct SystemdNotifier: Sendable {
     private let socketPath: String?
     /// The interval at which `pingWatchdog` must be called, or nil if systemd's watchdog is disabled.
-    let watchdogInterval: Nanoseconds?
+    package let watchdogInterval: Nanoseconds?
 
-    init() {
+    package init() {
         socketPath = getenv("NOTIFY_SOCKET").map { String(cString: $0) }
         let microseconds = getenv("WATCHDOG_USEC").flatMap { UInt64(String(cString: $0)) }
         watchdogInterval = microseconds.map { .microseconds(min($0, 3_600_000_000) / 2) }
     }
 
-    func notifyReady() { send("READY=1\nSTATUS=serving") }
-    func notifyStopping() { send("STOPPING=1") }
+    package func notifyReady() { send("READY=1\nSTATUS=serving") }
+    package func notifyStopping() { send("STOPPING=1") }
     /// Tells systemd that `pid` is now the main process of the service.
     func notifyMainProcess(_ pid: pid_t) { send("MAINPID=\(pid)\nSTATUS=serving") }
-    func pingWatchdog() { send("WATCHDOG=1") }
+    package func pingWatchdog() { send("WATCHDOG=1") }
 
     private func send(_ message: String) {
         guard let socketPath, socketPath.utf8.count < 108, socketPath.first == "/" || socketPath.first == "@" else {

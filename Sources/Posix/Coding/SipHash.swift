@@ -1,6 +1,16 @@
 /// SipHash-2-4 (Aumasson and Bernstein, 2012), a keyed hash for short messages that cannot be forged without the key.
 package enum SipHash {
-    package static func hash(_ message: [UInt8], key: ReleaseNoticeSigningKey) -> UInt64 {
+    package struct Key: Sendable {
+        fileprivate let first: UInt64
+        fileprivate let second: UInt64
+
+        package init(_ first: UInt64, _ second: UInt64) {
+            self.first = first
+            self.second = second
+        }
+    }
+
+    package static func hash(_ message: [UInt8], key: Key) -> UInt64 {
         var state = State(key)
         let words = message.count / 8
         for word in 0..<words { state.compress(littleEndian(message[(word * 8)..<(word * 8 + 8)])) }
@@ -15,7 +25,7 @@ package enum SipHash {
     private struct State {
         var v0, v1, v2, v3: UInt64
 
-        init(_ key: ReleaseNoticeSigningKey) {
+        init(_ key: Key) {
             v0 = key.first ^ 0x736f_6d65_7073_6575
             v1 = key.second ^ 0x646f_7261_6e64_6f6d
             v2 = key.first ^ 0x6c79_6765_6e65_7261
@@ -48,21 +58,5 @@ package enum SipHash {
             v1 = rotated(v1, 17) ^ v2
             v2 = rotated(v2, 32)
         }
-    }
-}
-
-/// The SipHash key with which a guard process signs its UDP messages to other nodes. Each gateway process has its own,
-/// and sends it to the other nodes over the Raft connections.
-package struct ReleaseNoticeSigningKey: Equatable, Sendable {
-    package var first: UInt64
-    package var second: UInt64
-
-    package init(first: UInt64, second: UInt64) {
-        self.first = first
-        self.second = second
-    }
-
-    package static func random() -> ReleaseNoticeSigningKey {
-        ReleaseNoticeSigningKey(first: .random(in: 0 ... .max), second: .random(in: 0 ... .max))
     }
 }

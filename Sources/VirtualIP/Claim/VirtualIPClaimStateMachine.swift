@@ -12,8 +12,6 @@ import Raft
 /// - An address is announced twice when it is claimed, again at each of `announcementOffsets`, and then
 ///   periodically.
 package struct VirtualIPClaimStateMachine: Equatable, Sendable {
-    package static let maxAddresses = 16
-
     /// A snapshot of the inputs from which `VirtualIPClaimStateMachine` decides which virtual addresses to hold.
     package struct Conditions: Sendable {
         package var now: Instant

@@ -4,7 +4,7 @@ extension BinaryWriter {
     /// Returns the bytes written so far, followed by their signature.
     func signed(with key: ReleaseNoticeSigningKey) -> [UInt8] {
         var datagram = self
-        datagram.write(SipHash.hash(bytes, key: key))
+        datagram.write(key.sign(bytes))
         return datagram.bytes
     }
 }
@@ -17,6 +17,6 @@ extension BinaryReader {
         let signedBytes = Array(datagram[..<offset])
         let signature = try read(UInt64.self)
         try finish()
-        return key.map { SipHash.hash(signedBytes, key: $0) == signature } ?? false
+        return key.map { $0.sign(signedBytes) == signature } ?? false
     }
 }

@@ -280,7 +280,7 @@ extension BinaryReader {
     /// Reads a list of addresses. The limit is twice the configured maximum, because old addresses may still be on the
     /// machine while new ones are configured.
     mutating func readAddresses(_ field: String) throws(BinaryDecodingError) -> [IPAddress] {
-        try readList(field, limit: 2 * VirtualIPClaimStateMachine.maxAddresses) {
+        try readList(field, limit: 2 * maxVirtualAddresses) {
             reader throws(BinaryDecodingError) in try reader.readAddress()
         }
     }

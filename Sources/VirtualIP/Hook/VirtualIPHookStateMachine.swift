@@ -51,19 +51,6 @@ package enum VirtualIPHookOutcome: Equatable, Sendable, CustomStringConvertible 
 /// - A release is retried until it succeeds. No claim is possible until then, so its failure is reported.
 /// - After an upgrade, `status` tells whether the old process held the address, which is then claimed without a release.
 package struct VirtualIPHookStateMachine: Equatable, Sendable {
-    package struct Limits: Equatable, Sendable {
-        package var timeout: Nanoseconds
-        /// The delay between two `status` calls of the hook command, which verify that this node still has the virtual
-        /// address.
-        package var statusInterval: Nanoseconds
-        package var releaseRetryInterval = Nanoseconds.seconds(1)
-
-        package init(timeout: Nanoseconds, statusInterval: Nanoseconds) {
-            self.timeout = timeout
-            self.statusInterval = statusInterval
-        }
-    }
-
     package enum Action: Equatable, Sendable {
         case run(VirtualIPHookCall)
         /// Kill the running hook call and all processes that it started.
@@ -98,7 +85,7 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
     private static let inheritancePeriod = Nanoseconds.milliseconds(500)
 
     private let address: IPAddress
-    private let limits: Limits
+    private let limits: VirtualIPHookSettings.Limits
     /// Whether the address is on this node. It starts as unknown, because an earlier process may have left the address
     /// behind.
     private var presence: Presence
@@ -107,7 +94,7 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
     /// The earliest time at which the hook command is next run with `status` or `release`.
     private var notBefore = Instant.zero
 
-    package init(_ address: IPAddress, _ limits: Limits, isUpgrade: Bool = false) {
+    package init(_ address: IPAddress, _ limits: VirtualIPHookSettings.Limits, isUpgrade: Bool = false) {
         presence = isUpgrade ? .unchecked : .unknown(.zero)
         self.address = address
         self.limits = limits

@@ -34,7 +34,7 @@ enum LoopbackPeerListener {
     }
 
     fileprivate static func address(_ key: ReleaseNoticeSigningKey) -> AbstractUnixAddress {
-        AbstractUnixAddress("gwnode-loopback-\(SipHash.hash([], key: key))")
+        AbstractUnixAddress("gwnode-loopback-\(key.sign([]))")
     }
 
     /// Returns the PID of the process at the other end, unless it has another user or PID namespace.

@@ -4,6 +4,7 @@ import Control
 import Glibc
 import HTTP
 import Model
+import Node
 import Posix
 import TLS
 

@@ -1,6 +1,7 @@
 import Admin
 import Glibc
 import Model
+import Node
 import Posix
 import VirtualIP
 

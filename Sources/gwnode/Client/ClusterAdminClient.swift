@@ -2,6 +2,7 @@ import Admin
 import FoundationEssentials
 import HTTP
 import Model
+import Node
 
 /// An admin API client that tries several nodes in order, because any of them may be down.
 package struct ClusterAdminClient: Sendable {

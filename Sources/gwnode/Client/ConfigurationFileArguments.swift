@@ -2,6 +2,7 @@ import Admin
 import Configuration
 import HTTP
 import Model
+import Node
 import Posix
 
 /// The gateway files that a command line names: a main file, parts, or both.

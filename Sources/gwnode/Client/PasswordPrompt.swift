@@ -1,4 +1,5 @@
 import Glibc
+import Node
 
 /// Reads a password from the terminal without echo, or from standard input if that is not a terminal.
 enum PasswordPrompt {

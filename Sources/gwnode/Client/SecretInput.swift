@@ -1,4 +1,5 @@
 import Glibc
+import Node
 import TLS
 
 /// Reads confidential values, which never come from the command line, because other users can see that.

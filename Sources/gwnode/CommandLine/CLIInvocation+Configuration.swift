@@ -1,6 +1,7 @@
 import Admin
 import Configuration
 import Model
+import Node
 import Posix
 
 extension CLIInvocation {

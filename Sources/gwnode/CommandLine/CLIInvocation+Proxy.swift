@@ -1,4 +1,5 @@
 import HTTP
+import Node
 import Posix
 
 extension CLIInvocation {

@@ -1,5 +1,6 @@
 import Admin
 import Configuration
+import Node
 import Posix
 
 /// A parsed command about secrets, stored certificates or the encryption key.

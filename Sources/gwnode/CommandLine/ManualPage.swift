@@ -1,3 +1,5 @@
+import Node
+
 /// Generates the gwnode(1) manual page from the same command declarations as `gwnode help`.
 package enum ManualPage {
     /// The manual page as roff source with man(7) macros.

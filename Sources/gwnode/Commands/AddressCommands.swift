@@ -1,5 +1,6 @@
 import Admin
 import Glibc
+import Node
 import Posix
 
 /// Implements `gwnode address hold` and `gwnode address release`.

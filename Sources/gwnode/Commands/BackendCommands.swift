@@ -3,6 +3,7 @@ import Configuration
 import FoundationEssentials
 import HTTP
 import Model
+import Node
 import Posix
 import State
 

@@ -1,5 +1,6 @@
 import Glibc
 import Model
+import Node
 import Posix
 import State
 import TLS

@@ -2,6 +2,7 @@ import Admin
 import Configuration
 import HTTP
 import Model
+import Node
 import Posix
 
 /// The options of `gwnode config apply` and `gwnode config remove`.

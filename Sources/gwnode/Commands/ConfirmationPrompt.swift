@@ -1,4 +1,5 @@
 import Glibc
+import Node
 import Posix
 
 /// Asks the operator for confirmation before a command disrupts service to clients.

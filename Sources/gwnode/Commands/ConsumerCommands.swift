@@ -1,5 +1,6 @@
 import Admin
 import HTTP
+import Node
 import Posix
 
 enum ConsumerCommands {

@@ -1,6 +1,7 @@
 import Admin
 import FoundationEssentials
 import Glibc
+import Node
 import Posix
 
 enum EventsCommand {

@@ -3,6 +3,7 @@ import Configuration
 import Glibc
 import HTTP
 import Model
+import Node
 import Posix
 import State
 

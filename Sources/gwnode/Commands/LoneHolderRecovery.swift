@@ -1,5 +1,6 @@
 import Admin
 import Model
+import Node
 import Posix
 import Raft
 

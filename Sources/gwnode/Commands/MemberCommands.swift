@@ -1,5 +1,6 @@
 import Admin
 import FoundationEssentials
+import Node
 import Posix
 import State
 

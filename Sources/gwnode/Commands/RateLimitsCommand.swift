@@ -1,4 +1,5 @@
 import Admin
+import Node
 
 /// Implements `gwnode limits`, which lists the clients that are at or near a rate limit.
 enum RateLimitsCommand {

@@ -2,6 +2,7 @@ import Admin
 import Glibc
 import HTTP
 import Model
+import Node
 import Posix
 
 enum RequestsCommand {

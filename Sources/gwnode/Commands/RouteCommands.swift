@@ -2,6 +2,7 @@ import Admin
 import Configuration
 import HTTP
 import Model
+import Node
 import Posix
 import Proxy
 

@@ -3,6 +3,7 @@ import Configuration
 import Control
 import Glibc
 import Model
+import Node
 import Posix
 import Raft
 import Synchronization

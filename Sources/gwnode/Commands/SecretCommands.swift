@@ -1,4 +1,5 @@
 import Admin
+import Node
 import Posix
 import TLS
 

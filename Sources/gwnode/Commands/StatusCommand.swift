@@ -1,5 +1,6 @@
 import Admin
 import Glibc
+import Node
 
 enum StatusCommand {
     private static let watchIntervalSeconds: UInt32 = 1

@@ -1,6 +1,7 @@
 import Admin
 import HTTP
 import Model
+import Node
 import Posix
 
 enum TokenCommands {

@@ -1,6 +1,7 @@
 import Admin
 import CLinux
 import Glibc
+import Node
 import Posix
 
 enum TopCommand {

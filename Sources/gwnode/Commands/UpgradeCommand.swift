@@ -2,6 +2,7 @@ import Admin
 import Configuration
 import Glibc
 import Model
+import Node
 import Posix
 
 enum UpgradeCommand {

@@ -2,6 +2,7 @@ import Admin
 import Configuration
 import Control
 import Model
+import Node
 import Posix
 import Proxy
 

@@ -1,6 +1,7 @@
 import CLinux
 import Glibc
 import HTTP
+import Node
 import Posix
 
 /// The HTTP server that `gwnode demo` uses as a backend. It responds to every request with its name, in the body and in

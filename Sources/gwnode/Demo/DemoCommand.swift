@@ -1,5 +1,6 @@
 import Admin
 import Glibc
+import Node
 import Posix
 
 /// Implements `gwnode demo`, which runs a three-node cluster with sample backends on this machine.

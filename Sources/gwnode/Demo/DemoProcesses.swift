@@ -1,4 +1,5 @@
 import Glibc
+import Node
 import Posix
 
 /// Starts, supervises and stops the demo's three nodes and three sample backends.

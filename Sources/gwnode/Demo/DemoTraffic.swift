@@ -1,6 +1,7 @@
 import Admin
 import Glibc
 import HTTP
+import Node
 import Posix
 
 /// The demo's consumers, and the requests that it sends so that the dashboard has something to show.

@@ -1,5 +1,6 @@
 import HTTP
 import Model
+import Node
 import Posix
 import TLS
 

@@ -1,4 +1,5 @@
 import Admin
+import Node
 
 extension ClusterHealth {
     package var exitCode: ExitCode {

@@ -1,6 +1,7 @@
 import Glibc
 import HTTP
 import Model
+import Node
 import Posix
 
 /// Implements `gwnode proxy`, which runs a single node with a generated configuration until ^C.

@@ -1,5 +1,6 @@
 import Glibc
 import HTTP
+import Node
 import Posix
 
 /// Checks local ports and the reachability of backends before `gwnode proxy` starts.

@@ -1,6 +1,7 @@
 import Glibc
 import HTTP
 import Model
+import Node
 import Posix
 import Raft
 import State

@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Node
 import Posix
 import VirtualIP
 

@@ -3,6 +3,7 @@ import CLinux
 import Configuration
 import Glibc
 import Model
+import Node
 import Posix
 import Raft
 import State

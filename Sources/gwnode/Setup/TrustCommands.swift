@@ -1,6 +1,7 @@
 import Admin
 import Glibc
 import HTTP
+import Node
 import Posix
 import State
 

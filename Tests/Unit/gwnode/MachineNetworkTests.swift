@@ -1,3 +1,4 @@
+import Node
 import Posix
 import Testing
 import gwnode

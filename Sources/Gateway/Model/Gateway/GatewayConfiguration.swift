@@ -1,6 +1,6 @@
 import HTTP
 import Posix
-import VirtualIP
+import VirtualIPModel
 
 /// The parsed gateway file: the replicated part of the configuration, which is the same on every node.
 ///
@@ -55,7 +55,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
 
     /// The maximum number of each kind of item in one gateway file.
     package enum Limit {
-        package static let virtualAddresses = VirtualIPClaimStateMachine.maxAddresses
+        package static let virtualAddresses = maxVirtualAddresses
         package static let listeners = 16
         package static let routes = 10_000
         package static let parts = 1_000

@@ -2,7 +2,7 @@ import HTTP
 import Posix
 import Raft
 import TLS
-import VirtualIP
+import VirtualIPModel
 
 /// The parsed node file: the identity, listen addresses and data directory of one node. The file is read once at
 /// startup.

@@ -1,7 +1,7 @@
 import HTTP
 import Synchronization
 import TLS
-import VirtualIP
+import VirtualIPModel
 
 /// A snapshot of the counters and gauges of one worker or all workers. Counters run from process start.
 package struct ProxyStatistics: Sendable {

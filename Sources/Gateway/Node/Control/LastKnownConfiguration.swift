@@ -6,13 +6,13 @@ import State
 ///
 /// The node falls back to this file if it starts and cannot parse the cluster's current configuration. Releases before
 /// 0.2.0 start from the file, so it also matters after a downgrade.
-struct LastKnownConfiguration {
+package struct LastKnownConfiguration {
     private let path: String
 
-    init(dataDirectory: String) { path = "\(dataDirectory)/last-known-gateway.json5" }
+    package init(dataDirectory: String) { path = "\(dataDirectory)/last-known-gateway.json5" }
 
     /// Whether a saved configuration exists on disk, which means that this node has served one before.
-    var exists: Bool { access(path, F_OK) == 0 }
+    package var exists: Bool { access(path, F_OK) == 0 }
 
     /// Returns the saved text, or nil if there is none.
     func load() -> String? {

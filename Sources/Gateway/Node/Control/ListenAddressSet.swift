@@ -3,7 +3,7 @@ import Posix
 
 /// The addresses on which this node listens for clients. With the `loopback` virtual address provider, this excludes
 /// the virtual addresses, whose listeners are open only while the node holds them.
-struct ListenAddressSet {
+package struct ListenAddressSet {
     struct Endpoint: Hashable {
         var address: SocketAddress
         /// Whether this is a virtual address, which may not be assigned to this machine at the moment.
@@ -37,7 +37,7 @@ struct ListenAddressSet {
     }
 
     /// The wildcard address: `[::]`, or `0.0.0.0` if the kernel has no IPv6.
-    static let wildcardAddress: IPAddress = {
+    package static let wildcardAddress: IPAddress = {
         let ipv6Wildcard = IPAddress(high: 0, low: 0)
         let hasIPv6 = (try? Socket.listen(on: SocketAddress(ip: ipv6Wildcard, port: 0))) != nil
         return hasIPv6 ? ipv6Wildcard : IPAddress(v4: 0)

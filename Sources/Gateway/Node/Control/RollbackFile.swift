@@ -2,13 +2,13 @@ import Glibc
 import Posix
 
 /// Records that a peer has recognized this data directory as an older copy.
-struct RollbackFile {
-    let path: String
+package struct RollbackFile {
+    package let path: String
 
-    init(dataDirectory: String) { path = "\(dataDirectory)/rolled-back" }
+    package init(dataDirectory: String) { path = "\(dataDirectory)/rolled-back" }
 
     /// Returns the name of that peer, or nil if there is no verdict. An unreadable file still is one.
-    func load() -> String? {
+    package func load() -> String? {
         guard access(path, F_OK) == 0 else { return nil }
         let name = (try? readFile(path, limit: 256))?.split(separator: UInt8(ascii: "\n")).first
         return name.map { printable(String(decoding: $0, as: UTF8.self)) } ?? "another node"

@@ -18,7 +18,7 @@ package struct CommandError: Error, Equatable, Sendable {
 }
 
 extension CommandError {
-    static func wrap<Value, Failure: Error>(_ body: () throws(Failure) -> Value) throws(CommandError) -> Value {
+    package static func wrap<Value, Failure: Error>(_ body: () throws(Failure) -> Value) throws(CommandError) -> Value {
         do throws(Failure) { return try body() } catch {
             if let error = error as? CommandError { throw error }
             throw CommandError(.failure, (error as? SystemError).map { "\($0); \($0.hint)" } ?? "\(error)")

@@ -10,14 +10,14 @@ package enum CommandLineFileIO {
     package static let standardStream = "-"
 
     /// Reads a file, up to the maximum size of a configuration file.
-    static func read(_ path: String) throws(CommandError) -> [UInt8] {
+    package static func read(_ path: String) throws(CommandError) -> [UInt8] {
         try read(path, limit: JSON5Parser.Limit.bytes)
     }
 
     /// Reads a configuration file and substitutes its `${NAME}` references from `environment`.
     ///
     /// - Parameter allowsPipes: Pass false if the path comes from another file rather than from the command line.
-    static func readConfiguration(
+    package static func readConfiguration(
         _ path: String, allowsPipes: Bool = true, in environment: @escaping (String) -> String? = environmentVariable
     ) throws(CommandError) -> [UInt8] {
         let bytes = try read(path, limit: JSON5Parser.Limit.bytes, allowsPipes: allowsPipes)
@@ -30,7 +30,7 @@ package enum CommandLineFileIO {
     }
 
     /// Reads a configuration file, and throws if it is not of the expected `kind`.
-    static func readConfiguration(
+    package static func readConfiguration(
         _ path: String, as kind: NodeOrGatewayFileKind
     ) throws(CommandError) -> [UInt8] {
         let bytes = try readConfiguration(path)
@@ -38,7 +38,7 @@ package enum CommandLineFileIO {
         return bytes
     }
 
-    static func read(_ path: String, limit: Int, allowsPipes: Bool = true) throws(CommandError) -> [UInt8] {
+    package static func read(_ path: String, limit: Int, allowsPipes: Bool = true) throws(CommandError) -> [UInt8] {
         let source = path == standardStream ? "/dev/stdin" : path
         do throws(SystemError) { return try readFile(source, limit: limit, allowsPipes: allowsPipes) } catch {
             let reason = SystemError.message(for: error.code)
@@ -47,7 +47,7 @@ package enum CommandLineFileIO {
     }
 
     /// Returns the name to use for `path` in messages.
-    static func displayName(of path: String) -> String { path == standardStream ? "standard input" : path }
+    package static func displayName(of path: String) -> String { path == standardStream ? "standard input" : path }
 
     /// Writes `bytes` to `path`. A regular file is replaced atomically, following symbolic links. Pipes and devices are
     /// written to directly.
@@ -72,7 +72,7 @@ package enum CommandLineFileIO {
 
     /// Returns whether `path` refers to standard output, including aliases such as `/dev/stdout`. A file that the shell
     /// has opened for redirection must not be replaced.
-    static func isStandardOutput(_ path: String) -> Bool {
+    package static func isStandardOutput(_ path: String) -> Bool {
         if path == standardStream { return true }
         var (named, standardOutput) = (stat(), stat())
         return stat(path, &named) == 0 && fstat(STDOUT_FILENO, &standardOutput) == 0
@@ -106,4 +106,4 @@ package enum CommandLineFileIO {
     }
 }
 
-func environmentVariable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
+package func environmentVariable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }

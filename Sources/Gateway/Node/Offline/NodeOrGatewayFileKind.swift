@@ -8,7 +8,7 @@ package enum NodeOrGatewayFileKind: String, Hashable, Sendable, CaseIterable {
     case gateway
 
     /// The JSON Schema with which editors validate this kind of file.
-    var schema: String {
+    package var schema: String {
         switch self {
         case .node: JSONSchema.node
         case .gateway: JSONSchema.gateway
@@ -28,7 +28,7 @@ package enum NodeOrGatewayFileKind: String, Hashable, Sendable, CaseIterable {
     }
 
     /// Guesses the kind of a configuration file. A file without any node file keys counts as a gateway file.
-    init(of bytes: [UInt8]) { self = Self.kinds(of: bytes).contains(.node) ? .node : .gateway }
+    package init(of bytes: [UInt8]) { self = Self.kinds(of: bytes).contains(.node) ? .node : .gateway }
 
     /// Returns an error message if a node file was clearly given where a gateway file is expected, or the reverse.
     /// Returns nil otherwise.

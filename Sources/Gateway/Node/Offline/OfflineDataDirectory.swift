@@ -9,16 +9,16 @@ import TLS
 
 /// Offline access to the data directory of a node that is not running. Changes are made as the directory's owner, so
 /// that the node can read the files afterwards.
-struct OfflineDataDirectory: Sendable {
-    let configuration: NodeConfiguration
+package struct OfflineDataDirectory: Sendable {
+    package let configuration: NodeConfiguration
     private let disk = PosixFileSystem()
 
     /// The entries that an unused data directory may have.
-    static let ignoredNames = ["lock", "lost+found"]
+    package static let ignoredNames = ["lock", "lost+found"]
 
-    var directory: String { configuration.dataDirectory }
+    package var directory: String { configuration.dataDirectory }
 
-    init(configPath: String) throws(CommandError) {
+    package init(configPath: String) throws(CommandError) {
         let bytes = try CommandLineFileIO.readConfiguration(configPath, as: .node)
         do throws(ConfigurationProblems) {
             configuration = try NodeConfiguration.read(bytes, file: configPath)
@@ -27,18 +27,18 @@ struct OfflineDataDirectory: Sendable {
         }
     }
 
-    init(_ configuration: NodeConfiguration) { self.configuration = configuration }
+    package init(_ configuration: NodeConfiguration) { self.configuration = configuration }
 
-    static func hasNodeData(_ directory: String) -> Bool { access("\(directory)/identity", F_OK) == 0 }
+    package static func hasNodeData(_ directory: String) -> Bool { access("\(directory)/identity", F_OK) == 0 }
 
-    static func hasRun(_ directory: String) -> Bool { access("\(directory)/starts", F_OK) == 0 }
+    package static func hasRun(_ directory: String) -> Bool { access("\(directory)/starts", F_OK) == 0 }
 
     /// Leaves a note for `init` and `join`, which cannot ask the cluster about an existing node.
-    static func markRemoved(_ directory: String) { try? replaceFile("\(directory)/removed", with: []) }
+    package static func markRemoved(_ directory: String) { try? replaceFile("\(directory)/removed", with: []) }
 
-    static func wasRemoved(_ directory: String) -> Bool { access("\(directory)/removed", F_OK) == 0 }
+    package static func wasRemoved(_ directory: String) -> Bool { access("\(directory)/removed", F_OK) == 0 }
 
-    func requireEmptyDirectory() throws(CommandError) {
+    package func requireEmptyDirectory() throws(CommandError) {
         guard access(directory, F_OK) == 0 else { return }
         try CommandError.wrap { () throws(StorageError) in
             try NodeStorage.expectEmpty(directory, disk)
@@ -46,7 +46,7 @@ struct OfflineDataDirectory: Sendable {
     }
 
     /// Initializes the directory from a snapshot. `finish` adds further files.
-    func restore(
+    package func restore(
         _ snapshot: RaftSnapshot, cluster: ClusterIncarnation, finish: (NodeConfiguration) throws -> Void
     ) throws(CommandError) {
         try CommandError.wrap { () throws(SystemError) in try makeDirectories(directory) }
@@ -59,7 +59,7 @@ struct OfflineDataDirectory: Sendable {
     }
 
     /// Makes this the only node of a new cluster, replacing whatever an interrupted attempt has left.
-    func found(
+    package func found(
         _ snapshot: RaftSnapshot, _ keyring: EncryptionKeyring, key: PrivateKey, certificate: [UInt8],
         authority: [UInt8]
     ) throws(CommandError) {
@@ -77,7 +77,7 @@ struct OfflineDataDirectory: Sendable {
     }
 
     /// Gives a new member an empty log and what it needs to reach the others.
-    func prepareToJoin(_ grant: JoinGrant) throws(CommandError) {
+    package func prepareToJoin(_ grant: JoinGrant) throws(CommandError) {
         try asOwner { node in
             let lock = try DirectoryLock(directory: node.dataDirectory)
             // An interrupted attempt may have had another ID.
@@ -102,7 +102,7 @@ struct OfflineDataDirectory: Sendable {
     }
 
     /// Saves the node's encryption key. This also works while the node runs, which notices the file within a second.
-    func store(_ key: SealingKey) throws(CommandError) {
+    package func store(_ key: SealingKey) throws(CommandError) {
         // The previous key is read first, because the owner may be unable to read a file that root has copied.
         let previous = EncryptionKeyFile(path: configuration.encryptionKeyPath).key
         try asOwner { node in
@@ -114,7 +114,7 @@ struct OfflineDataDirectory: Sendable {
 
     /// Recovers the node's storage and passes its contents to `body`. If `body` returns a change, the node becomes a
     /// single-member cluster; nil leaves the storage unchanged.
-    func forceNewCluster(
+    package func forceNewCluster(
         _ body: (NodeStorage<PosixFileSystem>.Recovered) throws(CommandError) -> ForcedClusterChange?
     ) throws(CommandError) {
         try asOwner { node in
@@ -125,7 +125,7 @@ struct OfflineDataDirectory: Sendable {
     }
 
     /// Does the same in a directory whose lock this process already holds.
-    func forceNewCluster(
+    package func forceNewCluster(
         inLocked directory: String,
         _ body: (NodeStorage<PosixFileSystem>.Recovered) throws(CommandError) -> ForcedClusterChange?
     ) throws {
@@ -136,9 +136,14 @@ struct OfflineDataDirectory: Sendable {
             after: recovered, running: change.commands, boot: .random(in: 1...UInt64.max), cluster: change.cluster)
     }
 
-    struct ForcedClusterChange {
+    package struct ForcedClusterChange {
         var commands: [[UInt8]]
         var cluster: ClusterIncarnation
+
+        package init(commands: [[UInt8]], cluster: ClusterIncarnation) {
+            self.commands = commands
+            self.cluster = cluster
+        }
     }
 
     private var owner: NodeStorage<PosixFileSystem>.Owner {
@@ -160,7 +165,9 @@ struct OfflineDataDirectory: Sendable {
 
     /// Runs `body` as the user who owns the directory, if this process runs as root. `body` gets a path that this user
     /// can follow, because systemd keeps the directories of dynamic users below one that only root may enter.
-    static func asOwner<Value>(of directory: String, _ body: (String) throws -> Value) throws(CommandError) -> Value {
+    package static func asOwner<Value>(of directory: String, _ body: (String) throws -> Value) throws(CommandError)
+        -> Value
+    {
         let (descriptor, group) = (open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC), getegid())
         defer { close(descriptor) }
         var status = stat()

@@ -63,7 +63,7 @@ package struct EncryptionKeyFile {
         refresh()
     }
 
-    static func key(in text: [UInt8]) -> SealingKey? {
+    package static func key(in text: [UInt8]) -> SealingKey? {
         Base64.standard.decode(text.filter { !" \r\n\t".utf8.contains($0) }).flatMap { SealingKey(bytes: $0) }
     }
 

@@ -9,36 +9,36 @@ import TLS
 ///
 /// The machine sends a `NonRaftConnectionPreface` and its token's ID, and the node replies with a `Greeting`. Then TLS
 /// starts with the token as its pre-shared key, and each side sends one message with a length prefix.
-final class JoinChannel {
+package final class JoinChannel {
     /// Nothing authenticates this byte, so it only decides what the machine reports and whether it retries.
-    enum Greeting: UInt8 {
+    package enum Greeting: UInt8 {
         case proceed = 1
         case unknownToken = 2
         /// The node has no quorum, or does not have the encryption key yet.
         case notReady = 3
     }
 
-    struct Failure: Error, CustomStringConvertible {
-        let description: String
+    package struct Failure: Error, CustomStringConvertible {
+        package let description: String
     }
 
     /// The tag of the preface, which spells "gw-join1".
     static let tag: UInt64 = 0x6777_2d6a_6f69_6e31
     private static let maxMessageBytes = 256 << 10
 
-    var deadline: Instant
+    package var deadline: Instant
     private let socket: FileDescriptor
     private var session: InMemoryTLSConnection?
     /// The session does not retain its context, which holds the key.
     private var context: AnyObject?
     private var plaintext: [UInt8] = []
 
-    init(_ socket: consuming FileDescriptor, deadline: Instant) {
+    package init(_ socket: consuming FileDescriptor, deadline: Instant) {
         self.socket = socket
         self.deadline = deadline
     }
 
-    convenience init(connectingTo address: SocketAddress, deadline: Instant) throws(Failure) {
+    package convenience init(connectingTo address: SocketAddress, deadline: Instant) throws(Failure) {
         let raw: Int32
         do throws(SystemError) { raw = try Socket.startConnecting(to: address).take() } catch {
             throw Failure(description: SystemError.message(for: error.code))
@@ -49,10 +49,10 @@ final class JoinChannel {
         guard code == 0 else { throw Failure(description: SystemError.message(for: code)) }
     }
 
-    var localAddress: SocketAddress? { Socket.localAddress(of: socket.raw) }
+    package var localAddress: SocketAddress? { Socket.localAddress(of: socket.raw) }
 
     /// Performs the joining machine's side of the handshake. TLS starts only if the node replies with `proceed`.
-    func present(_ token: JoinToken) throws(Failure) -> Greeting {
+    package func present(_ token: JoinToken) throws(Failure) -> Greeting {
         var writer = BinaryWriter()
         writer.write(raw: NonRaftConnectionPreface.bytes(Self.tag))
         writer.write(token.id)
@@ -84,13 +84,13 @@ final class JoinChannel {
         }
     }
 
-    func send(_ message: [UInt8]) throws(Failure) {
+    package func send(_ message: [UInt8]) throws(Failure) {
         var writer = BinaryWriter()
         writer.write(bytes: message)
         try withSession { session throws(TLSError) in try session.send(writer.bytes) }
     }
 
-    func receive() throws(Failure) -> [UInt8] {
+    package func receive() throws(Failure) -> [UInt8] {
         while plaintext.count < 4 { try decryptMore() }
         let length = plaintext[..<4].reversed().reduce(0) { $0 << 8 | Int($1) }
         guard length <= Self.maxMessageBytes else { throw Failure(description: "the message is too long") }

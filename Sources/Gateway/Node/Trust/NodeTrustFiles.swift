@@ -16,7 +16,7 @@ package struct NodeTrustFiles {
     }
 
     /// The number under which the key of a node is kept while it joins. Rotations count from 1.
-    static let joinKeyNumber: UInt64 = 0
+    package static let joinKeyNumber: UInt64 = 0
 
     static let directoryName = "tls"
 
@@ -28,7 +28,7 @@ package struct NodeTrustFiles {
     package init(dataDirectory: String) { directory = "\(dataDirectory)/\(Self.directoryName)" }
 
     /// The certificate and its key share a file, so that both are replaced at once.
-    var issued: NodeCertificateFiles {
+    package var issued: NodeCertificateFiles {
         NodeCertificateFiles(
             authority: "\(directory)/ca.crt", certificate: "\(directory)/node.pem", key: "\(directory)/node.pem")
     }
@@ -41,7 +41,7 @@ package struct NodeTrustFiles {
 
     /// Returns the key that waits for a certificate, and creates it if necessary. It is on disk before anyone learns of
     /// it, so an interrupted join or rotation continues with the same key.
-    func pendingKey(_ number: UInt64) throws(TLSError) -> PrivateKey {
+    package func pendingKey(_ number: UInt64) throws(TLSError) -> PrivateKey {
         if access("\(directory)/\(Self.keyName(number))", F_OK) == 0 {
             return try PEMFile.key("\(directory)/\(Self.keyName(number))")
         }

@@ -10,9 +10,9 @@ import TLS
 /// rotation. On the leader, it also promotes the nodes that have joined. Confined to the control thread.
 ///
 /// The next proposal is derived from the current state each time, so a lost one is repeated.
-final class TrustController {
+package final class TrustController {
     /// A member that has joined but never started blocks a name and an address.
-    static let startTimeout = Nanoseconds.seconds(15 * 60)
+    package static let startTimeout = Nanoseconds.seconds(15 * 60)
     private static let proposalInterval = Nanoseconds.milliseconds(200)
     private static let proposalTimeout = Nanoseconds.seconds(2)
     private static let retryInterval = Nanoseconds.seconds(1)

@@ -12,7 +12,7 @@ import VirtualIP
 extension GatewayNode {
     private static let certificateReloadTimeout = Nanoseconds.seconds(10)
 
-    enum UpgradeState: Equatable, Sendable {
+    package enum UpgradeState: Equatable, Sendable {
         case none
         case inProgress
         /// The in-place upgrade is over: a new process has taken over, and this process has finished the connections
@@ -22,18 +22,18 @@ extension GatewayNode {
         case failed(String)
     }
 
-    var isReplaced: Bool {
+    package var isReplaced: Bool {
         switch upgradeState.withLock({ $0 }) {
         case .none, .inProgress: false
         case .done, .failed: true
         }
     }
 
-    var isBeingReplaced: Bool { upgradeState.withLock { $0 } == .inProgress }
+    package var isBeingReplaced: Bool { upgradeState.withLock { $0 } == .inProgress }
 
     /// Starts the executable that is now installed at this process's original path, and lets it take over. `done` is
     /// called when the upgrade has succeeded or failed, possibly on another thread.
-    func upgrade(done: @escaping UpgradeTrigger.Completion) {
+    package func upgrade(done: @escaping UpgradeTrigger.Completion) {
         if let blocker = upgradeBlocker ?? reserve() { return done(.failure(.upgrade(blocker))) }
         do throws(SystemError) {
             let thread = try Posix.Thread(name: "upgrade", stackBytes: 1 << 20) { [self] in runUpgrade(done) }

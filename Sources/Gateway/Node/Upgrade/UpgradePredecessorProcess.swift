@@ -8,7 +8,7 @@ import TLS
 import VirtualIP
 
 /// The new process's handle on the old process during an upgrade.
-final class UpgradePredecessorProcess: Sendable {
+package final class UpgradePredecessorProcess: Sendable {
     /// The timeout for each message from the old process during an in-place upgrade. That process normally finishes its
     /// part within a second or two.
     private static let receiveTimeout = Nanoseconds.seconds(20)
@@ -18,7 +18,7 @@ final class UpgradePredecessorProcess: Sendable {
 
     /// Detaches from the parent process and connects through standard input to the old process that this one replaces
     /// in an upgrade. Must be called before this process starts a second thread, because it forks.
-    init?() {
+    package init?() {
         guard clinux_detach() >= 0 else { return nil }
         let raw = FileDescriptor.duplicate(of: STDIN_FILENO)
         guard raw >= 0 else { return nil }
@@ -30,7 +30,7 @@ final class UpgradePredecessorProcess: Sendable {
     }
 
     @discardableResult
-    func send(_ message: UpgradeMessage) -> Bool { channel.send(message.encoded()) }
+    package func send(_ message: UpgradeMessage) -> Bool { channel.send(message.encoded()) }
 
     /// Runs the upgrade handshake, and returns the old process's state and descriptors once that process has suspended
     /// consensus.

@@ -3,10 +3,10 @@ import Glibc
 import Posix
 
 /// The old process's handle on the new process during an upgrade.
-final class UpgradeSuccessorProcess {
+package final class UpgradeSuccessorProcess {
     /// The internal subcommand that starts the new process of an in-place upgrade. The path of the node file follows as
     /// the second argument.
-    static let command = "take-over"
+    package static let command = "take-over"
 
     /// The result of waiting for a message from the new process of an in-place upgrade.
     enum ReceiveResult {

@@ -4,8 +4,8 @@ import Synchronization
 
 /// Forwards upgrade requests from the admin API to the node. Requests fail until the node has started and set a
 /// handler.
-final class UpgradeTrigger: Sendable {
-    typealias Completion = AdminServices.Completion<UpgradeDocument>
+package final class UpgradeTrigger: Sendable {
+    package typealias Completion = AdminServices.Completion<UpgradeDocument>
 
     private let handler = Lock<(@Sendable (@escaping Completion) -> Void)?>(nil)
 

@@ -14,7 +14,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
         arguments: [(0, 0x726f_db47_dd0e_0e31), (8, 0x93f5_f579_9a93_2462), (15, 0xa129_ca61_49be_45e5)]
             as [(UInt8, UInt64)])
     func sipHashMatchesTestVectors(count: UInt8, expected: UInt64) {
-        #expect(SipHash.hash(Array(0..<count), key: key) == expected)
+        #expect(SipHash.hash(Array(0..<count), key: SipHash.Key(key.first, key.second)) == expected)
     }
 
     @Test func signedNoticeRoundTrips() {

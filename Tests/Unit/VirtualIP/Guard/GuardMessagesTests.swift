@@ -66,7 +66,7 @@ private let ipv6 = IPAddress("fd00::100")!
         let peers = (0..<MessageToVirtualIPGuard.Limit.maxPeers).map { SocketAddress(ip: ipv6, port: UInt16($0)) }
         let command = MessageToVirtualIPGuard(
             sequence: 1, lease: nil, isShuttingDown: false,
-            addresses: Array(repeating: ipv6, count: VirtualIPClaimStateMachine.maxAddresses),
+            addresses: Array(repeating: ipv6, count: maxVirtualAddresses),
             noticePeers: ReleaseNoticeRecipients(node: NodeID(1), key: .random(), peers: peers))
         #expect(command.encoded().count <= MessageToVirtualIPGuard.Limit.maxBytes)
     }

@@ -4,7 +4,7 @@ import Testing
 import VirtualIP
 
 private let address = IPAddress("203.0.113.10")!
-private let limits = VirtualIPHookStateMachine.Limits(timeout: .seconds(5), statusInterval: .seconds(2))
+private let limits = VirtualIPHookSettings.Limits(timeout: .seconds(5), statusInterval: .seconds(2))
 
 private func at(_ seconds: UInt64) -> Instant { .zero + .seconds(seconds) }
 

@@ -1,4 +1,5 @@
 import Glibc
+import Node
 import Posix
 import Testing
 import gwnode

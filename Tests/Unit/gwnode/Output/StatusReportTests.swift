@@ -1,6 +1,7 @@
 import Admin
 import FoundationEssentials
 import Model
+import Node
 import Posix
 import Testing
 import VirtualIP

@@ -8,6 +8,7 @@ enum JSONSchemaDeriver {
 
     /// Returns the JSON Schema of a type, and a placeholder value with which the enclosing type's decoding can
     /// continue.
+    @_semantics("optimize.sil.specialize.generic.never")
     static func schema<Value: Decodable>(of type: Value.Type) -> (schema: JSONValue, sample: Value) {
         if let (schema, sample) = primitive(type) { return (schema, forceCast(sample)) }
         if let list = type as? any ArraySchemaProviding.Type { return (list.schema, forceCast(list.empty)) }

@@ -1,5 +1,4 @@
 import Posix
-import VirtualIP
 
 /// The settings for session affinity, which keeps a client on one backend with a cookie that identifies the backend
 /// opaquely.
@@ -54,9 +53,8 @@ package struct StickySessionSettings: Equatable, Sendable {
     /// Returns the cookie value that identifies `backend` within `upstream`.
     package func token(upstream: String, backend: BackendAddress) -> StickyToken {
         let secret = Array((secret ?? "").utf8)
-        let key = ReleaseNoticeSigningKey(
-            first: SipHash.hash(secret, key: ReleaseNoticeSigningKey(first: 1, second: 1)),
-            second: SipHash.hash(secret, key: ReleaseNoticeSigningKey(first: 2, second: 2)))
+        let key = SipHash.Key(
+            SipHash.hash(secret, key: SipHash.Key(1, 1)), SipHash.hash(secret, key: SipHash.Key(2, 2)))
         return StickyToken(number: SipHash.hash(Array("\(upstream) \(backend)".utf8), key: key))
     }
 

@@ -1,10 +1,10 @@
+import Node
 import Raft
 import Testing
-import gwnode
 
 @Suite struct NodeTrustFilesTests {
     @Test func readsTheSampleOfTrustedPeers() throws {
-        let tests = #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
+        let tests = #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
         let settings = try #require(
             try NodeTrustFiles(dataDirectory: "/\(tests)/Corpus/released/ffbff27").loadSettings())
         #expect(settings.usesIssuedCertificate && settings.policy.plaintext == .refused)

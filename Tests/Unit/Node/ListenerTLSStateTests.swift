@@ -1,8 +1,8 @@
 import Glibc
+import Node
 import Posix
 import TLS
 import Testing
-import gwnode
 
 /// Tests what a TLS listener serves when some of its files are unusable.
 @Suite struct ListenerTLSStateTests {

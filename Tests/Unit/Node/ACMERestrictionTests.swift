@@ -1,7 +1,7 @@
 import HTTP
+import Node
 import TLS
 import Testing
-import gwnode
 
 /// These tests rely on the environment that the harness sets. They only compare text and open no connection.
 @Suite struct ACMERestrictionTests {

@@ -1,8 +1,8 @@
 import Model
+import Node
 import Posix
 import State
 import Testing
-import gwnode
 
 @Suite struct UnappliedEditDetectorTests {
     @Test func onlyLaterDifferingEditCountsAsUnapplied() {

@@ -13,7 +13,7 @@ package enum VirtualIPGuardTarget: Equatable, Sendable {
     }
 
     /// The arguments that follow `gwnode guard`. The interface comes first, because it identifies the guard.
-    var arguments: [String] {
+    package var arguments: [String] {
         switch self {
         case .link: [interface]
         case .routed(let convergenceTime): [interface, String(convergenceTime.count)]
@@ -27,20 +27,6 @@ package enum VirtualIPGuardTarget: Equatable, Sendable {
             self = .routed(convergenceTime: Nanoseconds(count))
         } else {
             return nil
-        }
-    }
-
-    /// The parameters are those of `NetlinkVirtualIPProvider`.
-    package func makeProvider(
-        fallbackFence: VirtualIPFenceKind, claim: NetworkInterfaceLock? = nil, onChange: @escaping @Sendable () -> Void
-    ) throws(VirtualIPError) -> any VirtualIPProvider {
-        switch self {
-        case .link(let interface):
-            try MultiInterfaceVirtualIPProvider(
-                interface: interface, fallbackFence: fallbackFence, claim: claim, onChange: onChange)
-        case .routed(let convergenceTime):
-            try RoutedVirtualIPProvider(
-                convergenceTime: convergenceTime, fallbackFence: fallbackFence, claim: claim, onChange: onChange)
         }
     }
 }

@@ -1,0 +1,51 @@
+import Model
+import Posix
+import Raft
+import State
+
+/// The Raft log commands with which `force-new-cluster` removes all other members, and descriptions of the
+/// recovered state for the operator.
+package struct ForcedClusterPlan {
+    package var commands: [[UInt8]]
+    package var removedNodes: String
+    package var stateSummary: String
+
+    package init(
+        _ recovered: NodeStorage<PosixFileSystem>.Recovered, for node: NodeID, in directory: String
+    ) throws(CommandError) {
+        guard recovered.snapshot != nil || !recovered.entries.isEmpty else {
+            throw CommandError(
+                .failure, "\(directory) has no cluster state yet; choose a node that has served clients")
+        }
+        var log = ReplicatedStateMachine()
+        do throws(BinaryDecodingError) {
+            if let snapshot = recovered.snapshot {
+                log = try ReplicatedStateMachine(snapshot: snapshot.state, through: snapshot.index)
+            }
+            try log.apply(recovered.entries)
+        } catch {
+            throw CommandError(
+                .failure,
+                "\(directory): cannot read the state (\(error)); was it written by a newer version of gwnode?")
+        }
+        let state = log.state
+        var membership = recovered.snapshot?.membership ?? Membership(voters: [])
+        for entry in recovered.entries {
+            if case .membership(let newer) = entry.payload { membership = newer }
+        }
+        if state.cluster.desiredRoles[node] == .removed {
+            throw CommandError(.failure, "node \(node) was removed from its cluster; choose another node")
+        }
+        let list = state.commands(leaving: node, of: membership, at: .now())
+        commands = list.map { $0.encoded() }
+        let removed = list.compactMap { command -> String? in
+            guard case .changeMember(let change) = command, case .remove(let other) = change.request else {
+                return nil
+            }
+            return "node \(other)"
+        }
+        removedNodes = removed.isEmpty ? "no other node" : removed.joined(separator: ", ")
+        let keys = state.keys.records.count
+        stateSummary = "configuration \(state.cluster.revision) and \(counted(keys, "key"))"
+    }
+}

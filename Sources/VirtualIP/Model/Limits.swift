@@ -1,0 +1,1 @@
+package let maxVirtualAddresses = 16

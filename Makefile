@@ -3,17 +3,20 @@
 SWIFT ?= swift
 # Backtraces and profiles need lines. Types and variables would take long to write, and packages have neither.
 LINES_ONLY = -debug-info-format none -Xswiftc -gline-tables-only
-RELEASE = -c release $(LINES_ONLY)
+# The verifiers check the compiler, not our code.
+NO_VERIFIERS = $(addprefix -Xswiftc ,-Xfrontend -disable-llvm-verify -Xfrontend -sil-verify-none)
+# A spare job keeps a long module from delaying the chain of modules beside it.
+RELEASE = -c release $(LINES_ONLY) $(NO_VERIFIERS) --jobs $$(($$(nproc) + 1))
 # The optimiser spends a tenth of its time in malloc. This gives it huge pages and larger caches.
 BUILD = GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=4000:glibc.malloc.top_pad=67108864 $(SWIFT) build
 PRODUCT = $(CURDIR)/.build/release/gwnode
 PRODUCT_IS_CURRENT = [ -x $(PRODUCT) ] && [ -z "$$(find Package.swift Sources -type f ! -name '.*' -newer $(PRODUCT))" ]
 # The unoptimised build has a folder of its own, so that it is never installed, packaged or measured.
 QUICK = .build-quick
-UNOPTIMISED = -c release -debug-info-format none $(addprefix -Xswiftc ,-Onone -disable-cmo \
-	-Xfrontend -disable-llvm-verify -Xfrontend -sil-verify-none)
+UNOPTIMISED = -c release -debug-info-format none -Xswiftc -Onone -Xswiftc -disable-cmo $(NO_VERIFIERS)
 # A changed line takes seconds to compile in a debug build, and minutes in a release build.
 CHECK = $(CURDIR)/.build/debug/gwnodePackageTests.xctest --testing-library swift-testing
+SIMULATORS = Simulation SpreadSimulation
 PACKAGES = .build/packages
 PREFIX ?= /usr/local
 BASE_PORT ?= 8080
@@ -66,7 +69,7 @@ checkers: setup-test
 	for tool in debian api clients recipes minio; do .ci/install-tools $$tool || true; done
 
 build: setup-build
-	@$(PRODUCT_IS_CURRENT) || echo "Building the release binary. From scratch, this takes 10 to 15 minutes on two cores."
+	@$(PRODUCT_IS_CURRENT) || echo "Building the release binary. From scratch, this takes about 6 minutes on two cores."
 	$(BUILD) $(RELEASE) --product gwnode
 
 demo: setup-build
@@ -84,10 +87,12 @@ check: setup-check
 	$(CHECK) --skip "^(Cluster|Network)Tests"
 
 build-quick-tests: setup-check
+	@echo "Building the tests without optimisation. From scratch, this takes about 6 minutes on two cores."
 	$(BUILD) $(UNOPTIMISED) --scratch-path $(QUICK) --build-tests
 
-build-tests: setup-check
-	$(BUILD) $(RELEASE) --build-tests
+build-tests: build-quick-tests build
+	for module in $(SIMULATORS); do $(BUILD) $(RELEASE) --target $$module || exit; done
+	Tests/Support/link-optimised $(QUICK)/release .build/release $(SIMULATORS)
 
 test: build-quick-tests
 	Tests/run quick
@@ -120,10 +125,11 @@ soak: setup-check
 	$(call run-suites,soak -- --seeds $(SEEDS) --seconds $(SECONDS))
 
 build-address: setup-check
-	$(BUILD) $(LINES_ONLY) --build-tests --sanitize=address --scratch-path .build-address
+	$(BUILD) $(UNOPTIMISED) -Xswiftc -gline-tables-only --build-tests --sanitize=address --scratch-path .build-address
 
 build-thread: setup-check
-	$(BUILD) $(LINES_ONLY) --build-tests --sanitize=thread -Xswiftc -DTHREAD_SANITIZER --scratch-path .build-thread
+	$(BUILD) $(UNOPTIMISED) -Xswiftc -gline-tables-only --build-tests --sanitize=thread \
+		-Xswiftc -DTHREAD_SANITIZER --scratch-path .build-thread
 
 build-forward-messages: setup-build
 	$(BUILD) $(UNOPTIMISED) --scratch-path $(QUICK) --product forward-messages

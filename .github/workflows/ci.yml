@@ -47,7 +47,7 @@ jobs:
           make dist
           version=$(.build/release/gwnode version)
           if [ "$version" != "gwnode ${GITHUB_REF_NAME#v}" ]; then
-            echo "the tag is $GITHUB_REF_NAME, but Sources/gwnode/Version.swift makes $version" >&2
+            echo "the tag is $GITHUB_REF_NAME, but Sources/Gateway/Node/Version.swift makes $version" >&2
             exit 1
           fi
           mkdir packages

@@ -255,7 +255,7 @@ NIGHTLY = [
         "address-sanitizer",
         # The Swift runtime's permanent allocations would count as leaks.
         f"ASAN_OPTIONS=detect_leaks=0 {SWIFT}",
-        program=Requirement(".build-address/debug/gwnodePackageTests.xctest", "build-address"),
+        program=Requirement(".build-address/release/gwnodePackageTests.xctest", "build-address"),
         arguments=[IN_PROCESS],
         requires=NAMESPACE_TOOLS,
         allowed_skips=SANITIZER_SKIPS,
@@ -263,7 +263,7 @@ NIGHTLY = [
     nightly(
         "thread-sanitizer",
         SWIFT,
-        program=Requirement(".build-thread/debug/gwnodePackageTests.xctest", "build-thread"),
+        program=Requirement(".build-thread/release/gwnodePackageTests.xctest", "build-thread"),
         # Simulations are single-threaded and cannot race.
         arguments=[f"{IN_PROCESS} --skip SimulationTests"],
         requires=NAMESPACE_TOOLS,

@@ -15,18 +15,18 @@ enum WriteMutants {
             exit(2)
         }
         let (project, output) = (CommandLine.arguments[1], CommandLine.arguments[2])
-        for folder in ["Sources/Raft", "Sources/VirtualIP", "Sources/Hunt", "Tests"] {
+        for folder in ["Sources/Raft", "Sources/VirtualIP", "Sources/Hunt", "Tests/Simulation"] {
             try makeDirectories(output + "/" + folder)
         }
         for folder in ["Sources/CLinux", "Sources/Posix", "Tests/Simulation/Raft", "Tests/Simulation/Spread"] {
             unlink(output + "/" + folder)
-            symlink(project + "/" + folder, output + "/" + folder)
+            guard symlink(project + "/" + folder, output + "/" + folder) == 0 else { throw SystemError("symlink") }
         }
         for folder in ["Core", "Coding", "Storage"] {
             try copy(project + "/Sources/Raft/" + folder, to: output + "/Sources/Raft")
         }
         let addresses = project + "/Sources/VirtualIP"
-        try copy(addresses + "/Spread", to: output + "/Sources/VirtualIP")
+        for folder in ["Model", "Spread"] { try copy(addresses + "/" + folder, to: output + "/Sources/VirtualIP") }
         try copy(
             addresses + "/Alone", to: output + "/Sources/VirtualIP",
             only: [

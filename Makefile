@@ -28,8 +28,8 @@ SUITES ?= nightly
 RELEASED_COMMIT = caa7796
 
 .PHONY: help deps checkers build demo check build-quick-tests build-tests test nightly interop mutants sanitize fuzz soak \
-	build-address build-thread build-forward-messages build-soak build-mutants build-released lint format \
-	docs/configuration.md deb dist image install clean
+	build-address build-thread build-forward-messages build-soak build-head-benchmark build-mutants build-released \
+	lint format docs/configuration.md deb dist image install clean
 
 help:
 	@echo "make demo     a three-node cluster on this machine, with sample backends (BASE_PORT=8080)"
@@ -134,8 +134,8 @@ build-thread: setup-check
 build-forward-messages: setup-build
 	$(BUILD) $(UNOPTIMISED) --scratch-path $(QUICK) --product forward-messages
 
-build-soak: setup-build
-	$(BUILD) $(RELEASE) --product soak
+build-soak build-head-benchmark: build-%: setup-build
+	$(BUILD) $(RELEASE) --product $*
 
 # The old copy is removed first, because it may hold files that have been renamed since.
 build-mutants: setup-build

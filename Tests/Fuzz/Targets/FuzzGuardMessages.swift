@@ -29,7 +29,7 @@ private func checkSigned<Message: Equatable>(
 ) -> Message? {
     var datagram = BinaryWriter()
     datagram.write(raw: input)
-    datagram.write(SipHash.hash(input, key: key))
+    datagram.write(SipHash.hash(input, key: SipHash.Key(key.first, key.second)))
     for wrongKey in [nil, ReleaseNoticeSigningKey(first: 3, second: 4)] {
         check(decode(datagram.bytes) { _ in wrongKey } == nil, "a datagram is accepted without its key")
     }

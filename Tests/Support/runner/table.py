@@ -24,8 +24,12 @@ ROUTERS = [Requirement("nft", "setup-interop"), Requirement(".build/routers/comp
 PYTHON_H2 = Requirement("/usr/lib/python3/dist-packages/h2", "setup-interop")
 
 SWIFT = '"$PROGRAM" --testing-library swift-testing "$@"'
-IN_PROCESS = "--skip '^(Cluster|Network)Tests'"
-UNITS = f"{IN_PROCESS} --skip '^(Simulation|Fuzz)Tests'"
+# A process runs one test for each core, and many tests block, so a single process would leave the cores half idle.
+UNITS = [
+    "--filter ^ProxyTests",
+    "--filter '^(Raft|Control|Admin)Tests'",
+    "--skip '^(Proxy|Raft|Control|Admin|Cluster|Network|Simulation|Fuzz)Tests'",
+]
 # Tests that only check headers are not repeated with other ways of doing I/O.
 IO_ONLY = "--skip '(Access|LocalResponse|Header|Rewrite|Split|Sticky|Example)FlowTests'"
 # CI runs as root on Debian 12, at any time.
@@ -55,7 +59,7 @@ QUICK = [
     in_process(
         "units",
         program=QUICK_TESTS,
-        arguments=[UNITS],
+        arguments=UNITS,
         allowed_skips=[*UNIT_SKIPS, "needs an optimised, unsanitised build"],
         timeout_minutes=40,
     ),
@@ -100,7 +104,7 @@ SYSTEM = [
         cores=0.2,
     ),
     # Property tests try more cases here, and allocations are counted only here.
-    in_process("optimised-units", arguments=[UNITS], allowed_skips=[*UNIT_SKIPS, "needs an unoptimised build"]),
+    in_process("optimised-units", arguments=UNITS, allowed_skips=[*UNIT_SKIPS, "needs an unoptimised build"]),
     in_process("simulations", arguments=["--filter ^SimulationTests"], allowed_skips=[]),
     namespaced("upgrade", python("System/Upgrade/main.py"), arguments=["--lab"], cores=0.5),
     system("acme", python("Interop/ACME/main.py"), requires=PEBBLE, cores=0.2),
@@ -256,7 +260,8 @@ NIGHTLY = [
         # The Swift runtime's permanent allocations would count as leaks.
         f"ASAN_OPTIONS=detect_leaks=0 {SWIFT}",
         program=Requirement(".build-address/release/gwnodePackageTests.xctest", "build-address"),
-        arguments=[IN_PROCESS],
+        arguments=[*UNITS, "--filter '^(Simulation|Fuzz)Tests'"],
+        cores=0.5,
         requires=NAMESPACE_TOOLS,
         allowed_skips=SANITIZER_SKIPS,
     ),
@@ -264,8 +269,9 @@ NIGHTLY = [
         "thread-sanitizer",
         SWIFT,
         program=Requirement(".build-thread/release/gwnodePackageTests.xctest", "build-thread"),
-        # Simulations are single-threaded and cannot race.
-        arguments=[f"{IN_PROCESS} --skip SimulationTests"],
+        # Simulations and fuzz targets are single-threaded and cannot race.
+        arguments=UNITS,
+        cores=0.5,
         requires=NAMESPACE_TOOLS,
         allowed_skips=SANITIZER_SKIPS,
     ),

@@ -122,7 +122,9 @@ def main(tiers: dict[str, list[Suite]], words: list[str]) -> int:
             its_tiers = ",".join(tier for tier in tiers if any(other.name == suite.name for other in tiers[tier]))
             print(f"{suite.name:22}{its_tiers:17}{' '.join(needed.name for needed in suite.requires)}".rstrip())
     elif options.make_targets:
-        print(*dict.fromkeys(target for suite in suites for target in suite.make_targets))
+        # Tools come first, so that a password prompt or a failed installation does not wait for a build.
+        requirements = [tool for suite in suites for tool in suite.requires] + [suite.program for suite in suites]
+        print(*dict.fromkeys(requirement.make_target for requirement in requirements if requirement))
     elif not run(suites, options):
         return 1
     return 0

@@ -41,7 +41,3 @@ class Suite:
     @property
     def is_swift(self) -> bool:
         return self.program is not None and self.program.name.endswith(".xctest")
-
-    @property
-    def make_targets(self) -> list[str]:
-        return [requirement.make_target for requirement in (*self.requires, self.program) if requirement]

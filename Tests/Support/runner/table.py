@@ -261,7 +261,7 @@ NIGHTLY = [
         f"ASAN_OPTIONS=detect_leaks=0 {SWIFT}",
         program=Requirement(".build-address/release/gwnodePackageTests.xctest", "build-address"),
         arguments=[*UNITS, "--filter '^(Simulation|Fuzz)Tests'"],
-        cores=0.5,
+        cores=1,
         requires=NAMESPACE_TOOLS,
         allowed_skips=SANITIZER_SKIPS,
     ),
@@ -271,7 +271,7 @@ NIGHTLY = [
         program=Requirement(".build-thread/release/gwnodePackageTests.xctest", "build-thread"),
         # Simulations and fuzz targets are single-threaded and cannot race.
         arguments=UNITS,
-        cores=0.5,
+        cores=1,
         requires=NAMESPACE_TOOLS,
         allowed_skips=SANITIZER_SKIPS,
     ),

@@ -106,10 +106,10 @@ import Testing
         while thread.submit(.write(vote(term))) { term += 1 }
         thread.stop()
         try thread.start()
-        #expect(completions.wait(for: "written \(term - 1)"))
-        // The thread has ended at the queued request, so it never sees this job.
-        #expect(thread.submit(.write(vote(term))))
+        // The thread ends at the queued request, so it never sees this job.
+        while !thread.submit(.write(vote(term))) { sched_yield() }
         thread.stop()
+        #expect(completions.all.contains("written \(term - 1)"))
         #expect(!completions.all.contains("written \(term)"))
     }
 

@@ -36,8 +36,7 @@ struct PeerTransportTests {
                 registry: registry, peerStarts: peerStarts, poller: poller, firstToken: 1, resolve: { _ in true })
         }
 
-        func turn() throws {
-            let now = Instant.now()
+        func turn(at now: Instant = .now()) throws {
             transport.tick(at: now)
             let readyEvents = try poller.poll()
             for event in readyEvents where transport.priority(of: event.token) != .unauthenticated {

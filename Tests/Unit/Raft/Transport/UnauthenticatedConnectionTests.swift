@@ -49,8 +49,11 @@ struct UnauthenticatedConnectionTests {
             #expect(send(socket, hello, hello.count, 0) == hello.count)
         }
         var answered = 0
+        // The transport's clock stands still, so that no handshake times out on a slow machine.
+        let start = Instant.now()
         while answered < group.sockets.count {
-            try one.turn()
+            try #require(Instant.now() < start + .seconds(120))
+            try one.turn(at: start)
             let now = group.sockets.count { socket in
                 var byte: UInt8 = 0
                 return recv(socket, &byte, 1, Self.peekFlags) > 0

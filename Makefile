@@ -69,7 +69,7 @@ checkers: setup-test
 	for tool in debian api clients recipes minio; do .ci/install-tools $$tool || true; done
 
 build: setup-build
-	@$(PRODUCT_IS_CURRENT) || echo "Building the release binary. From scratch, this takes about 6 minutes on two cores."
+	@$(PRODUCT_IS_CURRENT) || echo "Building the release binary. From scratch, this takes about 7 minutes on two cores."
 	$(BUILD) $(RELEASE) --product gwnode
 
 demo: setup-build
@@ -87,7 +87,7 @@ check: setup-check
 	$(CHECK) --skip "^(Cluster|Network)Tests"
 
 build-quick-tests: setup-check
-	@echo "Building the tests without optimisation. From scratch, this takes about 6 minutes on two cores."
+	@echo "Building the tests without optimisation. From scratch, this takes about 7 minutes on two cores."
 	$(BUILD) $(UNOPTIMISED) --scratch-path $(QUICK) --build-tests
 
 build-tests: build-quick-tests build

@@ -60,7 +60,7 @@ QUICK = [
         "units",
         program=QUICK_TESTS,
         arguments=UNITS,
-        allowed_skips=[*UNIT_SKIPS, "needs an optimised, unsanitised build"],
+        allowed_skips=[*UNIT_SKIPS, "needs an optimised"],
         timeout_minutes=40,
     ),
     in_process(

@@ -163,7 +163,10 @@ import Testing
         backend.release()
     }
 
-    @Test func controlFrameFloodsCloseTheConnection() throws {
+    /// On a busy machine, unoptimised code reads frames more slowly than the rates that count as a flood.
+    private static let needsFloodRates = ConditionTrait.enabled(if: isOptimizedBuild, "needs an optimised build")
+
+    @Test(needsFloodRates) func controlFrameFloodsCloseTheConnection() throws {
         // The backend never responds, so the stream stays open.
         let backend = try TestBackend { socket, _ in _ = try socket.readToEnd() }
         let gateway = try TestGateway([backend.address], acceptsHTTP2: true)
@@ -184,7 +187,7 @@ import Testing
     }
 
     /// CVE-2023-44487, CVE-2024-27316 and CVE-2019-9511.
-    @Test(arguments: [HTTP2FloodKind.resets, .continuations, .windows])
+    @Test(needsFloodRates, arguments: [HTTP2FloodKind.resets, .continuations, .windows])
     func streamFloodsCloseTheConnection(kind: HTTP2FloodKind) throws {
         let text = String(repeating: "a", count: 60_000)
         let backend = try TestBackend(responding: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 60000\r\n\r\n\(text)" })

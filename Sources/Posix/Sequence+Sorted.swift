@@ -1,5 +1,5 @@
 extension Sequence {
-    /// A stable sort that shadows the standard library's. The optimizer compiles that one anew for every closure, which is
+    /// A stable sort that shadows the standard library's. The optimizer specializes that one for every closure, which is
     /// among the largest costs of a release build; here all callers share one copy that sorts indices.
     @inlinable
     public func sorted(by areInIncreasingOrder: (Element, Element) -> Bool) -> [Element] {

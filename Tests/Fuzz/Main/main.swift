@@ -12,6 +12,13 @@ func runLibFuzzer(
 /// The target is not an argument, because libFuzzer starts this program again with arguments of its own.
 let target = getenv("GWNODE_FUZZ_TARGET").flatMap { FuzzTarget(rawValue: String(cString: $0)) }
 
+/// A debug build links libFuzzer's own `main` too, which needs a function of this name.
+@_cdecl("LLVMFuzzerTestOneInput")
+public func runTarget(_ bytes: UnsafeRawPointer, _ count: Int) -> Int32 {
+    target?.run(Array(UnsafeRawBufferPointer(start: bytes, count: count)))
+    return 0
+}
+
 if CommandLine.arguments.dropFirst() == ["list"] {
     for target in FuzzTarget.allCases { print(target.rawValue) }
     exit(0)
@@ -22,8 +29,4 @@ if target == nil {
 }
 Log.setLevel(.error)
 var (count, arguments) = (CommandLine.argc, CommandLine.unsafeArgv)
-let status = runLibFuzzer(&count, &arguments) { bytes, count in
-    target?.run(Array(UnsafeRawBufferPointer(start: bytes, count: count)))
-    return 0
-}
-exit(status)
+exit(runLibFuzzer(&count, &arguments, runTarget))

@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 
 /// Blocks the calling thread for at least `duration`.

@@ -40,6 +40,13 @@ struct ClusterStateView: Sendable {
     /// The held addresses that no other node holds, and that therefore move with leadership or a loan.
     var exclusiveAddresses: [IPAddress] { isAnycast ? [] : heldAddresses }
 
+    var addressView: AddressView {
+        AddressView(
+            raft: raft, loans: state.loans, isDrained: state.drained.contains(raft.id), connectedPeers: connected,
+            heldAddresses: heldAddresses, isAnycast: isAnycast, ingressBlock: ingressBlock, fence: fence,
+            reports: lastReports.mapValues { ($0.report.heldAddresses, $0.at) })
+    }
+
     /// The replicated state to show to operators. While the commit index is unknown after a restart, this is the result
     /// of the entire Raft log, which is also what clients are served from.
     var displayed: (state: ClusterState, applied: LogIndex) {

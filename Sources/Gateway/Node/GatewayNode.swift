@@ -101,17 +101,22 @@ package final class GatewayNode: Sendable {
             configuration, workers, migrationSetup.descriptorStore, loopbackLink, inheriting: inherited?.guard,
             isUpgrade: inherited != nil,
             onChange: { raft.perform { _ in } }, reportProblems: addressProblems.report)
+        let ownership = AddressOwnershipDriver(
+            AddressOwnership(
+                timing: RaftTiming(configuration.timing), supportsAnycast: configuration.convergenceTime != nil,
+                anycast: (virtualIP as? GuardVirtualIPController)?.anycast ?? .off))
         nonisolated(unsafe) let loneHolder = try StartupError.wrap { () throws(SystemError) in
             try LoneHolderDriver(
-                configuration, virtualIP, dataPlane.reportExtension, wake: { raft.perform { _ in } },
+                configuration, ownership, virtualIP, dataPlane.reportExtension, wake: { raft.perform { _ in } },
                 onControlThread: { events.post(.perform($0)) })
         }
         let migration = try migrationSetup.makeMigration(raft, workers, view, addressProblems)
         let forwarder = try VirtualAddressSetup.makeForwarder(configuration, key: noticeKey, view, raft, dataPlane)
-        let mover = VirtualIPMover(
-            raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
-            exporter: migration?.exporter, forwarder: forwarder,
-            anycast: AnycastSwitch(configuration, virtualIP) { raft.perform { _ in } })
+        let mover = try StartupError.wrap { () throws(SystemError) in
+            try VirtualIPMover(
+                configuration, ownership, raft: raft, workers: workers, view: view, exporter: migration?.exporter,
+                forwarder: forwarder)
+        }
         passGuard = (virtualIP as? GuardVirtualIPController)?.handOffGuard
         let setGuardPeers = (virtualIP as? GuardVirtualIPController)?.setNoticePeers
         let prober = try Self.makeProber(dataPlane, events)
@@ -173,9 +178,10 @@ package final class GatewayNode: Sendable {
             try raft.start(
                 makeHost: {
                     GatewayRaftApplication(
-                        on: $0, virtualIP: virtualIP, loneHolder: loneHolder, noticeKey: noticeKey, view: view,
+                        on: $0, ownership: ownership, virtualIP: virtualIP, loneHolder: loneHolder,
+                        noticeKey: noticeKey, view: view,
                         reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
-                        limits: limits, encryptionKeys: encryptionKeys, tokenKeys: workers.tokenKeys,
+                        limits: limits, encryptionKeys: encryptionKeys, workers: workers,
                         joins: JoinServer(services), requests: requests,
                         timing: RaftTiming(configuration.timing))
                 },
@@ -238,9 +244,7 @@ package final class GatewayNode: Sendable {
     /// Releases the virtual addresses and leadership, lets in-flight requests finish, and stops all threads.
     package func stop(finishingWithin timeout: Nanoseconds = GatewayNode.drainTimeout) {
         Log.info("stopping: moving the virtual addresses, then finishing open requests")
-        let held = view.current?.heldAddresses ?? []
         mover.handOverBeforeShutdown()
-        if dataPlane.configuration?.withoutQuorum == .hold { mover.waitUntilAnotherNodeHolds(held) }
         limits.stop()
         raft.perform { $0.shutDown() }
         // The guard has to keep announcing a moved address until the routers know its new route.

@@ -10,12 +10,15 @@ import VirtualIP
 /// The application that runs on Raft in this process: the replicated state machine and the virtual addresses. Confined
 /// to the consensus thread; other threads read the `ClusterStateView` that each iteration of its event loop publishes.
 final class GatewayRaftApplication: RaftApplication {
+    private static let loanTimeout = Nanoseconds.seconds(1)
+
     private(set) var log = ReplicatedStateMachine()
     /// The replicated state after applying the entire Raft log, including entries that may be uncommitted. Set only
     /// while the commit index is unknown after a restart, when stale reads use it.
     private(set) var presumedState: ReplicatedStateMachine?
     private var served = ServedStateSelector<ClusterState>()
     private var staleness: ApplyLagDetector
+    private let ownership: AddressOwnershipDriver
     private let virtualIP: any VirtualIPController
     let loneHolder: LoneHolderDriver
     private let noticeKey: ReleaseNoticeSigningKey
@@ -25,26 +28,6 @@ final class GatewayRaftApplication: RaftApplication {
     private var reportExtensions: [NodeID: NodeReportExtension] = [:]
     private var rosters: [NodeID: MemberRoster] = [:]
     private var clusterHasChanged = true
-    private var isShuttingDown = false
-    /// The Raft term of a leader lease that this node has given up, while its virtual addresses are not yet confirmed
-    /// to be off this machine.
-    private var surrendered: Term?
-    /// A leadership transfer request that was applied from the Raft log but not yet executed, with the term of its log
-    /// entry.
-    private var pendingMove: (move: LeadershipTransferRequest, term: Term)?
-    private var spreading = VirtualIPSpreader()
-    /// Nil unless the cluster uses anycast. This lease then replaces all others, even while it is not current.
-    private var anycastLease: AnycastLease?
-    private var addressDeadline = Instant.zero
-    /// The subset of the virtual addresses that this node may hold under its current lease.
-    private var share = VirtualIPsToHold.all
-    /// False once it is known that this node has no virtual address to hold, and therefore needs no lease from Raft.
-    private var needsLease = true
-    /// After failing to hold a virtual address, this node does not borrow any from the leader until this time.
-    private var holdBackoffEnd = Instant.zero
-    private var isLeaving = false
-    /// Whether this process is about to suspend consensus for an in-place upgrade.
-    private var isPausing = false
     /// The nodes that are drained or serve clients worse than others. They neither lead nor borrow virtual addresses as
     /// long as another node can.
     private var avoided: Set<NodeID> { state.cluster.drained.union(unfit) }
@@ -61,17 +44,18 @@ final class GatewayRaftApplication: RaftApplication {
     private let migration: ConnectionMigration?
     private let limits: RateLimitController
     private let encryptionKeys: EncryptionKeyInbox
-    private let tokenKeys: JWKSFetcher
+    private let workers: WorkerPool
     private let joins: JoinServer
     private let requests: RequestQueryController
 
     init(
-        on node: RaftNode<GatewayRaftApplication>, virtualIP: any VirtualIPController,
+        on node: RaftNode<GatewayRaftApplication>, ownership: AddressOwnershipDriver,
+        virtualIP: any VirtualIPController,
         loneHolder: LoneHolderDriver, noticeKey: ReleaseNoticeSigningKey,
         view: SharedClusterStateView,
         reportExtension: LocalNodeReportExtension, mover: VirtualIPMover, migration: ConnectionMigration?,
         limits: RateLimitController,
-        encryptionKeys: EncryptionKeyInbox, tokenKeys: JWKSFetcher, joins: JoinServer, requests: RequestQueryController,
+        encryptionKeys: EncryptionKeyInbox, workers: WorkerPool, joins: JoinServer, requests: RequestQueryController,
         timing: RaftTiming
     ) {
         staleness = ApplyLagDetector(timing)
@@ -80,9 +64,10 @@ final class GatewayRaftApplication: RaftApplication {
         self.migration = migration
         self.limits = limits
         self.encryptionKeys = encryptionKeys
-        self.tokenKeys = tokenKeys
+        self.workers = workers
         self.joins = joins
         self.requests = requests
+        self.ownership = ownership
         self.virtualIP = virtualIP
         self.loneHolder = loneHolder
         self.noticeKey = noticeKey
@@ -105,7 +90,9 @@ final class GatewayRaftApplication: RaftApplication {
             throw UnreadableEntryError("\(error)")
         }
         if command != nil { clusterHasChanged = true }
-        if case .transferLeadership(let move) = command { pendingMove = (move, position.term) }
+        if case .transferLeadership(let move) = command {
+            ownership.withState { $0.requestTransfer(to: move.target, in: position.term) }
+        }
         if case .refused(.beyondLimit(let error)) = outcome {
             Log.warning("raft: entry \(position.index) has no effect on any node: \(error.problem)")
         }
@@ -137,23 +124,10 @@ final class GatewayRaftApplication: RaftApplication {
     func turn(_ turn: RaftApplicationTurnContext) -> RaftApplicationTurnResult {
         if turn.problems != raftProblems { reportProblems(turn.problems) }
         updateServedState(turn.raft, at: turn.now)
-        updateAnycastLease(turn)
-        let plan = spreading.turn(conditions(turn))
-        let holding = loneHolder.turn(conditions(turn, plan))
-        // The guard of another provider may be too old to know anycast.
-        share = anycastLease != nil && mover.anycast.isSupported ? .anycast : holding.share
-        let deadline = min(holding.deadline, updateAddresses(by: holding.lease, at: turn.now))
-        for var change in plan.changes {
-            change.at = .now()
-            node.propose(ClusterStateCommand.changeLoan(change).encoded(), timeout: Self.loanTimeout) { _ in }
-        }
-        let departing = anycastLease == nil ? plan.departing.intersection(virtualIP.held) : []
-        let departure = VirtualIPMove(departing, to: plan.nextHolder)
-        if mover.departures.request(departure, held: virtualIP.held), pendingMove == nil {
-            mover.startPendingDeparture()
-        }
-        confirmSurrender()
-        moveLeadership(turn.raft)
+        loneHolder.recordObservations()
+        let result = ownership.turn(conditions(turn), virtualIP)
+        loneHolder.didTurn()
+        performOwnershipActions()
         updateLastResorts(turn.raft)
         // Tell the connection migration service which virtual addresses this node holds before publishing them, because
         // other threads may act on them immediately.
@@ -163,29 +137,42 @@ final class GatewayRaftApplication: RaftApplication {
                 state: state.cluster, served: served.current, isStale: staleness.isStale, raft: turn.raft,
                 connected: turn.connected,
                 openedConnections: turn.openedConnections, heldAddresses: virtualIP.held,
-                isAnycast: anycastLease != nil,
+                isAnycast: ownership.withState { $0.isAnycast },
                 ingressBlock: virtualIP.ingressBlock,
                 fence: virtualIP.fence, guardIdentity: virtualIP.guardIdentity, noticeKey: noticeKey,
-                movedConnections: mover.workers.movedConnectionCounts,
-                rebuiltConnections: mover.workers.rebuiltConnectionCounts, lastReports: lastReports, rosters: rosters),
+                movedConnections: workers.movedConnectionCounts,
+                rebuiltConnections: workers.rebuiltConnectionCounts, lastReports: lastReports, rosters: rosters),
             stateHasChanged: clusterHasChanged)
         clusterHasChanged = false
-        return RaftApplicationTurnResult(
-            deadline: min(deadline, plan.deadline), lent: plan.lent, longGrantees: plan.longGrantees,
-            borrowerRequest: plan.request,
-            // If no virtual address is or can be lent, Raft may skip calling this host in event loop iterations that
-            // only extend this node's own lease.
-            isIdle: surrendered == nil && plan.request == nil && holding.lease == turn.raft.lease,
-            needsLease: needsLease, holdsAlone: loneHolder.blocksRaft(at: turn.now))
+        mover.didPublishView()
+        return result
     }
 
-    private func updateAnycastLease(_ turn: RaftApplicationTurnContext) {
-        switch mover.anycast.mode {
-        case .off: anycastLease = nil
-        case .withdrawn: anycastLease = AnycastLease()
-        case .announcing, .withdrawing:
-            anycastLease = anycastLease ?? AnycastLease()
-            anycastLease?.renew(in: turn.raft.term, isUpgrading: isPausing, at: turn.now)
+    private func conditions(_ turn: RaftApplicationTurnContext) -> AddressOwnership.Conditions {
+        var conditions = AddressOwnership.Conditions(now: turn.now, raft: turn.raft, connected: turn.connected)
+        conditions.addresses = state.cluster.configuration?.virtualAddresses ?? []
+        conditions.isSpread = state.cluster.configuration?.spreadsAddresses ?? false
+        conditions.loans = state.cluster.loans.all
+        conditions.avoided = avoided
+        conditions.outdated = eligibility.outdated
+        conditions.ineligible = eligibility.ineligible
+        conditions.isStale = staleness.isStale
+        return conditions
+    }
+
+    private func performOwnershipActions() {
+        for action in ownership.takeActions() {
+            switch action {
+            case .stepDown: node.stepDown()
+            case .confirmSurrender(let term): node.didWithdrawLease(term)
+            case .propose(var change):
+                change.at = .now()
+                node.propose(ClusterStateCommand.changeLoan(change).encoded(), timeout: Self.loanTimeout) { _ in }
+            case .send(let packets): loneHolder.send(packets)
+            case .reportHeldAddresses: clusterHasChanged = true
+            case .reportIneligible(let target):
+                Log.warning("members: not moving leadership to node \(target), which is a witness or too old")
+            }
         }
     }
 
@@ -211,29 +198,11 @@ final class GatewayRaftApplication: RaftApplication {
     }
 
     func didExtendLease(_ lease: LeaderLease) -> Instant {
-        let deadline =
-            anycastLease != nil
-            ? addressDeadline : virtualIP.didExtendLease(to: lease) ?? updateAddresses(by: lease, at: .now())
+        let deadline = ownership.didExtendLease(lease, virtualIP, at: .now())
+        performOwnershipActions()
         view.extend(lease)
-        return clusterHasChanged ? .zero : min(deadline, loneHolder.deadline(under: lease))
+        return clusterHasChanged ? .zero : deadline
     }
-
-    /// Claims or releases virtual addresses according to `lease`. Returns the deadline for the next call.
-    private func updateAddresses(by lease: LeaderLease?, at now: Instant) -> Instant {
-        let lease = anycastLease.map(\.current) ?? lease
-        let address = virtualIP.turn(now: now, lease: lease, share: share, isShuttingDown: isShuttingDown)
-        if address.didHeldAddressesChange { clusterHasChanged = true }
-        if address.resignation != nil {
-            node.stepDown()
-            loneHolder.release()
-            holdBackoffEnd = now + Self.holdBackoff
-        }
-        addressDeadline = min(address.nextDeadline, anycastLease?.nextRenewal ?? .distantFuture)
-        return addressDeadline
-    }
-
-    private static let holdBackoff = Nanoseconds.seconds(5)
-    private static let loanTimeout = Nanoseconds.seconds(1)
 
     private func reportProblems(_ raftProblems: [ConsensusProblem]) {
         self.raftProblems = raftProblems
@@ -247,31 +216,6 @@ final class GatewayRaftApplication: RaftApplication {
             $0.problems.replace(ConsensusProblem.subjectPrefix, with: problems)
             $0.storage.isLogFull = raftProblems.contains(where: \.isFullDisk)
         }
-    }
-
-    private func conditions(_ turn: RaftApplicationTurnContext) -> VirtualIPSpreader.Conditions {
-        let configuration = state.cluster.configuration
-        // The loans from before a switch to anycast end without moving an address.
-        let isAnycast = anycastLease != nil && mover.anycast.isSupported
-        return VirtualIPSpreader.Conditions(
-            now: turn.now, raft: turn.raft, addresses: configuration?.virtualAddresses ?? [],
-            isSpread: configuration?.spreadsAddresses ?? false, loans: state.cluster.loans.all,
-            drained: avoided, barred: eligibility.outdated, occupied: isAnycast ? [] : virtualIP.occupied,
-            evacuated: anycastLease == nil ? mover.departures.evacuated : Set(state.cluster.loans.all.keys),
-            refused: virtualIP.refused,
-            canHold: virtualIP.canHoldAddresses && !isShuttingDown && !isLeaving && turn.now >= holdBackoffEnd
-                && !staleness.isStale,
-            isUpgrading: isPausing, heldAlone: turn.raft.holdsAlone ? loneHolder.held : [])
-    }
-
-    private func conditions(
-        _ turn: RaftApplicationTurnContext, _ plan: VirtualIPSpreader.Decision
-    ) -> LoneHolder.Conditions {
-        LoneHolder.Conditions(
-            now: turn.now, raft: turn.raft, regular: (plan.lease, plan.share), held: virtualIP.held,
-            connected: turn.connected, avoided: avoided.union(eligibility.ineligible),
-            canHold: virtualIP.canHoldAlone && !isShuttingDown && !isLeaving, isStale: staleness.isStale,
-            isUpgrading: isPausing)
     }
 
     /// Handles a notice that the guard of `node` has removed its virtual addresses.
@@ -291,43 +235,9 @@ final class GatewayRaftApplication: RaftApplication {
     /// Sets the nodes that serve clients worse than others, and so should not lead or borrow virtual addresses.
     func avoid(_ nodes: Set<NodeID>) { unfit = nodes }
 
-    /// Permanently stops using virtual addresses borrowed from the leader, because the node is about to shut down.
-    func stopBorrowing() { isLeaving = true }
-
-    /// Sets whether an in-place upgrade is imminent. The leases on virtual addresses lent to or by this node must then
-    /// outlast the upgrade's pause in consensus.
-    func prepareToPause(_ isPausing: Bool) { self.isPausing = isPausing }
-
-    /// Executes a pending leadership transfer request, but only on the leader of the request's term. A request that is
-    /// replayed after a restart, or applied by a later leader, is obsolete.
-    private func moveLeadership(_ raft: RaftCoreStatus) {
-        // The mover does one thing at a time, so the request waits for an address that is on its way to a borrower.
-        guard let (move, term) = pendingMove, !mover.departures.isInProgress else { return }
-        pendingMove = nil
-        guard raft.role == .leader, raft.term == term, move.target != raft.id else { return }
-        // Check the target of the leadership transfer again, because a node that runs the first gwnode release accepts
-        // requests for ineligible targets.
-        if let target = move.target, eligibility.ineligible.contains(target), !eligibility.outdated.contains(raft.id) {
-            return Log.warning("members: not moving leadership to node \(target), which is a witness or too old")
-        }
-        mover.handOver(to: move.target)
-    }
-
     func didSurrender(lease term: Term) {
-        loneHolder.release()
-        if share != .anycast {
-            _ = virtualIP.turn(now: .now(), lease: nil, share: .all, isShuttingDown: isShuttingDown)
-        }
-        surrendered = term
-        confirmSurrender()
-    }
-
-    /// Tells Raft that the leader lease that this node gave up is no longer in use, once no virtual address is left on
-    /// this machine. Only then may other nodes be told that they can claim the addresses.
-    private func confirmSurrender() {
-        guard let term = surrendered, share == .anycast || virtualIP.isClear else { return }
-        surrendered = nil
-        node.didWithdrawLease(term)
+        ownership.didSurrender(lease: term, virtualIP, at: .now())
+        performOwnershipActions()
     }
 
     func didReceive(info: [UInt8], from node: NodeID, at now: Instant) {
@@ -348,7 +258,7 @@ final class GatewayRaftApplication: RaftApplication {
         do throws(BinaryDecodingError) {
             switch PeerMessageKind(of: peerMessage) {
             case .rateLimits: limits.enqueue(peerMessage, from: node)
-            case .issuerKeys: tokenKeys.handle(peerMessage, from: node)
+            case .issuerKeys: workers.tokenKeys.handle(peerMessage, from: node)
             case .encryptionKey: encryptionKeys.enqueue(peerMessage, from: node)
             case .requestQuery: requests.enqueue(peerMessage, from: node)
             case .memberRoster:
@@ -363,7 +273,11 @@ final class GatewayRaftApplication: RaftApplication {
                 }
                 // Only a turn publishes it.
                 self.node.perform { _ in }
-            case nil: migration?.handleMessage(try ConnectionMigrationMessage(decoding: peerMessage), from: node)
+            case nil:
+                guard let migration else { return }
+                let message = try ConnectionMigrationMessage(decoding: peerMessage)
+                migration.handleMessage(message, from: node)
+                mover.handle(message, from: node)
             }
         } catch {
             Log.debug("cannot decode a message from node \(node): \(error)")
@@ -372,26 +286,21 @@ final class GatewayRaftApplication: RaftApplication {
 
     func didReceive(hostConnection: Int32, _ word: UInt64) {
         if word == JoinChannel.tag { return joins.serve(hostConnection) }
-        mover.workers.servePeer(on: hostConnection, listener: word)
+        workers.servePeer(on: hostConnection, listener: word)
     }
 
     func serve(addresses: [IPAddress], ports: [UInt16]) {
-        needsLease = virtualIP.canHoldAddresses && !addresses.isEmpty
-        virtualIP.configure(addresses: addresses, ports: ports)
-        loneHolder.configure(addresses)
+        ownership.configure(addresses: addresses, ports: ports, virtualIP)
         migration?.serve(addresses: addresses, ports: ports)
     }
 
-    func setHold(_ hold: IngressBlockLevel, for addresses: Set<IPAddress>) {
-        virtualIP.blockIngress(hold, for: addresses)
+    func blockIngress(_ level: IngressBlockLevel, for addresses: Set<IPAddress>) {
+        virtualIP.blockIngress(level, for: addresses)
     }
 
     /// Leaves the virtual addresses in place for the new process of an upgrade.
     func leaveAddressesToNewProcess() { virtualIP.detachForUpgrade() }
 
     /// Releases the virtual addresses permanently, because the node is about to stop.
-    func shutDown() {
-        isShuttingDown = true
-        _ = virtualIP.turn(now: .now(), lease: nil, share: .all, isShuttingDown: true)
-    }
+    func shutDown() { ownership.shutDown(virtualIP, at: .now()) }
 }

@@ -67,6 +67,13 @@ package struct RaftCoreStatus: Sendable {
 
     /// Whether the committed membership includes this node. This is how a node learns that it was removed.
     package var isMember: Bool { committedMembership.contains(id) }
+
+    /// Returns whether everything that this node holds or has lent stays valid beyond `instant` without a heartbeat, as
+    /// the pause of an upgrade requires.
+    package func hasLeases(beyond instant: Instant) -> Bool {
+        guard role == .leader else { return borrowed.map { $0.resources.isEmpty || $0.validUntil > instant } ?? true }
+        return (longLeaseEnd ?? .zero) > instant && peers.allSatisfy { $0.granted.isEmpty || $0.hasLongGrant }
+    }
 }
 
 package struct PeerReplicationStatus: Sendable {

@@ -11,12 +11,7 @@ extension ConsensusLoop {
                 now: .now(), raft: status, connected: peers.filter(\.isConnected).map(\.id),
                 openedConnections: transport.openedCount, problems: problemMonitor.problems))
         heartbeatLoop.hostScheduler.recordTurn(status.lease, transport.connectionChanges, result, at: now)
-        // Update the loans of virtual addresses before the next heartbeat can renew them, because the application has
-        // already started to use the addresses that it no longer lends.
-        raft.lend(result.lent, longGrantees: result.longGrantees, at: now)
-        raft.borrow(result.borrowerRequest, at: now)
-        raft.hostNeedsLease = result.needsLease
-        raft.setHoldsAlone(result.holdsAlone, at: now)
+        raft.apply(result, at: now)
         hasPendingWork = hasPendingWork || raft.hasPendingOutput
         publish(RaftStatus(at: now, raft: status, transport: peers))
     }

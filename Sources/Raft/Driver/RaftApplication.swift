@@ -90,6 +90,17 @@ package struct RaftApplicationTurnResult: Sendable {
     }
 }
 
+extension Raft {
+    /// Call this before the next heartbeat can renew a loan, because the application has already started to use the
+    /// addresses that it no longer lends.
+    package mutating func apply(_ result: RaftApplicationTurnResult, at now: Instant) {
+        lend(result.lent, longGrantees: result.longGrantees, at: now)
+        borrow(result.borrowerRequest, at: now)
+        hostNeedsLease = result.needsLease
+        setHoldsAlone(result.holdsAlone, at: now)
+    }
+}
+
 /// The consensus state that is passed to the application (`RaftApplication.turn`) at the end of an iteration of the
 /// consensus loop.
 package struct RaftApplicationTurnContext: Sendable {

@@ -234,7 +234,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         return true
     }
 
-    private var hasStopped: Bool { isClosed.load(ordering: .sequentiallyConsistent) }
+    package var hasStopped: Bool { isClosed.load(ordering: .sequentiallyConsistent) }
 
     private func failQueuedRequests() {
         for request in requests.drain() {

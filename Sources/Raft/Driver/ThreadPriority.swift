@@ -19,6 +19,9 @@ package enum ThreadPriority {
         return clinux_set_thread_nice(nice) == 0 ? .nice : .normal
     }
 
+    /// Puts the calling thread ahead of the workers. Long work at real-time priority could starve the consensus thread.
+    package static func raiseBelowConsensus() { _ = clinux_set_thread_nice(nice) }
+
     static func raiseForConsensus() {
         switch raise() {
         case .realTime: Log.info("raft: the consensus thread runs under SCHED_FIFO, priority \(fifoPriority)")

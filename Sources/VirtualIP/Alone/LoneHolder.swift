@@ -39,6 +39,8 @@ package struct LoneHolder: Sendable {
 
     private var isActive: Bool { isEnabled || order == .hold }
 
+    package var hasAddresses: Bool { !addresses.isEmpty }
+
     /// The addresses whose interfaces must be watched.
     package var watched: [IPAddress] { isActive ? addresses.map(\.address) : [] }
 

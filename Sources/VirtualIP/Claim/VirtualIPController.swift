@@ -84,4 +84,10 @@ package struct VirtualIPTurnResult: Sendable {
     /// The reason why this node should give up leadership, or nil if it should not.
     package var resignation: VirtualIPClaimStateMachine.Reason?
     package var didHeldAddressesChange: Bool
+
+    package init(nextDeadline: Instant, resignation: VirtualIPClaimStateMachine.Reason?, didHeldAddressesChange: Bool) {
+        self.nextDeadline = nextDeadline
+        self.resignation = resignation
+        self.didHeldAddressesChange = didHeldAddressesChange
+    }
 }

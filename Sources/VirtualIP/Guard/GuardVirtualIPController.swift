@@ -14,8 +14,7 @@ package final class GuardVirtualIPController: VirtualIPController {
     private var configured: [IPAddress] = []
     private var lease: LeaderLease?
     private var share = VirtualIPsToHold.all
-    /// The virtual addresses that the guard process was told to claim by commands that it may not have executed yet.
-    private var requested: Set<IPAddress> = []
+    private var requested = UnconfirmedClaims()
     private var isShuttingDown = false
     private var resignationBackoff = VirtualIPClaimBackoff()
     private var lastHeld: [IPAddress] = []
@@ -69,8 +68,11 @@ package final class GuardVirtualIPController: VirtualIPController {
         supervisor.view.state.flatMap { $0.localLease == .inUse ? ($0.held, $0.holdsUntil) : nil }
     }
 
-    /// Whether the guard was last told to use anycast. After an upgrade, that was the previous process's command.
-    package var isAnycast: Bool { supervisor.view.state?.localLease == .anycast }
+    /// What the guard was last told about anycast. The new process of an upgrade continues that until it has read the
+    /// configuration.
+    package var anycast: AnycastMode {
+        supervisor.view.state?.localLease != .anycast ? .off : held.isEmpty ? .withdrawn : .announcing
+    }
 
     package var isClear: Bool {
         let view = supervisor.view
@@ -88,7 +90,8 @@ package final class GuardVirtualIPController: VirtualIPController {
     package var occupied: Set<IPAddress> {
         let view = supervisor.view
         guard let state = view.state else { return view.isCleared ? [] : Set(configured) }
-        return Set(state.held + state.pendingRemoval).union(state.sequence == view.lastSequence ? [] : requested)
+        return Set(state.held + state.pendingRemoval).union(
+            state.sequence == view.lastSequence ? [] : requested.addresses)
     }
 
     package var refused: Set<IPAddress> { supervisor.view.refused }
@@ -112,11 +115,9 @@ package final class GuardVirtualIPController: VirtualIPController {
         // Ignore the lease if the guard process exited in its term, because the virtual addresses that it held must not
         // be claimed again in that term.
         let usable = lease.flatMap { isUsable($0, by: share, view) ? $0 : nil }
+        requested.update(areAllConfirmed: view.unconfirmedSince == nil)
         if usable != self.lease || share != self.share || isShuttingDown != self.isShuttingDown || view.needsLease {
-            // The guard process may still execute an unconfirmed command, so keep treating that command's virtual
-            // addresses as possibly assigned.
-            requested = view.unconfirmedSince == nil ? [] : requested
-            if usable != nil { requested.formUnion(share.wanted(of: configured)) }
+            if usable != nil { requested.insert(share.wanted(of: configured)) }
             self.lease = usable
             self.share = share
             self.isShuttingDown = isShuttingDown

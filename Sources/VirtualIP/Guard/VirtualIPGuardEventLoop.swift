@@ -119,20 +119,11 @@ final class VirtualIPGuardEventLoop {
         if let due = schedule.takeDue(at: now), let noticePeers { send(due.cause, of: due.term, to: noticePeers) }
     }
 
-    /// Tells all peers that this node has released its virtual addresses. For addresses borrowed from the leader, only
-    /// the gateway's exit is reported, because after an expiry the leader may have lent them again.
     private func send(_ cause: VirtualIPReleaseNotice.Cause, of term: Term, to noticePeers: ReleaseNoticeRecipients) {
-        // No node waits for an anycast address, and the lease's term means nothing to Raft.
-        if noticeShare == .anycast { return }
-        var notice = VirtualIPReleaseNotice(
-            node: noticePeers.node, term: term, cause: cause,
-            connections: pendingOrphans.map { UInt32(max($0.count, 1)) } ?? 0)
-        if case .borrowed(_, let bootID) = noticeShare {
-            guard cause == .processGone else { return }
-            notice.cause = .borrowerGone
-            notice.bootID = bootID
-        }
-        if noticeShare.tenure == .alone { notice.cause = .localLeaseEnded }
+        guard
+            var notice = VirtualIPReleaseNotice(node: noticePeers.node, term: term, cause: cause, holding: noticeShare)
+        else { return }
+        notice.connections = pendingOrphans.map { UInt32(max($0.count, 1)) } ?? 0
         for peer in noticePeers.peers { noticeSocket.send(notice.encoded(key: noticePeers.key), to: peer) }
     }
 

@@ -38,6 +38,18 @@ package struct VirtualIPReleaseNotice: Equatable, Sendable {
         self.bootID = bootID
     }
 
+    /// Returns nil if the peers must not hear that this node has released `share`. No node waits for an anycast address,
+    /// and after a borrower's grant has expired, the leader may have lent the addresses again.
+    package init?(node: NodeID, term: Term, cause: Cause, holding share: VirtualIPsToHold) {
+        switch share {
+        case .all, .leader: self.init(node: node, term: term, cause: cause)
+        case .alone: self.init(node: node, term: term, cause: .localLeaseEnded)
+        case .borrowed(_, let bootID) where cause == .processGone:
+            self.init(node: node, term: term, cause: .borrowerGone, bootID: bootID)
+        case .borrowed, .anycast: return nil
+        }
+    }
+
     package static let byteCount = 1 + 8 + 8 + 1 + 4 + 8 + 8
     private static let formatVersion: UInt8 = 3
 

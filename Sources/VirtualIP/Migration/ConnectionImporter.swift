@@ -15,6 +15,8 @@ final class ConnectionImporter: Sendable {
         case stop
     }
 
+    private typealias Imports = ImportedConnections<RestoredConnection>
+
     private static let mailboxCapacity = 4096
     /// The number of a killed node's connections that are restored at a time, so that the first need not wait for the
     /// last.
@@ -67,7 +69,7 @@ final class ConnectionImporter: Sendable {
     }
 
     private func run() {
-        var imports = ImportedConnections()
+        var imports = Imports()
         var orphans = OrphanConnectionImporter(on: interface)
         var offeredTunnels: [NodeID: TunnelOfferChunk] = [:]
         var (addresses, ports): ([IPAddress], [UInt16]) = ([], [])
@@ -89,20 +91,7 @@ final class ConnectionImporter: Sendable {
                     host.send(.tunnelsReceived(move: chunk.move, bytes: chunk.offset + chunk.bytes.count), to: [node])
                 case .offer(let offer, let node):
                     let tunnels = offer.isLast ? offeredTunnels.removeValue(forKey: node) : nil
-                    let offeredAddresses = Set(offer.addresses)
-                    guard acceptsOffer(from: node, for: offeredAddresses) else {
-                        imports.drop(offer.move, by: node)
-                        continue
-                    }
-                    tracking.admit(offer.images.map(\.flow))
-                    imports.add(
-                        offer.images.filter(isServed), to: offeredAddresses, of: offer.move, by: node, at: .now())
-                    if let tunnels, tunnels.move == offer.move, !restore(tunnels, of: offer, by: node, into: &imports) {
-                        continue
-                    }
-                    guard offer.isLast else { continue }
-                    rebuilder.handleOffer(offer, by: node)
-                    acknowledgeOffer(node, offer.move, imports.count(of: offer.move, by: node))
+                    accept(offer, images: offer.images.filter(isServed), tunnels: tunnels, by: node, into: &imports)
                 case .withdrawn(let move, let node):
                     if imports.withdraw(move, by: node) { host.send(.discarded(move: move), to: [node]) }
                     offeredTunnels[node] = nil
@@ -141,7 +130,7 @@ final class ConnectionImporter: Sendable {
             tracking.admit(batch.map(\.flow))
             let sockets = TCPRepairSocket.restored(batch)
             stats.addLost(batch.count - sockets.count)
-            resume(with: sockets)
+            adopt(sockets.map { .socket($0) })
             flows.formUnion(sockets.map(\.image.flow))
         }
         if !images.isEmpty { Log.info("vip: took over \(flows.count) open connections of a killed node") }
@@ -156,24 +145,46 @@ final class ConnectionImporter: Sendable {
         return Set(tunnels.lazy.flatMap(\.flows))
     }
 
-    /// Restores the tunnels of a planned move. Returns false if they are unreadable, so that the move is cancelled.
-    private func restore(
-        _ encoded: TunnelOfferChunk, of offer: ConnectionMigrationOffer, by node: NodeID,
-        into imports: inout ImportedConnections
-    ) -> Bool {
-        do throws(BinaryDecodingError) {
-            let (tunnels, sessions) = try encoded.contents()
-            let images = tunnels.filter { offer.addresses.contains($0.address) }
-            tracking.admit(images.flatMap(\.flows))
-            let lost = imports.add(tunnels: images, sessions: sessions, of: offer.move, by: node, at: .now())
-            if !lost.isEmpty, let view = host.view {
-                rebuilder.resetOnArrival(lost, at: view.raft.id, move: offer.move)
-            }
-            return true
-        } catch {
-            Log.error("vip: cannot read the tunnels of node \(node): \(error)")
-            return false
+    /// Restores one batch of a planned move, and acknowledges the last one.
+    private func accept(
+        _ offer: ConnectionMigrationOffer, images: [TCPConnectionImage], tunnels: TunnelOfferChunk?, by node: NodeID,
+        into imports: inout Imports
+    ) {
+        let addresses = Set(offer.addresses)
+        guard host.view?.acceptsOffer(from: node, for: addresses) == true else {
+            return imports.drop(offer.move, by: node)
         }
+        tracking.admit(images.map(\.flow))
+        let room = imports.beginBatch(of: offer.move, by: node, for: addresses, at: .now())
+        var restored = TCPRepairSocket.restored(images.prefix(room)).map { RestoredConnection.socket($0) }
+        if let tunnels, tunnels.move == offer.move {
+            do throws(BinaryDecodingError) {
+                let (images, sessions) = try tunnels.contents()
+                restored += restore(images.filter { addresses.contains($0.address) }, sessions, of: offer.move)
+                imports.add(restored, of: offer.move, by: node)
+                imports.replace(of: offer.move, by: node) { $0.continuing(sessions) }
+            } catch { return Log.error("vip: cannot read the tunnels of node \(node): \(error)") }
+        } else {
+            imports.add(restored, of: offer.move, by: node)
+        }
+        guard offer.isLast else { return }
+        rebuilder.handleOffer(offer, by: node)
+        host.send(.acknowledgement(move: offer.move, count: imports.count(of: offer.move, by: node)), to: [node])
+    }
+
+    /// The peers of the tunnels that cannot be restored are reset once their address has arrived.
+    private func restore(_ images: [TunnelImage], _ sessions: TunnelOfferChunk.Sessions, of move: UInt64)
+        -> [RestoredConnection]
+    {
+        tracking.admit(images.flatMap(\.flows))
+        var lost: [ConnectionRebuildRecord.Flow] = []
+        let tunnels = images.compactMap { image in
+            let tunnel = RepairedTunnel(restoring: image, tls: sessions[image.client.flow])
+            if tunnel == nil { lost += image.flows }
+            return tunnel.map(RestoredConnection.tunnel)
+        }
+        if !lost.isEmpty, let view = host.view { rebuilder.resetOnArrival(lost, at: view.raft.id, move: move) }
+        return tunnels
     }
 
     /// Passes the `tunnels` that could be resumed, out of `total`, to the workers.
@@ -185,33 +196,15 @@ final class ConnectionImporter: Sendable {
         Log.info("vip: took over \(tunnels.count) of \(total) open tunnels")
     }
 
-    /// Returns whether this node accepts the client connections that `node` offers: `node` must be entitled to hand
-    /// over the virtual `addresses`, and this node must not hold any of them yet.
-    private func acceptsOffer(from node: NodeID, for addresses: Set<IPAddress>) -> Bool {
-        guard let view = host.view else { return false }
-        return addresses.isDisjoint(with: view.heldAddresses)
-            && view.loans.permitsHandover(addresses, from: node, to: view.raft)
-    }
-
-    private func acknowledgeOffer(_ node: NodeID, _ move: UInt64, _ count: Int) {
-        host.send(.acknowledgement(move: move, count: count), to: [node])
-    }
-
     /// Resumes the connections imported from other nodes whose virtual addresses this node now holds, and drops those
     /// whose addresses did not arrive.
-    private func takeOver(_ imports: inout ImportedConnections) {
-        let arrived = imports.take(for: Set(host.view?.heldAddresses ?? []))
-        adopt(arrived.tunnels.compactMap { $0.resume() }, of: arrived.tunnels.count)
-        if !arrived.sockets.isEmpty, case let count = resume(with: arrived.sockets, arrived.sessions), count > 0 {
+    private func takeOver(_ imports: inout Imports) {
+        guard let view = host.view else { return }
+        let (timely, late) = imports.take(for: view.heldAddresses, at: .now())
+        if case let count = adopt(timely) + adopt(late, mayBeStale: true), count > 0 {
             Log.info("vip: took over \(count) open client connections")
         }
-        drop(imports.expire(at: .now(), isHeldElsewhere))
-    }
-
-    private func isHeldElsewhere(_ address: IPAddress, except offering: NodeID, since: Instant) -> Bool {
-        host.view?.reports.contains { node, report in
-            node != offering && report.at >= since && report.heldAddresses.contains(address)
-        } ?? false
+        drop(imports.expire(at: .now(), view.isHeldElsewhere).flatMap(\.flows))
     }
 
     /// Gives up imported connections whose virtual addresses never arrived, and sends their 4-tuples to all peers. The
@@ -233,14 +226,15 @@ final class ConnectionImporter: Sendable {
         Log.info("vip: recovered \(connections.count) open connections of the killed gateway process")
     }
 
-    /// Takes the sockets out of TCP_REPAIR mode and passes them to the workers. Returns how many were resumed.
+    /// Passes the connections to the workers. Returns how many were resumed, apart from tunnels.
     @discardableResult
-    private func resume(with sockets: [TCPRepairSocket], _ sessions: TunnelOfferChunk.Sessions = [:]) -> Int {
-        var connections = sockets.compactMap { try? MigratedConnection(resuming: $0) }
-        for index in connections.indices { connections[index].socket.tls = sessions[connections[index].flow] }
+    private func adopt(_ restored: [RestoredConnection], mayBeStale: Bool = false) -> Int {
+        let (connections, tunnels) = RestoredConnection.resume(restored, mayBeStale: mayBeStale)
+        let tunnelCount = restored.count { if case .tunnel = $0 { true } else { false } }
+        adopt(tunnels, of: tunnelCount)
         host.adopt(connections)
         stats.addMovedHere(connections.count)
-        stats.addLost(sockets.count - connections.count)
+        stats.addLost(restored.count - tunnelCount - connections.count)
         return connections.count
     }
 }

@@ -44,10 +44,8 @@ package final class ConnectionMigration: Sendable {
         case .offer(let offer): importer.handleOffer(offer, by: node)
         case .tunnels(let chunk): importer.handleTunnels(chunk, hasKeys: false, by: node)
         case .tunnelsWithKeys(let chunk): importer.handleTunnels(chunk, hasKeys: true, by: node)
-        case .discarded(let move): exporter.handleDiscard(move: move, by: node)
-        case .tunnelsReceived(let move, let bytes): exporter.handleProgress(move: move, by: node, receivedBytes: bytes)
-        case .acknowledgement(let move, let count):
-            exporter.handleAcknowledgement(move: move, by: node, restoredCount: count)
+        // The mover handles the replies to its offer.
+        case .acknowledgement, .tunnelsReceived, .discarded: break
         case .withdrawn(let move): importer.handleWithdrawal(move: move, by: node)
         case .shared(let records): if recovery.isEnabled { recovery.rebuilder.handleSharedRecords(records, by: node) }
         case .abandoned(let records): recovery.rebuilder.handleAbandonedRecords(records, by: node)

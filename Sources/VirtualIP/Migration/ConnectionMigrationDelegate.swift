@@ -4,7 +4,7 @@ import Raft
 /// The services that connection migration needs from its node. The methods may be called on any thread.
 package protocol ConnectionMigrationDelegate: Sendable {
     /// The current view of the cluster, or nil before the first iteration of the consensus loop.
-    var view: ConnectionMigrationContext? { get }
+    var view: AddressView? { get }
 
     /// Drops a message that `containsKeys` rather than sending it without TLS.
     func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID])
@@ -29,28 +29,5 @@ extension ConnectionMigrationDelegate {
         for records in ConnectionRebuildRecordBatch.batches(of: flows) {
             send(.abandoned(records.encoded()), to: view?.connectedPeers ?? [])
         }
-    }
-}
-
-/// A snapshot of the cluster state that connection migration depends on.
-package struct ConnectionMigrationContext: Sendable {
-    package typealias Report = (heldAddresses: [IPAddress], at: Instant)
-
-    var raft: RaftCoreStatus
-    var loans: VirtualIPLoanTable
-    var connectedPeers: [NodeID]
-    var heldAddresses: [IPAddress]
-    /// The virtual addresses that each other node last reported holding, with the time of the report.
-    var reports: [NodeID: Report]
-
-    package init(
-        raft: RaftCoreStatus, loans: VirtualIPLoanTable, connectedPeers: [NodeID], heldAddresses: [IPAddress],
-        reports: [NodeID: Report]
-    ) {
-        self.raft = raft
-        self.loans = loans
-        self.connectedPeers = connectedPeers
-        self.heldAddresses = heldAddresses
-        self.reports = reports
     }
 }

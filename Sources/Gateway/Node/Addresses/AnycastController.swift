@@ -23,41 +23,38 @@ final class AnycastController {
         self.view = view
         self.dataPlane = dataPlane
         self.mover = mover
-        if mover.anycast.isSupported { dataPlane.reportExtension.update { $0.anycastStanding = .withdrawn } }
+        if isSupported { dataPlane.reportExtension.update { $0.anycastStanding = .withdrawn } }
     }
 
-    private var isOn: Bool { mover.anycast.mode != .off }
+    private var isOn: Bool { mover.anycast != .off }
+    /// With other providers, the node holds no address while the cluster uses anycast.
+    private var isSupported: Bool { node.convergenceTime != nil }
 
     /// Switches anycast on or off. Call it before the configuration's addresses are passed to the consensus thread.
     func adopt(_ configuration: GatewayConfiguration) {
-        let anycast = mover.anycast
         // A process that was killed during a withdrawal has left its routes behind.
-        if !hasConfiguration, anycast.isSupported { LocalRoutes.remove(configuration.virtualAddresses) }
+        if !hasConfiguration, isSupported { LocalRoutes.remove(configuration.virtualAddresses) }
         hasConfiguration = true
         guard configuration.isAnycast != isOn else { return }
         Log.info("vip: anycast is \(configuration.isAnycast ? "on" : "off")")
         policy = AnycastPolicy()
-        if configuration.isAnycast {
-            let isHolder = anycast.isSupported && view.current?.heldAddresses.isEmpty == false
-            anycast.change(from: .off, to: isHolder ? .announcing : .withdrawn)
-        } else {
-            anycast.turnOff()
-            report(anycast.isSupported ? .withdrawn : nil, problem: nil)
-        }
+        mover.request { $0.setAnycast(configuration.isAnycast) }
+        if !configuration.isAnycast { report(isSupported ? .withdrawn : nil, problem: nil) }
     }
 
     /// Announces or withdraws if that is due. Call it periodically.
     func update(_ view: ClusterStateView, _ fitness: NodeFitnessComparison, hasCheckedBackends: Bool, at now: Instant) {
         guard hasConfiguration, isOn else { return }
-        guard mover.anycast.isSupported else { return report(nil, problem: providerProblem) }
+        guard isSupported else { return report(nil, problem: providerProblem) }
         let conditions = conditions(view, fitness, hasCheckedBackends: hasCheckedBackends, at: now)
         let reason = reasonToWithdraw(conditions)
-        if mover.anycast.mode != .withdrawing {
+        if mover.anycast != .withdrawing {
             switch (conditions.isAnnouncing, policy.shouldAnnounce(conditions, at: now)) {
             case (false, true):
-                if mover.announce() { Log.info("vip: announcing the virtual addresses", [.event("anycast-announced")]) }
+                guard mover.request({ $0.startAnnouncing() }) else { break }
+                Log.info("vip: announcing the virtual addresses", [.event("anycast-announced")])
             case (true, false):
-                guard mover.startWithdrawal() else { break }
+                guard mover.request({ $0.startWithdrawal() }) else { break }
                 Log.info(
                     "vip: withdrawing the virtual addresses, because \(reason)",
                     [.event("anycast-withdrawn"), .reason(reason)])
@@ -65,7 +62,7 @@ final class AnycastController {
             }
         }
         let standing: AnycastStanding =
-            mover.anycast.mode != .announcing ? .withdrawn : conditions.node.isLastResort ? .lastResort : .regular
+            mover.anycast != .announcing ? .withdrawn : conditions.node.isLastResort ? .lastResort : .regular
         report(standing, problem: problem(standing, conditions))
     }
 
@@ -90,7 +87,7 @@ final class AnycastController {
         return AnycastPolicy.Conditions(
             node: AnycastPolicy.Node(
                 id: id, isLastResort: isDrained || isOutdated, impairments: fitness.nodes[id] ?? NodeImpairments()),
-            isAnnouncing: mover.anycast.mode == .announcing, isDrained: isDrained,
+            isAnnouncing: mover.anycast == .announcing, isDrained: isDrained,
             isReady: isCurrent && hasCheckedBackends, peers: peers)
     }
 

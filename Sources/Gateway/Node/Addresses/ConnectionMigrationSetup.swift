@@ -3,7 +3,6 @@ import Model
 import Posix
 import Proxy
 import Raft
-import State
 import VirtualIP
 
 /// Sets up the features that let client connections outlive this process, as far as the node file enables them and the
@@ -71,14 +70,7 @@ struct ConnectionMigrationSetup {
         let cluster: SharedClusterStateView
         let problems: VirtualIPProblemReporter
 
-        var view: ConnectionMigrationContext? {
-            cluster.current.map { view in
-                ConnectionMigrationContext(
-                    raft: view.raft, loans: view.state.loans, connectedPeers: view.connected,
-                    heldAddresses: view.heldAddresses,
-                    reports: view.lastReports.mapValues { ($0.report.heldAddresses, $0.at) })
-            }
-        }
+        var view: AddressView? { cluster.current?.addressView }
 
         func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID]) {
             let bytes = message.encoded()

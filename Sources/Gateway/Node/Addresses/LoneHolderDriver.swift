@@ -4,31 +4,32 @@ import Posix
 import Raft
 import VirtualIP
 
-/// Connects the `LoneHolder` state machine with the network, the disk and the node's status. Confined to the consensus
+/// Connects the `LoneHolder` of `AddressOwnership` with the network, the disk and the node's status. Confined to the consensus
 /// thread.
 final class LoneHolderDriver {
     private static let saveInterval = Nanoseconds.seconds(30)
 
-    private var holder: LoneHolder
+    private let ownership: AddressOwnershipDriver
     private let virtualIP: any VirtualIPController
     /// Nil unless the provider is `netlink`.
     private let watcher: NeighbourWatcher?
     private let file: LastQuorumContactFile
     private let onControlThread: (@escaping @Sendable () -> Void) -> Void
     private var reporter: LoneHolderReporter
-    private var hasAddresses = false
     private var watched: [IPAddress] = []
     private var savedExpiry = Instant.zero
 
     /// - Parameter wake: Wakes the consensus thread from another thread.
     init(
-        _ node: NodeConfiguration, _ virtualIP: any VirtualIPController, _ reportExtension: LocalNodeReportExtension,
+        _ node: NodeConfiguration, _ ownership: AddressOwnershipDriver, _ virtualIP: any VirtualIPController,
+        _ reportExtension: LocalNodeReportExtension,
         wake: @escaping @Sendable () -> Void, onControlThread: @escaping (@escaping @Sendable () -> Void) -> Void
     ) throws(SystemError) {
+        self.ownership = ownership
         self.virtualIP = virtualIP
         self.onControlThread = onControlThread
         file = LastQuorumContactFile(dataDirectory: node.dataDirectory)
-        holder = LoneHolder(timing: RaftTiming(node.timing), stateExpiry: file.load())
+        var holder = LoneHolder(timing: RaftTiming(node.timing), stateExpiry: file.load())
         if RollbackFile(dataDirectory: node.dataDirectory).load() != nil { holder.rollback = .remembered }
         reporter = LoneHolderReporter(reportExtension)
         if case .netlink(let interface, let probe) = node.virtualAddress {
@@ -39,25 +40,21 @@ final class LoneHolderDriver {
         if let inherited = (virtualIP as? GuardVirtualIPController)?.heldAlone {
             holder.adopt(inherited.addresses, until: inherited.until, at: .now())
         }
+        update { $0 = holder }
     }
 
     deinit { watcher?.stop() }
 
-    var held: [IPAddress] { holder.held }
+    private var holder: LoneHolder { ownership.withState { $0.loneHolder } }
 
-    func adopt(_ policy: WithoutQuorumPolicy) { holder.isEnabled = policy == .hold }
+    private func update(_ change: (inout LoneHolder) -> Void) { ownership.withState { change(&$0.loneHolder) } }
 
-    func setRollback(_ rollback: LoneHolder.Rollback?) { holder.rollback = rollback }
+    func adopt(_ policy: WithoutQuorumPolicy) { update { $0.isEnabled = policy == .hold } }
 
-    func configure(_ addresses: [IPAddress]) {
-        hasAddresses = !addresses.isEmpty
-        holder.configure(addresses)
-    }
-
-    func release() { holder.release() }
+    func setRollback(_ rollback: LoneHolder.Rollback?) { update { $0.rollback = rollback } }
 
     func handleReleaseNotice(from node: NodeID, of addresses: [IPAddress]) {
-        for address in addresses { holder.record(.releaseNotice(node), of: address, at: .now()) }
+        for address in addresses { update { $0.record(.releaseNotice(node), of: address, at: .now()) } }
     }
 
     /// Accepts an operator's order, or returns why it cannot be followed.
@@ -67,12 +64,12 @@ final class LoneHolderDriver {
                 + "to move them, use `gwnode leader transfer`"
         }
         if order == .hold, let obstacle = reasonAgainstHolding(raft) { return obstacle }
-        holder.order = order
+        update { $0.order = order }
         return nil
     }
 
     private func reasonAgainstHolding(_ raft: RaftCoreStatus) -> String? {
-        if !hasAddresses { return "this node knows no virtual address; see `gwnode config show --stale`" }
+        if !holder.hasAddresses { return "this node knows no virtual address; see `gwnode config show --stale`" }
         if !raft.membership.isVoter(raft.id) { return "this node is not a voter; choose one that is" }
         if !virtualIP.canHoldAddresses { return "this node never holds virtual addresses; choose another one" }
         if holder.rollback == .reported {
@@ -89,18 +86,23 @@ final class LoneHolderDriver {
             + "drain the node, then restart it"
     }
 
-    func turn(_ conditions: LoneHolder.Conditions) -> LoneHolder.Decision {
-        if !watched.isEmpty {
-            for heard in watcher?.takeHeard() ?? [] {
-                holder.record(heard.observation, of: heard.address, at: heard.at)
-            }
+    /// Call this before each turn of the ownership.
+    func recordObservations() {
+        if watched.isEmpty { return }
+        for heard in watcher?.takeHeard() ?? [] {
+            update { $0.record(heard.observation, of: heard.address, at: heard.at) }
         }
-        let decision = holder.turn(conditions)
+    }
+
+    func send(_ packets: [LoneHolder.Packet]) { watcher?.send(packets, at: .now()) }
+
+    /// Call this after each turn of the ownership, before sending its packets.
+    func didTurn() {
+        let holder = holder
         if holder.watched != watched {
             watched = holder.watched
             watcher?.watch(watched)
         }
-        if !decision.packets.isEmpty { watcher?.send(decision.packets, at: conditions.now) }
         if holder.isEnabled, holder.stateExpiry > savedExpiry + Self.saveInterval {
             savedExpiry = holder.stateExpiry
             onControlThread { [file, savedExpiry] in file.save(recentUntil: savedExpiry) }
@@ -108,10 +110,5 @@ final class LoneHolderDriver {
         // The other providers have no router to check.
         let status = watcher == nil ? LoneHolder.Status() : holder.status
         reporter.update(status, providerProblem: holder.isEnabled ? providerProblem : nil) { watcher?.path(of: $0) }
-        return decision
     }
-
-    func deadline(under lease: LeaderLease) -> Instant { holder.deadline(under: lease) }
-
-    func blocksRaft(at now: Instant) -> Bool { holder.blocksRaft(isClear: virtualIP.isClear, at: now) }
 }

@@ -123,7 +123,7 @@ extension GatewayNode {
             return true
         }
         guard isFree else { return "an upgrade is already in progress" }
-        guard mover.tryReserve() else {
+        guard mover.request({ $0.reserve() }) else {
             setUpgradeState(.none)
             return "a leadership transfer is in progress; try again in a moment"
         }
@@ -131,8 +131,7 @@ extension GatewayNode {
     }
 
     private func releaseReservation() {
-        raft.perform { $0.prepareToPause(false) }
-        mover.releaseReservation()
+        mover.request { $0.endReservation() }
         setUpgradeState(.none)
     }
 

@@ -166,11 +166,11 @@ final class UpgradeDriver {
     }
 
     private func requestLongLease() {
-        node.raft.perform { $0.prepareToPause(true) }
+        node.mover.request { $0.isUpgrading = true }
         node.raft.requestLongLease()
         let deadline = Instant.now() + (node.timing.longLeaseDuration - Self.minRemainingGrant)
         while Instant.now() < deadline {
-            if let raft = node.view.current?.raft, outlastsPause(raft, at: .now()) {
+            if node.view.current?.raft.hasLeases(beyond: .now() + Self.minRemainingGrant) == true {
                 return events.append(.pauseGranted)
             }
             _ = poll(nil, 0, Self.pollIntervalMilliseconds)
@@ -178,17 +178,6 @@ final class UpgradeDriver {
         events.append(
             .pauseDenied(
                 "the other nodes did not agree to the pause for the switch; see `gwnode status`"))
-    }
-
-    /// Returns whether the leases on the virtual addresses that this node holds or has lent to others last through the
-    /// pause in consensus that an in-place upgrade causes.
-    private func outlastsPause(_ raft: RaftCoreStatus, at now: Instant) -> Bool {
-        let minimumEnd = now + Self.minRemainingGrant
-        guard raft.role == .leader else {
-            return raft.borrowed.map { $0.resources.isEmpty || $0.validUntil > minimumEnd } ?? true
-        }
-        return (raft.longLeaseEnd ?? .zero) > minimumEnd
-            && raft.peers.allSatisfy { $0.granted.isEmpty || $0.hasLongGrant }
     }
 
     private func suspend() {

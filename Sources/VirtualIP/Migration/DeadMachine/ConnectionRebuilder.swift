@@ -62,7 +62,7 @@ package final class ConnectionRebuilder: Sendable {
         mailbox.post(.handedOver(exported.rebuildRecords, nextHolder, move: exported.move))
     }
 
-    /// Resets the peers of those `flows` that no longer exist here, if this node holds their addresses.
+    /// Resets the peers of those `flows` that no longer exist here, or leaves that to the holder of their addresses.
     func resetAbsent(_ flows: [ConnectionRebuildRecord.Flow]) { mailbox.post(.dropped(flows)) }
 
     /// Resets the peers of connections that this `node` could not import, as soon as it holds their addresses.
@@ -110,17 +110,20 @@ package final class ConnectionRebuilder: Sendable {
             mailbox.wait(until: state.nextDeadline ?? .distantFuture)
             for message in mailbox.drain() {
                 switch message {
-                case .shared(let records, let node): abandon(state.handleSharedRecords(records, by: node), for: node)
+                case .shared(let records, let node):
+                    abandon(state.handleSharedRecords(records, by: node), for: node, &state)
                 case .moved(let offer, let node): state.handleOffer(offer, by: node)
                 case .abandoned(let records, let node): state.handleAbandonedRecords(records, by: node)
-                case .dropped(let flows): state.resetAbsent(ConnectionRebuildRecord.all(of: flows))
+                case .dropped(let flows):
+                    state.ownership.recordDropped(flows)
+                    state.resetAbsent(ConnectionRebuildRecord.all(of: flows))
                 case .handedOver(let records, let node, let move): state.store(records, from: node, move: move)
                 case .cancelled(let move): state.cancel(move: move)
                 case .orphaned(let node): state.handleKilledGateway(on: node)
                 case .imported(let flows, let ended): state.didImport(flows, ended: ended)
                 case .leaderless: state.handleLeaderLoss()
                 case .held(let addresses):
-                    for (node, conceded) in state.setHeld(addresses) { abandon(conceded, for: node) }
+                    for (node, conceded) in state.setHeld(addresses) { abandon(conceded, for: node, &state) }
                 case .stop: return state.stop()
                 }
             }
@@ -132,9 +135,9 @@ package final class ConnectionRebuilder: Sendable {
     /// Drops the local connections to virtual addresses that `node` now holds, and sends it their 4-tuples so that it
     /// can reset their clients. It would not otherwise know of new connections, or of those that were busy during a
     /// move.
-    private func abandon(_ conceded: Set<IPAddress>, for node: NodeID) {
+    private func abandon(_ conceded: Set<IPAddress>, for node: NodeID, _ state: inout ConnectionRebuilderState) {
         if conceded.isEmpty { return }
-        let flows = SocketDiagnostics.knownFlows(to: conceded)
+        let flows = SocketDiagnostics.knownFlows(to: conceded) + state.ownership.takeDropped(to: conceded)
         // This thread may lag so far behind that an address has already returned, with connections that must stay. The
         // lock makes sure that the workers drop the old connections before they can adopt any that return later.
         let addresses = lastTurn.withLock { lastTurn in

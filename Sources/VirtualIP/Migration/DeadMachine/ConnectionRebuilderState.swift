@@ -7,7 +7,7 @@ struct ConnectionRebuilderState: ~Copyable {
     private let stats: ConnectionRebuildStats
     private let resetFilter: OutgoingTCPResetFilter?
     private var connections = ConnectionRebuildRecordTable()
-    private var ownership = VirtualIPOwnershipTracker()
+    var ownership = VirtualIPOwnershipTracker()
     private var orphans = UnresolvedOrphanConnections()
     private(set) var resetter = ConnectionResetter()
     private var probation: TunnelProbation

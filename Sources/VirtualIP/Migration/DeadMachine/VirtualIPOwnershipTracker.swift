@@ -12,13 +12,28 @@ package struct VirtualIPOwnershipTracker: Sendable {
     /// The last node that reported connections to an address while this node held it.
     private var contested: [IPAddress: (node: NodeID, at: Instant)] = [:]
 
+    /// The connections to lost addresses that a move has closed silently. The kernel cannot list them any more.
+    private var dropped: Set<ConnectionRebuildRecord.Flow> = []
+
     package init() {}
 
     /// Sets the addresses that this node holds and returns the newly gained ones.
     package mutating func setHeld(_ addresses: Set<IPAddress>) -> Set<IPAddress> {
         defer { held = addresses }
         lost = lost.union(held).subtracting(addresses)
+        dropped = dropped.filter { !addresses.contains($0.local.ip) }
         return addresses.subtracting(held)
+    }
+
+    /// Keeps those `flows` whose address is lost for its next holder, because a partition may have lost their report.
+    package mutating func recordDropped(_ flows: [ConnectionRebuildRecord.Flow]) {
+        dropped.formUnion(flows.filter { lost.contains($0.local.ip) })
+    }
+
+    package mutating func takeDropped(to conceded: Set<IPAddress>) -> Set<ConnectionRebuildRecord.Flow> {
+        let flows = dropped.filter { conceded.contains($0.local.ip) }
+        dropped.subtract(flows)
+        return flows
     }
 
     /// Records that another node holds the virtual `addresses`, which is evident because it reports client connections

@@ -42,7 +42,7 @@ struct OrphanConnectionImporter: ~Copyable {
     }
 
     /// Continues fetching the client connections of killed gateways, and passes each complete result to `deliver`.
-    mutating func turn(_ view: ConnectionMigrationContext?, at now: Instant, _ deliver: (ImportResult) -> Void) {
+    mutating func turn(_ view: AddressView?, at now: Instant, _ deliver: (ImportResult) -> Void) {
         if previousGuard != nil, view?.heldAddresses.isEmpty == false, let recovered = previousGuard?.receive() {
             previousGuard = nil
             deliver(.connections(recovered))
@@ -109,7 +109,7 @@ private struct RemoteOrphanConnectionFetch {
         }
     }
 
-    mutating func turn(_ view: ConnectionMigrationContext?, at now: Instant) -> Progress {
+    mutating func turn(_ view: AddressView?, at now: Instant) -> Progress {
         guard let view, now < min(deadline, responseDeadline ?? deadline) else { return .abandoned }
         let firstTerm = notice.cause == .borrowerGone ? notice.term : notice.term.next
         if !view.raft.holdsAlone {
@@ -146,7 +146,7 @@ private struct RemoteOrphanConnectionFetch {
 
     /// Tells the killed gateway's guard process that its client connections were restored here. The message is sent
     /// three times, because datagrams can be lost.
-    func acknowledge(by view: ConnectionMigrationContext?) {
+    func acknowledge(by view: AddressView?) {
         guard let view else { return }
         for _ in 0..<3 { send(.acknowledgement(holder: view.raft.id)) }
     }

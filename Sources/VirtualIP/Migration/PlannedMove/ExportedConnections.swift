@@ -2,8 +2,8 @@ import Posix
 
 /// Connections that were captured with TCP_REPAIR for a move to another node.
 package struct ExportedConnections {
-    /// A random ID by which the sending and the receiving node identify this migration of connections.
-    let move = UInt64.random(in: 1 ... .max)
+    /// The `PlannedMove.id`.
+    let move: UInt64
     let addresses: [IPAddress]
     private var captured: [(socket: TCPRepairSocket, unread: [UInt8])] = []
     package private(set) var images: [TCPConnectionImage] = []
@@ -12,11 +12,14 @@ package struct ExportedConnections {
     private var idleSessions: TunnelOfferChunk.Sessions = [:]
 
     var tunnels: [RepairedTunnel] = []
-    /// The connections of the tunnels and TLS sessions that cannot move. They were dropped silently.
-    package internal(set) var lostFlows: [ConnectionRebuildRecord.Flow] = []
+    /// The connections that do not move, and whose peers the next holder must reset.
+    package var flowsToReset: [ConnectionRebuildRecord.Flow] = []
+    var unsentChunks: ArraySlice<TunnelOfferChunk> = []
+    var hasKeys = false
+    var isOffered = false
 
     /// The number of client connections, including those of tunnels.
-    var count: Int { images.count + tunnels.count }
+    package var count: Int { images.count + tunnels.count }
     package var flows: [ConnectionRebuildRecord.Flow] { images.map(\.flow) + tunnels.flatMap(\.image.flows) }
 
     /// The TLS sessions of all client connections.
@@ -32,7 +35,10 @@ package struct ExportedConnections {
             toReset: idleSessions.keys + tunnels.filter { $0.tls != nil }.flatMap(\.image.flows))
     }
 
-    package init(_ addresses: Set<IPAddress>) { self.addresses = Array(addresses) }
+    package init(_ addresses: Set<IPAddress>, move: UInt64) {
+        self.addresses = Array(addresses)
+        self.move = move
+    }
 
     package mutating func add(_ socket: TCPRepairSocket, unread: [UInt8], tls: MigratedTLSSession? = nil) {
         idleSessions[socket.image.flow] = tls

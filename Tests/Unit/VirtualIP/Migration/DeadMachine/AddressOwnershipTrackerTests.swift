@@ -27,6 +27,21 @@ private let other = NodeID(2)
         #expect(tracker.concede([first], to: other, at: .zero) == [])
     }
 
+    @Test func droppedConnectionsOfALostAddressAreKeptForItsNextHolder() {
+        let flows = [first, second].map {
+            ConnectionRebuildRecord.Flow(local: SocketAddress(ip: $0, port: 80), peer: SocketAddress(ip: $0, port: 1))
+        }
+        var tracker = VirtualIPOwnershipTracker()
+        _ = tracker.setHeld([first, second])
+        _ = tracker.setHeld([second])
+        tracker.recordDropped(flows)
+        #expect(tracker.takeDropped(to: [first, second]) == [flows[0]])
+        #expect(tracker.takeDropped(to: [first]).isEmpty)
+        tracker.recordDropped(flows)
+        _ = tracker.setHeld([first, second])
+        #expect(tracker.takeDropped(to: [first]).isEmpty, "the address has returned")
+    }
+
     @Test(arguments: [true, false]) func reportJustBeforeTheLossCounts(isRecent: Bool) {
         var tracker = VirtualIPOwnershipTracker()
         _ = tracker.setHeld([first, second])

@@ -12,7 +12,7 @@ import Waiting
         let isStalled = Atomic(false)
         let mayContinue = Atomic(false)
 
-        var view: ConnectionMigrationContext? { nil }
+        var view: AddressView? { nil }
         func reportResetFilter(failure: SystemError?) {}
         func adopt(tunnels: [MigratedTunnel]) {}
         func adopt(_ connections: [MigratedConnection]) {}

@@ -8,7 +8,7 @@ import VirtualIP
 struct ExportedConnectionsTests {
     @Test func idleConnectionResumesLocally() throws {
         let pair = try LoopbackConnection()
-        var exported = ExportedConnections([pair.address.ip])
+        var exported = ExportedConnections([pair.address.ip], move: 7)
         exported.add(try pair.captureServer(), unread: [])
         #expect(exported.images.map(\.local) == [pair.address])
         let connections = exported.resumeLocally()
@@ -22,7 +22,7 @@ struct ExportedConnectionsTests {
     /// The other node has these bytes too, so resuming here could process them twice.
     @Test func connectionWithBytesInTheWorkerIsReset() throws {
         let pair = try LoopbackConnection()
-        var exported = ExportedConnections([pair.address.ip])
+        var exported = ExportedConnections([pair.address.ip], move: 7)
         exported.add(try pair.captureServer(), unread: Array("GET".utf8))
         #expect(exported.images.map(\.unread) == [Array("GET".utf8)])
         #expect(exported.resumeLocally().isEmpty)
@@ -32,7 +32,7 @@ struct ExportedConnectionsTests {
     @Test func connectionWithBytesInTheKernelIsReset() throws {
         let pair = try LoopbackConnection()
         try pair.clientSends("GET")
-        var exported = ExportedConnections([pair.address.ip])
+        var exported = ExportedConnections([pair.address.ip], move: 7)
         exported.add(try pair.captureServer(), unread: [])
         #expect(exported.images.map(\.unread) == [Array("GET".utf8)])
         #expect(exported.resumeLocally().isEmpty)
@@ -44,7 +44,7 @@ extension ExportedConnectionsTests {
     /// The other node has the keys too, so resuming here could use a nonce twice.
     @Test(arguments: [false, true]) func tlsConnectionResumesOnlyAsTheOnlyCopy(isOnlyCopy: Bool) throws {
         let pair = try LoopbackConnection()
-        var exported = ExportedConnections([pair.address.ip])
+        var exported = ExportedConnections([pair.address.ip], move: 7)
         exported.add(
             try pair.captureServer(), unread: [], tls: MigratedTLSSession(.init([1]), plaintext: [], unsent: []))
         #expect(exported.rebuildRecords.map(\.idleState) == [nil])

@@ -1,3 +1,4 @@
+import Glibc
 import Posix
 import Raft
 import Testing
@@ -9,21 +10,40 @@ struct ImportedConnectionsTests {
     private let pair: LoopbackConnection
     private let image: TCPConnectionImage
     private let offeredAt = Instant.zero + .seconds(100)
-    private var imported = ImportedConnections()
+    private var imported = ImportedConnections<RestoredConnection>()
 
     init() throws {
         pair = try LoopbackConnection()
         let captured = try pair.captureServer()
         image = captured.image
         captured.abandon()
-        imported.add([image], to: [pair.address.ip], of: 7, by: NodeID(1), at: offeredAt)
+        try #require(imported.beginBatch(of: 7, by: NodeID(1), for: [pair.address.ip], at: offeredAt) > 0)
+        imported.add([.socket(try TCPRepairSocket(restoring: image))], of: 7, by: NodeID(1))
         try #require(imported.count(of: 7, by: NodeID(1)) == 1)
     }
 
-    @Test mutating func resumeWhenTheAddressArrives() {
-        #expect(imported.expire(at: offeredAt + .milliseconds(2999)) { _, _, _ in false } == [])
-        #expect(imported.take(for: [pair.address.ip]).sockets.map(\.image.flow) == [image.flow])
+    @Test(arguments: [(249, false), (2999, true)]) mutating func resumeWhenTheAddressArrives(
+        delay: UInt64, isLate: Bool
+    ) {
+        let now = offeredAt + .milliseconds(delay)
+        #expect(imported.expire(at: now) { _, _, _ in false }.isEmpty)
+        let (timely, late) = imported.take(for: [pair.address.ip], at: now)
+        #expect((isLate ? late : timely).flatMap(\.flows) == [image.flow] && timely.count + late.count == 1)
         #expect(imported.isEmpty)
+    }
+
+    /// The exporter has answered another request since its offer, so the copy ignores the client for ever.
+    @Test mutating func staleCopyEndsInAReset() throws {
+        let restored = imported.take(for: [pair.address.ip], at: offeredAt).timely
+        let continued = try #require(RestoredConnection.resume(restored).connections.first).socket.descriptor
+        try #require(send(continued, "response", 8, 0) == 8)
+        #expect(try pair.clientReceives() == .bytes("response"))
+        try TCPRepairSocket(capturing: FileDescriptor(owning: continued), isBusy: true).abandon()
+
+        let stale = RestoredConnection.resume([.socket(try TCPRepairSocket(restoring: image))], mayBeStale: true)
+        let server = FileDescriptor(owning: try #require(stale.connections.first).socket.descriptor)
+        #expect(Poll.wait(for: server.raw, until: .now() + .seconds(60)).contains(.error))
+        #expect(try pair.clientReceives() == .failure(ECONNRESET))
     }
 
     @Test(arguments: [false, true]) mutating func withdrawalIsConfirmedUnlessASessionHasContinued(arrives: Bool) throws
@@ -31,9 +51,12 @@ struct ImportedConnectionsTests {
         let session = MigratedTLSSession(.init([1]), plaintext: [2], unsent: [3])
         let sessions = try TunnelOfferChunk.split(move: 7, [], sessions: [image.flow: session])[0].contents().sessions
         imported.expectSessions(of: 7, by: NodeID(1))
-        _ = imported.add(tunnels: [], sessions: sessions, of: 7, by: NodeID(1), at: offeredAt)
+        imported.replace(of: 7, by: NodeID(1)) { $0.continuing(sessions) }
         if arrives {
-            let arrived = imported.take(for: [pair.address.ip]).sessions[image.flow]
+            let restored = imported.take(for: [pair.address.ip], at: offeredAt).timely
+            let socket = try #require(RestoredConnection.resume(restored).connections.first).socket
+            defer { close(socket.descriptor) }
+            let arrived = socket.tls
             #expect(arrived?.keys.take { $0 } == [1] && arrived?.plaintext == [2] && arrived?.unsent == [3])
         }
         let confirmations = [imported.withdraw(7, by: NodeID(1)), imported.withdraw(8, by: NodeID(1))]
@@ -41,8 +64,8 @@ struct ImportedConnectionsTests {
     }
 
     @Test mutating func expireIfTheAddressDoesNotArrive() {
-        #expect(imported.expire(at: offeredAt + .seconds(3)) { _, _, _ in false } == [image.flow])
-        #expect(imported.isEmpty && imported.take(for: [pair.address.ip]).sockets.isEmpty)
+        #expect(imported.expire(at: offeredAt + .seconds(3)) { _, _, _ in false }.flatMap(\.flows) == [image.flow])
+        #expect(imported.isEmpty && imported.take(for: [pair.address.ip], at: offeredAt).timely.isEmpty)
     }
 
     /// Only reports from after the offer count, and not those of the offering node, which still held the address.
@@ -52,7 +75,7 @@ struct ImportedConnectionsTests {
             queries.append((address, node, since))
             return true
         }
-        #expect(expired == [image.flow] && imported.isEmpty)
+        #expect(expired.flatMap(\.flows) == [image.flow] && imported.isEmpty)
         #expect(queries.count == 1 && queries[0].address == pair.address.ip && queries[0].but == NodeID(1))
         #expect(queries[0].since == offeredAt + .milliseconds(100))
     }

@@ -10,7 +10,7 @@ import Waiting
     private final class Host: ConnectionMigrationDelegate {
         let sent = Lock<[ConnectionMigrationMessage]>([])
 
-        var view: ConnectionMigrationContext? { nil }
+        var view: AddressView? { nil }
         func reportResetFilter(failure: SystemError?) {}
         func adopt(tunnels: [MigratedTunnel]) {}
         func adopt(_ connections: [MigratedConnection]) {}
@@ -44,7 +44,10 @@ import Waiting
         defer { migration.stop() }
         let offers = ConnectionMigrationOffer.split(move: 7, of: [address], [])
         let steps: [() -> Void] = [
-            { _ = migration.exporter.withdraw(ExportedConnections([address]), from: holder) },
+            {
+                _ = migration.exporter.perform(
+                    .withdrawOffer(from: holder), on: ExportedConnections([address], move: 6))
+            },
             { migration.handleMessage(.offer(offers[0]), from: stalled) },
             { migration.handleMessage(.withdrawn(move: 7), from: stalled) },
             {},
@@ -60,7 +63,9 @@ import Waiting
         let migration = try makeMigration()
         defer { migration.stop() }
         let flows = [record(1).flow]
-        migration.exporter.abandon(ExportedConnections([address]), flowsToReset: flows, offeredTo: holder)
+        var exported = ExportedConnections([address], move: 7)
+        exported.flowsToReset = flows
+        #expect(migration.exporter.perform(.abandon(offeredTo: holder), on: exported) == nil)
         let report = ConnectionRebuildRecordBatch(ConnectionRebuildRecord.all(of: flows))
         #expect(host.sent.withLock { $0 } == [.abandoned(report.encoded())])
     }

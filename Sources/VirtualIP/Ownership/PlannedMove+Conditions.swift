@@ -1,0 +1,170 @@
+import Posix
+import Raft
+
+extension PlannedMove {
+    package enum Purpose: Equatable, Sendable {
+        /// Leadership and the leader's addresses go to this node, or to the most up-to-date voter.
+        case leadership(to: NodeID?)
+        case loan(LoanMove, isRetry: Bool)
+        /// The node stops announcing anycast addresses.
+        case withdrawal
+        /// The node gives up all addresses, and keeps running until another node holds those in `votingFor`.
+        case stop(votingFor: Set<IPAddress>)
+    }
+
+    package struct Settings: Sendable {
+        let migratesConnections: Bool
+        /// The time that requests in flight get to finish.
+        let moveTimeout: Nanoseconds
+        /// Replaces `moveTimeout` for maintenance, which can wait longer than a move that relieves a node with a problem.
+        let drainTimeout: Nanoseconds
+        /// The longest wait for a moment without connections, if new ones cannot be blocked.
+        let maxUnblockedWait: Nanoseconds
+        /// The time that routers need to follow a withdrawal. Nil unless the provider is `routed`.
+        package let convergenceTime: Nanoseconds?
+
+        package init(
+            migratesConnections: Bool, moveTimeout: Nanoseconds, drainTimeout: Nanoseconds,
+            maxUnblockedWait: Nanoseconds, convergenceTime: Nanoseconds?
+        ) {
+            self.migratesConnections = migratesConnections
+            self.moveTimeout = max(moveTimeout, maxBlockTime)
+            self.drainTimeout = max(drainTimeout, maxBlockTime)
+            self.maxUnblockedWait = maxUnblockedWait
+            self.convergenceTime = convergenceTime
+        }
+
+        /// How long a stop waits for the move in progress.
+        package var maxWaitBeforeStop: Nanoseconds {
+            let handoverTime = maxBlockTime + handoverTimeout
+            return drainTimeout + handoverTime + (convergenceTime.map { $0 + handoverTime } ?? .zero)
+        }
+    }
+
+    package enum Phase: CaseIterable, Sendable {
+        case starting, awaitingRequests, blockingNewConnections
+        // These phases migrate connections.
+        case awaitingRelease, blockingAllPackets, exporting, offering
+        // These roll a migration back.
+        case withdrawingOffer, unblockingOpenConnections, unblockingForDrain
+        // These drain connections, with and without the kernel gate.
+        case awaitingClose, awaitingNoConnections
+        // These hand the addresses over.
+        case transferringLeadership, changingLoan, returningLoans
+        // These withdraw anycast addresses.
+        case removingRoutes, awaitingConvergence
+        // These delay a stop.
+        case awaitingNextHolder, awaitingLastVote
+        case unblocking, ended
+    }
+
+    package struct Conditions: Sendable {
+        let now: Instant
+        let cluster: AddressView
+        let requestedLoanMove: LoanMove
+        let releasing: Set<IPAddress>
+        let losses: Int
+        let anycast: AnycastMode
+
+        package init(_ cluster: AddressView, _ ownership: AddressOwnership, at now: Instant) {
+            self.now = now
+            self.cluster = cluster
+            requestedLoanMove = ownership.requestedLoanMove
+            releasing = ownership.releasing
+            losses = ownership.losses
+            anycast = ownership.anycast
+        }
+    }
+
+    package enum ClientState: Sendable {
+        /// The requests that were in flight at the announcement have finished.
+        case requestsFinished
+        /// The workers have released every connection that the kernel knows, and clients have acknowledged all data.
+        case connectionsReleased
+        case connectionsClosed
+    }
+
+    package enum Event: Sendable {
+        case clientsReady
+        /// The kernel cannot list the connections, so waiting for them is pointless.
+        case clientsUnknown
+        case exported(Export)
+        case acknowledged(move: UInt64, by: NodeID)
+        case discarded(move: UInt64, by: NodeID)
+        case transferRefused(move: UInt64)
+    }
+
+    /// The result of `Action.export`. A tunnel counts as one connection.
+    package struct Export: Sendable {
+        package var released = 0
+        package var captured = 0
+        /// The connections that could not be captured because their clients had closed them after the last response.
+        package var closedByClients = 0
+        package var sockets = 0
+        /// The number of messages with tunnels and TLS sessions.
+        package var chunks = 0
+        package var hasKeys = false
+
+        package init() {}
+
+        /// The time for a chunk allows for a link of 100 Mbit/s.
+        var offerTimeout: Nanoseconds {
+            .milliseconds(300) + .microseconds(500) * UInt64(sockets) + .milliseconds(25) * UInt64(chunks)
+        }
+    }
+
+    package enum Action: Equatable, Sendable {
+        /// The workers count the requests in flight, and tell the clients that cannot migrate to reconnect.
+        case announce(migratingTo: NodeID?)
+        case blockIngress(IngressBlockLevel, Set<IPAddress>)
+        /// The workers release each connection between two requests. They end tunnels that cannot migrate, requests
+        /// from before `overdueSince`, and at `idleDeadline` the idle connections that cannot migrate.
+        case releaseConnections(overdueSince: Instant, idleDeadline: Instant)
+        /// The workers release no more connections.
+        case endDeparture
+        /// The workers continue the connections that they have released.
+        case resumeReleased
+        /// Freezes the released connections, and must be followed by `Event.exported`.
+        case export(resetsOpenConnections: Bool)
+        case exported(ExportAction)
+        case dropConnections(Set<IPAddress>)
+        case transferLeadership(to: NodeID?)
+        case startForwarding(Set<IPAddress>)
+        case stopForwarding
+        case addLocalRoutes(Set<IPAddress>)
+        case removeLocalRoutes(Set<IPAddress>)
+        case report(AddressOwnership.MoveProgress)
+        case countLost(Int)
+        case reportCutRequests(includingOpenConnections: Bool)
+        case warn(Warning)
+    }
+
+    /// What to do with the connections that `Action.export` has frozen.
+    package enum ExportAction: Equatable, Sendable {
+        case offer(to: NodeID)
+        /// Keeps the records from which this node rebuilds the connections if the recipient dies before it shares them.
+        case retainRecords(at: NodeID)
+        case withdrawOffer(from: NodeID)
+        /// Unless this is the only copy, connections with TLS or unprocessed bytes are reset instead.
+        case resume(isOnlyCopy: Bool)
+        /// Closes the sockets silently, because the connections continue on the recipient.
+        case discard
+        /// Closes the sockets silently, and asks whichever node holds the addresses to continue or reset the connections.
+        case abandon(offeredTo: NodeID)
+    }
+
+    package enum Warning: Equatable, Sendable, CustomStringConvertible {
+        case connectionsOpen
+        case offerTimedOut(NodeID)
+        case keysNotDiscarded(NodeID)
+
+        package var description: String {
+            switch self {
+            case .connectionsOpen: "some connections are still open; the move may close them"
+            case .offerTimedOut(let node): "node \(node) did not take over the open connections in time"
+            case .keysNotDiscarded(let node):
+                "resetting open TLS connections, because node \(node) may still have their keys"
+            }
+        }
+    }
+}

@@ -1,0 +1,416 @@
+import Posix
+import Raft
+
+/// Moves virtual addresses off this node without failing a request that finishes in time. This is a pure state machine
+/// for one move, which `VirtualIPMover` and the simulator run. docs/internals/migration.md explains its steps.
+///
+/// The connections migrate if they can, and are drained otherwise. A migration is rolled back only while the
+/// addresses are here, because two nodes must never serve the same connection. Every phase but the export has a timeout.
+package struct PlannedMove: Sendable {
+    /// The longest wait for connections while new ones are blocked. A client retransmits its SYN after a second.
+    package static let maxBlockTime = Nanoseconds.milliseconds(500)
+    /// The part of `maxBlockTime` in which a connection that cannot migrate may still start its last request.
+    private static let maxBlockedIdleTime = Nanoseconds.milliseconds(400)
+    /// If the requests in flight finish within this time, those that have started since can be expected to finish while
+    /// new connections are blocked.
+    private static let shortWait = Nanoseconds.milliseconds(250)
+    private static let guardTimeout = Nanoseconds.milliseconds(100)
+    /// How long a rollback waits for the confirmation without which its TLS connections are reset.
+    private static let discardTimeout = Nanoseconds.milliseconds(200)
+    static let handoverTimeout = Nanoseconds.seconds(1)
+    private static let lastVoteTimeout = Nanoseconds.seconds(3)
+
+    private enum Handover: Equatable, Sendable {
+        case leadership(to: NodeID?)
+        case loan(LoanMove, isRetry: Bool)
+        /// A stopping follower gives back all that it has borrowed.
+        case returnToLeader
+        case withdrawal
+    }
+
+    private enum MigrationOutcome: Sendable {
+        /// The connections could not be exported, or the recipient did not acknowledge them.
+        case failed
+        /// The addresses cannot go to the recipient after all.
+        case refused
+        case committed
+    }
+
+    private struct Migration: Sendable {
+        var recipient: NodeID
+        /// Whether the workers had not released every connection when all packets were blocked.
+        var hasOpenConnections = false
+        /// The value of `Conditions.losses` at that time, or nil if the addresses had already left.
+        var losses: Int?
+        var export: Export?
+        var outcome = MigrationOutcome.failed
+        var isWithdrawn = false
+        var isOnlyCopy = false
+    }
+
+    /// The random number by which both nodes identify the offer.
+    package let id: UInt64
+    package let purpose: Purpose
+    private let settings: Settings
+    package private(set) var phase = Phase.starting
+    /// The time at which the phase times out.
+    package private(set) var deadline = Instant.zero
+    /// Whether the event that the phase waits for has been recorded.
+    private var hasEvent = false
+    private var handover = Handover.withdrawal
+    package private(set) var addresses: Set<IPAddress> = []
+    private var migration: Migration?
+    /// The time that requests in flight get to finish.
+    package private(set) var timeout = Nanoseconds.zero
+    private var requestWait = (startedAt: Instant.zero, roundStartedAt: Instant.zero)
+    private var overdueSince = Instant.zero
+
+    package init(_ purpose: Purpose, id: UInt64, _ settings: Settings) {
+        self.purpose = purpose
+        self.id = id
+        self.settings = settings
+    }
+
+    /// The state of the clients that the driver must watch for, and report with `Event.clientsReady`.
+    package var awaitedClients: ClientState? {
+        switch phase {
+        case .awaitingRequests: .requestsFinished
+        case .awaitingRelease: .connectionsReleased
+        case .awaitingClose, .awaitingNoConnections: .connectionsClosed
+        default: nil
+        }
+    }
+
+    package func isOffering(_ move: UInt64, to node: NodeID) -> Bool {
+        phase == .offering && move == id && node == migration?.recipient
+    }
+
+    /// Ignores an event that belongs to another phase or move.
+    package mutating func record(_ event: Event) {
+        switch event {
+        case .clientsReady: hasEvent = hasEvent || awaitedClients != nil
+        case .clientsUnknown: if awaitedClients != nil { deadline = .zero }
+        case .exported(let export):
+            migration?.export = export
+            hasEvent = true
+        case .acknowledged(let move, let node): if isOffering(move, to: node) { hasEvent = true }
+        case .discarded(let move, let node):
+            if phase == .withdrawingOffer, move == id, node == migration?.recipient { hasEvent = true }
+        case .transferRefused(let move): if phase == .transferringLeadership, move == id { hasEvent = true }
+        }
+    }
+
+    /// Returns the actions that start the next phase, or nil while this one lasts. The caller performs them in order,
+    /// and calls again with fresh conditions.
+    package mutating func turn(_ conditions: Conditions) -> [Action]? {
+        let isComplete = hasEvent || isComplete(conditions)
+        guard isComplete || conditions.now >= deadline else { return nil }
+        switch phase {
+        case .starting: return start(conditions)
+        case .awaitingRequests: return endRoundOfRequests(conditions)
+        case .blockingNewConnections: return releaseConnections(conditions)
+        case .awaitingRelease: return blockAllPackets(areAllReleased: isComplete, conditions)
+        case .blockingAllPackets: return isComplete ? export() : [.resumeReleased] + endMigration(conditions)
+        case .exporting: return offer(conditions)
+        case .offering: return isComplete ? commitMigration(conditions) : abortOffer(conditions)
+        case .withdrawingOffer: return endWithdrawalOfOffer(isConfirmed: isComplete, conditions)
+        case .unblockingOpenConnections: return resumeOrAbandon(conditions)
+        case .unblockingForDrain: return awaitRequests(conditions)
+        case .awaitingClose: return endDrain(areAllClosed: isComplete, conditions)
+        case .awaitingNoConnections: return (isComplete ? [] : [.warn(.connectionsOpen)]) + handOver(conditions)
+        case .transferringLeadership, .returningLoans:
+            return endHandover(hasFailed: hasEvent || !isComplete && conditions.cluster.holds(addresses), conditions)
+        case .changingLoan: return migration == nil ? finish(conditions) : endMigration(conditions)
+        case .removingRoutes: return awaitConvergence(conditions)
+        case .awaitingConvergence: return isComplete ? endWithdrawal(conditions) : closeRemaining(conditions)
+        case .awaitingNextHolder: return awaitLastVote(conditions)
+        case .awaitingLastVote: return end()
+        case .unblocking: return [.stopForwarding, .endDeparture] + end()
+        case .ended: return nil
+        }
+    }
+
+    private func isComplete(_ conditions: Conditions) -> Bool {
+        let cluster = conditions.cluster
+        switch phase {
+        case .awaitingRequests: return addresses.isDisjoint(with: cluster.heldAddresses)
+        case .blockingNewConnections, .unblockingOpenConnections: return cluster.ingressBlock == .newConnections
+        case .blockingAllPackets: return cluster.ingressBlock == .everything
+        case .unblocking, .unblockingForDrain: return cluster.ingressBlock == .nothing
+        case .transferringLeadership: return cluster.raft.role != .leader
+        case .changingLoan: return conditions.releasing.isEmpty
+        case .returningLoans, .awaitingNextHolder:
+            return cluster.heldAddresses.isEmpty && cluster.areHeld(addresses, by: cluster.reports.keys)
+        case .awaitingLastVote:
+            return !cluster.heldAddresses.isEmpty || cluster.connectedPeers.isEmpty
+                || cluster.areHeld(addresses, by: cluster.connectedPeers)
+        case .removingRoutes: return cluster.heldAddresses.isEmpty
+        case .awaitingConvergence: return conditions.anycast == .off
+        case .starting, .awaitingRelease, .exporting, .offering, .withdrawingOffer, .awaitingClose,
+            .awaitingNoConnections, .ended:
+            return false
+        }
+    }
+
+    private mutating func enter(_ phase: Phase, until deadline: Instant, _ actions: Action...) -> [Action] {
+        (self.phase, self.deadline, hasEvent) = (phase, deadline, false)
+        return actions
+    }
+
+    private mutating func block(_ level: IngressBlockLevel, in phase: Phase, _ conditions: Conditions) -> [Action] {
+        enter(
+            phase, until: conditions.now + Self.guardTimeout, .blockIngress(level, level == .nothing ? [] : addresses))
+    }
+
+    // MARK: Start
+
+    private mutating func start(_ conditions: Conditions) -> [Action] {
+        switch purpose {
+        case .leadership(let target): return begin(.leadership(to: target), conditions)
+        case .loan(let move, let isRetry): return begin(.loan(move, isRetry: isRetry), conditions)
+        case .withdrawal, .stop:
+            return conditions.anycast == .withdrawing ? begin(.withdrawal, conditions) : finish(conditions)
+        }
+    }
+
+    private mutating func begin(_ handover: Handover, _ conditions: Conditions) -> [Action] {
+        let cluster = conditions.cluster
+        let recipient: NodeID?
+        self.handover = handover
+        addresses = Set(cluster.heldAddresses)
+        switch handover {
+        case .withdrawal: return awaitRequests(conditions)
+        case .leadership(let target):
+            if cluster.isAnycast { addresses = [] }
+            if addresses.isEmpty { return handOver(conditions) }
+            recipient = target ?? cluster.raft.nextLeader
+        case .loan(let move, _): (addresses, recipient) = (move.addresses, move.nextHolder)
+        case .returnToLeader:
+            if addresses.isEmpty { return finish(conditions) }
+            recipient = cluster.raft.leader
+        }
+        guard settings.migratesConnections, cluster.fence == .kernel else { return awaitRequests(conditions) }
+        guard let recipient, cluster.connectedPeers.contains(recipient) else {
+            return postponeLoan(conditions) ?? awaitRequests(conditions)
+        }
+        migration = Migration(recipient: recipient)
+        return awaitRequests(conditions)
+    }
+
+    /// The next holder may have failed or stalled, which is no reason to end the connections of this node. A loan
+    /// therefore waits for a second attempt, if it is still wanted then.
+    private mutating func postponeLoan(_ conditions: Conditions) -> [Action]? {
+        guard case .loan(let move, let isRetry) = handover,
+            !isRetry || !conditions.requestedLoanMove.includes(move)
+        else { return nil }
+        return [.report(.failed(move, at: conditions.now))] + finish(conditions)
+    }
+
+    // MARK: Requests in flight
+
+    /// Waits for the requests in flight without blocking anybody.
+    private mutating func awaitRequests(_ conditions: Conditions) -> [Action] {
+        let isStopping = if case .stop = purpose { true } else { false }
+        timeout = isStopping || conditions.cluster.isDrained ? settings.drainTimeout : settings.moveTimeout
+        requestWait.startedAt = conditions.now
+        return startRoundOfRequests(conditions)
+    }
+
+    private mutating func startRoundOfRequests(_ conditions: Conditions) -> [Action] {
+        requestWait.roundStartedAt = conditions.now
+        return enter(
+            .awaitingRequests, until: requestWait.startedAt + timeout, .announce(migratingTo: migration?.recipient))
+    }
+
+    /// After a long wait, the requests that have started in the meantime get their time too.
+    private mutating func endRoundOfRequests(_ conditions: Conditions) -> [Action] {
+        let now = conditions.now
+        if now < deadline, now - requestWait.roundStartedAt >= Self.shortWait {
+            return startRoundOfRequests(conditions)
+        }
+        overdueSince = now >= deadline ? requestWait.startedAt : .zero
+        if handover == .withdrawal { return removeRoutes(conditions) }
+        if migration != nil { return block(.newConnections, in: .blockingNewConnections, conditions) }
+        guard conditions.cluster.fence == .kernel else {
+            // New connections keep arriving, so the best time for the move is one at which none is open.
+            return enter(
+                .awaitingNoConnections, until: min(deadline, requestWait.startedAt + settings.maxUnblockedWait))
+        }
+        return [.startForwarding(addresses)] + block(.newConnections, in: .blockingNewConnections, conditions)
+    }
+
+    /// Tunnels and overdue requests end only now, because their clients reconnect at once and must not reach this node.
+    private mutating func releaseConnections(_ conditions: Conditions) -> [Action] {
+        enter(
+            migration == nil ? .awaitingClose : .awaitingRelease, until: conditions.now + Self.maxBlockTime,
+            .releaseConnections(overdueSince: overdueSince, idleDeadline: conditions.now + Self.maxBlockedIdleTime))
+    }
+
+    /// Requests are counted before the addresses leave, so that every status report that shows the move has the count.
+    private mutating func endDrain(areAllClosed: Bool, _ conditions: Conditions) -> [Action] {
+        guard handover == .withdrawal else {
+            return [.reportCutRequests(includingOpenConnections: !areAllClosed)] + handOver(conditions)
+        }
+        let drop: [Action] = areAllClosed || conditions.anycast == .off ? [] : [.dropConnections(addresses)]
+        return [.reportCutRequests(includingOpenConnections: false)] + drop + endWithdrawal(conditions)
+    }
+
+    // MARK: Migration
+
+    /// Whatever this kernel acknowledged from now on would be lost.
+    private mutating func blockAllPackets(areAllReleased: Bool, _ conditions: Conditions) -> [Action] {
+        migration?.hasOpenConnections = !areAllReleased
+        migration?.losses = conditions.cluster.holds(addresses) ? conditions.losses : nil
+        return block(.everything, in: .blockingAllPackets, conditions)
+    }
+
+    private mutating func export() -> [Action] {
+        enter(.exporting, until: .distantFuture, .export(resetsOpenConnections: migration?.hasOpenConnections == true))
+    }
+
+    private mutating func offer(_ conditions: Conditions) -> [Action] {
+        guard let migration, let export = migration.export else { preconditionFailure("an export has no timeout") }
+        return enter(
+            .offering, until: conditions.now + export.offerTimeout,
+            .countLost(export.released - export.captured - export.closedByClients),
+            .reportCutRequests(includingOpenConnections: migration.hasOpenConnections),
+            .exported(.offer(to: migration.recipient))
+        )
+    }
+
+    private mutating func commitMigration(_ conditions: Conditions) -> [Action] {
+        guard let recipient = migration?.recipient else { preconditionFailure("only a migration makes an offer") }
+        migration?.outcome = .refused
+        let isWanted =
+            switch handover {
+            case .leadership, .withdrawal: true
+            case .loan(let move, _): conditions.requestedLoanMove.includes(move)
+            case .returnToLeader: conditions.cluster.raft.leader == recipient
+            }
+        // An address that has left and returned is not blocked any more, so the offer may lack acknowledged bytes.
+        let isCurrent = migration?.losses == conditions.losses
+        return [.exported(.retainRecords(at: recipient))]
+            + (isWanted && isCurrent ? handOver(conditions) : rollBack(conditions))
+    }
+
+    private mutating func abortOffer(_ conditions: Conditions) -> [Action] {
+        (migration.map { [.warn(.offerTimedOut($0.recipient))] } ?? []) + rollBack(conditions)
+    }
+
+    /// If this node has lost the addresses, the offer stands, because its recipient may get them anyway.
+    private mutating func rollBack(_ conditions: Conditions) -> [Action] {
+        guard let recipient = migration?.recipient, conditions.cluster.holds(addresses) else {
+            return block(.newConnections, in: .unblockingOpenConnections, conditions)
+        }
+        migration?.isWithdrawn = true
+        let withdrawal = Action.exported(.withdrawOffer(from: recipient))
+        guard migration?.export?.hasKeys == true else {
+            return [withdrawal] + block(.newConnections, in: .unblockingOpenConnections, conditions)
+        }
+        return enter(.withdrawingOffer, until: conditions.now + Self.discardTimeout, withdrawal)
+    }
+
+    private mutating func endWithdrawalOfOffer(isConfirmed: Bool, _ conditions: Conditions) -> [Action] {
+        migration?.isOnlyCopy = isConfirmed
+        let warning = migration.map { [Action.warn(.keysNotDiscarded($0.recipient))] } ?? []
+        return (isConfirmed ? [] : warning) + block(.newConnections, in: .unblockingOpenConnections, conditions)
+    }
+
+    /// If the process was stopped, the conditions may show the loss of the addresses only now.
+    private mutating func resumeOrAbandon(_ conditions: Conditions) -> [Action] {
+        guard let migration else { preconditionFailure("only a migration is rolled back") }
+        let resumes = migration.isWithdrawn && conditions.cluster.holds(addresses)
+        let action: ExportAction =
+            resumes ? .resume(isOnlyCopy: migration.isOnlyCopy) : .abandon(offeredTo: migration.recipient)
+        return [.endDeparture, .exported(action)] + endMigration(conditions)
+    }
+
+    private mutating func endMigration(_ conditions: Conditions) -> [Action] {
+        let outcome = migration.take()?.outcome
+        let isStillBorrowing = handover == .returnToLeader && !conditions.cluster.heldAddresses.isEmpty
+        guard outcome == .failed || isStillBorrowing else { return [.endDeparture] + finish(conditions) }
+        // A drain starts with a long wait, during which new clients must be served.
+        return [.endDeparture] + (postponeLoan(conditions) ?? block(.nothing, in: .unblockingForDrain, conditions))
+    }
+
+    // MARK: Handover
+
+    private mutating func handOver(_ conditions: Conditions) -> [Action] {
+        let deadline = conditions.now + Self.handoverTimeout
+        switch handover {
+        case .leadership(let target):
+            return enter(
+                .transferringLeadership, until: deadline, .transferLeadership(to: migration?.recipient ?? target))
+        case .loan:
+            // The addresses may return within milliseconds, and their connections cannot be imported while the old
+            // sockets exist.
+            migration?.outcome = .committed
+            let discard: [Action] = migration == nil ? [] : [.exported(.discard)]
+            return discard + enter(.changingLoan, until: deadline, .report(.released(addresses)))
+        case .returnToLeader: return enter(.returningLoans, until: deadline, .report(.stoppedBorrowing))
+        case .withdrawal: preconditionFailure("anycast addresses have no next holder")
+        }
+    }
+
+    /// - Parameter hasFailed: Whether Raft has refused the transfer, or the addresses are still here after the timeout.
+    private mutating func endHandover(hasFailed: Bool, _ conditions: Conditions) -> [Action] {
+        if migration == nil { return finish(conditions) }
+        if hasFailed { return rollBack(conditions) }
+        migration?.outcome = .committed
+        return [.exported(.discard)] + endMigration(conditions)
+    }
+
+    // MARK: Anycast
+
+    /// Local routes keep the addresses working after they have left `lo`, until the routers have converged.
+    private mutating func removeRoutes(_ conditions: Conditions) -> [Action] {
+        let withdrawal: [Action] = [.addLocalRoutes(addresses), .report(.withdrawn)]
+        guard conditions.anycast == .withdrawing, !addresses.isEmpty else {
+            return withdrawal + endWithdrawal(conditions)
+        }
+        return withdrawal + enter(.removingRoutes, until: conditions.now + Self.handoverTimeout)
+    }
+
+    /// Clients that reconnect from now on reach other nodes. If anycast is switched off meanwhile, this node may hold
+    /// the addresses again as the leader.
+    private mutating func awaitConvergence(_ conditions: Conditions) -> [Action] {
+        let convergedAt = conditions.now + (settings.convergenceTime ?? .zero)
+        return enter(
+            .awaitingConvergence, until: convergedAt,
+            .releaseConnections(overdueSince: overdueSince, idleDeadline: convergedAt))
+    }
+
+    private mutating func closeRemaining(_ conditions: Conditions) -> [Action] {
+        enter(
+            .awaitingClose, until: conditions.now + Self.maxBlockTime,
+            .releaseConnections(overdueSince: overdueSince, idleDeadline: deadline))
+    }
+
+    private mutating func endWithdrawal(_ conditions: Conditions) -> [Action] {
+        [.endDeparture, .removeLocalRoutes(addresses)] + finish(conditions)
+    }
+
+    // MARK: End
+
+    private mutating func finish(_ conditions: Conditions) -> [Action] {
+        let isLeader = conditions.cluster.raft.role == .leader
+        switch (purpose, handover) {
+        case (.leadership, _), (.loan, _): return block(.nothing, in: .unblocking, conditions)
+        case (.withdrawal, _): return end()
+        case (.stop, .withdrawal): return begin(isLeader ? .leadership(to: nil) : .returnToLeader, conditions)
+        case (.stop, .leadership) where !isLeader && conditions.cluster.fence == .kernel:
+            // The blocked packets are lost if the guard exits before the next holder has announced itself.
+            return enter(.awaitingNextHolder, until: conditions.now + Self.handoverTimeout)
+        case (.stop, _): return awaitLastVote(conditions)
+        }
+    }
+
+    /// The next holder may need this node's vote, and can hold addresses alone without a break only if it has them.
+    private mutating func awaitLastVote(_ conditions: Conditions) -> [Action] {
+        guard case .stop(let awaited) = purpose, !awaited.isEmpty else { return end() }
+        addresses = awaited
+        return enter(.awaitingLastVote, until: conditions.now + Self.lastVoteTimeout)
+    }
+
+    private mutating func end() -> [Action] { enter(.ended, until: .distantFuture, .report(.ended)) }
+}

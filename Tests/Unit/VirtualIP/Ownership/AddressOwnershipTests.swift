@@ -1,0 +1,132 @@
+import Posix
+import Raft
+import Testing
+import VirtualIP
+
+private let address = IPAddress("10.0.0.100")!
+private let (local, peer) = (NodeID(1), NodeID(2))
+
+/// Holds whatever it is told to, at once.
+private final class Provider: VirtualIPProvider {
+    var fence: VirtualIPFenceKind { .kernel }
+    var hasCarrier: Bool { true }
+    func configure(addresses: [IPAddress], ports: [UInt16]) {}
+    func claim(_ address: IPAddress, until end: Instant) {}
+    func extend(_ held: [IPAddress], until end: Instant) -> Bool { true }
+    func announce(_ address: IPAddress) {}
+    func blockIngress(_ block: IngressBlockLevel, for addresses: [IPAddress]) {}
+    func release(_ address: IPAddress) {}
+    func lostAddresses(among held: [IPAddress]) -> [IPAddress] { [] }
+}
+
+/// The simulator runs whole moves. These tests pin which move starts when.
+@Suite struct AddressOwnershipTests {
+    private let controller = VirtualIPClaimDriver(provider: Provider())
+    private let ownership = AddressOwnershipDriver(AddressOwnership(timing: .lan, supportsAnycast: true))
+    private var conditions: AddressOwnership.Conditions
+
+    init() {
+        let recovered = RecoveredRaftState(initialMembership: Membership(voters: [local, peer, NodeID(3)]))
+        var raft = Raft(RaftSettings(id: local, timing: .lan, seed: 1), recovered: recovered, at: .zero).status
+        (raft.leader, raft.role, raft.term, raft.lending.hasReplayed) = (local, .leader, Term(3), true)
+        raft.lease = LeaderLease(term: Term(3), validUntil: .zero + .seconds(100), claimableFrom: .zero)
+        conditions = AddressOwnership.Conditions(now: .zero + .seconds(1), raft: raft, connected: [peer])
+        conditions.addresses = [address]
+        ownership.configure(addresses: [address], ports: [], controller)
+        _ = ownership.turn(conditions, controller)
+        _ = ownership.takeActions()
+    }
+
+    /// Makes a change, runs a turn, and returns the move in progress.
+    @discardableResult
+    private func turn(after change: (inout AddressOwnership) -> Void = { _ in }) -> PlannedMove.Purpose? {
+        ownership.withState(change)
+        _ = ownership.turn(conditions, controller)
+        return ownership.withState { $0.move }
+    }
+
+    /// Makes this node a borrower whose address the leader has recalled.
+    private mutating func recallLoan() -> LoanMove {
+        (conditions.raft.leader, conditions.raft.role, conditions.raft.lease) = (peer, .follower, nil)
+        conditions.raft.borrowed = LoansFromLeader(
+            grant: LoanGrantID(term: Term(3), round: 1), resources: [LendableResourceID(address)],
+            validUntil: .zero + .seconds(100))
+        conditions.isSpread = true
+        conditions.loans = [address: VirtualIPLoan(local, isRecalled: true, number: 1)]
+        return LoanMove([address], to: peer)
+    }
+
+    @Test func transferFromTheLogWaitsUntilTheNodeIsFree() {
+        #expect(ownership.withState { $0.reserve() && !$0.reserve() && !$0.startTransfer(to: peer) })
+        #expect(turn { $0.requestTransfer(to: peer, in: Term(3)) } == nil)
+        #expect(turn { $0.endReservation() } == .leadership(to: peer))
+        #expect(turn { $0.requestTransfer(to: nil, in: Term(3)) } == .leadership(to: peer))
+        #expect(turn { $0.record(.ended) } == .leadership(to: nil))
+        #expect(turn { $0.record(.ended) } == nil)
+    }
+
+    @Test mutating func obsoleteOrIneligibleTransferIsDropped() {
+        #expect(turn { $0.requestTransfer(to: peer, in: Term(2)) } == nil)
+        #expect(turn { $0.requestTransfer(to: local, in: Term(3)) } == nil)
+        conditions.ineligible = [peer]
+        #expect(turn { $0.requestTransfer(to: peer, in: Term(3)) } == nil)
+        #expect(ownership.takeActions() == [.reportIneligible(peer)])
+        conditions.outdated = [local]
+        #expect(turn { $0.requestTransfer(to: peer, in: Term(3)) } == .leadership(to: peer), "a witness ranks higher")
+    }
+
+    @Test mutating func failedLoanMoveIsRepeatedOnceAfterAPause() {
+        let loanMove = recallLoan()
+        #expect(turn() == .loan(loanMove, isRetry: false))
+        ownership.withState { [now = conditions.now] in $0.record(.failed(loanMove, at: now)) }
+        #expect(turn { $0.record(.ended) } == nil)
+        conditions.now = conditions.now + .milliseconds(250)
+        #expect(turn() == .loan(loanMove, isRetry: true))
+
+        conditions.loans[address]?.isRecalled = false
+        #expect(turn { $0.record(.ended) } == nil)
+        conditions.loans[address]?.isRecalled = true
+        #expect(turn() == .loan(loanMove, isRetry: false), "a new move has two attempts again")
+    }
+
+    @Test mutating func borrowedAddressLeavesOnlyAfterItsConnections() {
+        _ = recallLoan()
+        turn()
+        #expect(controller.held == [address])
+        turn { $0.record(.released([address])) }
+        #expect(controller.held.isEmpty)
+    }
+
+    @Test(arguments: [false, true]) mutating func stopWaitsForTheMoveInProgressButNotForEver(timesOut: Bool) {
+        let deadline = conditions.now + .seconds(1)
+        turn { _ = $0.startTransfer(to: peer) }
+        ownership.withState { $0.requestStop(waitingUntil: deadline) }
+        #expect(ownership.turn(conditions, controller).deadline <= deadline)
+        if timesOut {
+            conditions.now = deadline
+            turn()
+        } else {
+            #expect(turn { $0.record(.ended) } == .stop(votingFor: []))
+            #expect(ownership.withState { !$0.isReadyToStop })
+            #expect(turn { $0.record(.ended) } == nil)
+        }
+        #expect(ownership.withState { $0.isReadyToStop && !$0.reserve() })
+    }
+
+    @Test func surrenderIsConfirmedOnceTheAddressesAreGone() {
+        ownership.didSurrender(lease: Term(3), controller, at: conditions.now)
+        #expect(controller.held.isEmpty && ownership.takeActions() == [.confirmSurrender(Term(3))])
+    }
+
+    @Test func anycastAddressesOutliveLeadershipUntilTheyAreWithdrawn() {
+        turn { $0.setAnycast(true) }
+        ownership.didSurrender(lease: Term(3), controller, at: conditions.now)
+        #expect(controller.held == [address] && ownership.takeActions() == [.confirmSurrender(Term(3))])
+        #expect(turn { _ = $0.startWithdrawal() } == .withdrawal && controller.held == [address])
+        turn { $0.record(.withdrawn) }
+        #expect(controller.held.isEmpty && ownership.withState { !$0.startAnnouncing() })
+        turn { $0.record(.ended) }
+        turn { _ = $0.startAnnouncing() }
+        #expect(controller.held == [address])
+    }
+}

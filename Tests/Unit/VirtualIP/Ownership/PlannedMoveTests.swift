@@ -1,0 +1,105 @@
+import Posix
+import Raft
+import Testing
+import VirtualIP
+
+private let address = IPAddress("10.0.0.100")!
+private let (local, peer) = (NodeID(1), NodeID(2))
+
+/// The simulator shows that moves are safe under faults. These tests pin the order of their steps.
+@Suite struct PlannedMoveTests {
+    private var move = PlannedMove(
+        .leadership(to: peer), id: 7,
+        PlannedMove.Settings(
+            migratesConnections: true, moveTimeout: .seconds(2), drainTimeout: .seconds(10),
+            maxUnblockedWait: .seconds(2), convergenceTime: nil))
+    private var now = Instant.zero + .seconds(1)
+    private var role = RaftRole.leader
+    private var held = [address]
+    private var block = IngressBlockLevel.nothing
+
+    private mutating func turn(after event: PlannedMove.Event? = nil) -> [PlannedMove.Action]? {
+        let recovered = RecoveredRaftState(initialMembership: Membership(voters: [local, peer]))
+        var raft = Raft(RaftSettings(id: local, timing: .lan, seed: 1), recovered: recovered, at: .zero).status
+        raft.role = role
+        let view = AddressView(
+            raft: raft, loans: VirtualIPLoanTable(), isDrained: false, connectedPeers: [peer], heldAddresses: held,
+            isAnycast: false, ingressBlock: block, fence: .kernel, reports: [:])
+        if let event { move.record(event) }
+        let actions = move.turn(
+            PlannedMove.Conditions(view, AddressOwnership(timing: .lan, supportsAnycast: false), at: now))
+        for case .blockIngress(let level, _) in actions ?? [] { block = level }
+        return actions
+    }
+
+    private mutating func timeOut() -> [PlannedMove.Action]? {
+        now = move.deadline
+        return turn()
+    }
+
+    private mutating func offer(hasKeys: Bool = false) {
+        #expect(turn() == [.announce(migratingTo: peer)])
+        #expect(turn() == nil)
+        #expect(turn(after: .clientsReady) == [.blockIngress(.newConnections, [address])])
+        let idleDeadline = now + .milliseconds(400)
+        #expect(turn() == [.releaseConnections(overdueSince: .zero, idleDeadline: idleDeadline)])
+        #expect(turn(after: .clientsReady) == [.blockIngress(.everything, [address])])
+        #expect(turn() == [.export(resetsOpenConnections: false)])
+        var export = PlannedMove.Export()
+        (export.released, export.captured, export.closedByClients, export.hasKeys) = (6, 3, 2, hasKeys)
+        #expect(
+            turn(after: .exported(export))
+                == [.countLost(1), .reportCutRequests(includingOpenConnections: false), .exported(.offer(to: peer))])
+    }
+
+    @Test mutating func connectionsMigrateBeforeLeadershipMoves() {
+        offer()
+        #expect(turn(after: .acknowledged(move: 6, by: peer)) == nil)
+        #expect(turn(after: .acknowledged(move: 7, by: NodeID(3))) == nil)
+        #expect(
+            turn(after: .acknowledged(move: 7, by: peer)) == [
+                .exported(.retainRecords(at: peer)), .transferLeadership(to: peer),
+            ])
+        #expect(turn(after: .transferRefused(move: 6)) == nil)
+        (role, held) = (.follower, [])
+        #expect(turn() == [.exported(.discard), .endDeparture, .blockIngress(.nothing, [])])
+        #expect(turn() == [.stopForwarding, .endDeparture, .report(.ended)])
+    }
+
+    @Test mutating func requestsThatStartDuringALongWaitGetTheRestOfTheTimeout() {
+        let start = now
+        _ = turn()
+        now = now + .seconds(1)
+        #expect(turn(after: .clientsReady) == [.announce(migratingTo: peer)])
+        #expect(timeOut() == [.blockIngress(.newConnections, [address])])
+        #expect(now == start + .seconds(2))
+        #expect(turn() == [.releaseConnections(overdueSince: start, idleDeadline: start + .milliseconds(2400))])
+    }
+
+    @Test(arguments: [false, true]) mutating func unansweredOfferIsWithdrawnAndTheClientsAreDrained(isConfirmed: Bool) {
+        offer(hasKeys: true)
+        #expect(timeOut() == [.warn(.offerTimedOut(peer)), .exported(.withdrawOffer(from: peer))])
+        let actions = isConfirmed ? turn(after: .discarded(move: 7, by: peer)) : timeOut()
+        #expect(actions?.last == .blockIngress(.newConnections, [address]))
+        #expect(
+            turn() == [
+                .endDeparture, .exported(.resume(isOnlyCopy: isConfirmed)), .endDeparture, .blockIngress(.nothing, []),
+            ])
+        #expect(turn() == [.announce(migratingTo: nil)])
+    }
+
+    @Test mutating func offerStandsIfTheAddressIsLost() {
+        offer(hasKeys: true)
+        held = []
+        #expect(timeOut() == [.warn(.offerTimedOut(peer)), .blockIngress(.newConnections, [address])])
+        #expect(turn()?.contains(.exported(.abandon(offeredTo: peer))) == true)
+    }
+
+    @Test mutating func transferThatRaftAbortsIsRolledBack() {
+        offer()
+        _ = turn(after: .acknowledged(move: 7, by: peer))
+        #expect(timeOut() == [.exported(.withdrawOffer(from: peer)), .blockIngress(.newConnections, [address])])
+        #expect(turn()?.contains(.exported(.resume(isOnlyCopy: false))) == true)
+        #expect(move.phase == .unblocking)
+    }
+}

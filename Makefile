@@ -16,7 +16,7 @@ QUICK = .build-quick
 UNOPTIMISED = -c release -debug-info-format none -Xswiftc -Onone -Xswiftc -disable-cmo $(NO_VERIFIERS)
 # A changed line takes seconds to compile in a debug build, and minutes in a release build.
 CHECK = $(CURDIR)/.build/debug/gwnodePackageTests.xctest --testing-library swift-testing
-SIMULATORS = Simulation SpreadSimulation
+SIMULATORS = Simulation FailoverSimulation
 PACKAGES = .build/packages
 PREFIX ?= /usr/local
 BASE_PORT ?= 8080

@@ -124,10 +124,12 @@ let package = Package(
         .target(
             name: "Simulation", dependencies: ["Raft", "Posix"], path: "Tests/Simulation/Raft", swiftSettings: strict),
         .target(
-            name: "SpreadSimulation", dependencies: ["VirtualIP", "Raft", "Posix"], path: "Tests/Simulation/Spread",
+            name: "FailoverSimulation", dependencies: ["Simulation", "VirtualIP", "Raft", "Posix"],
+            path: "Tests/Simulation/Failover",
             swiftSettings: strict),
         .executableTarget(
-            name: "soak", dependencies: ["Simulation", "Posix"], path: "Tests/Simulation/Soak", swiftSettings: strict),
+            name: "soak", dependencies: ["Simulation", "FailoverSimulation", "Posix"], path: "Tests/Simulation/Soak",
+            swiftSettings: strict),
         .target(name: "AllocationCounter", path: "Tests/Support/AllocationCounter"),
         .target(name: "Harness", path: "Tests/Support/Harness"),
         .target(name: "Waiting", dependencies: ["Posix"], path: "Tests/Support/Waiting", swiftSettings: strict),
@@ -167,7 +169,7 @@ let package = Package(
             path: "Tests/Unit/Raft",
             swiftSettings: smallTest),
         .testTarget(
-            name: "SimulationTests", dependencies: ["Posix", "Raft", "Simulation", "SpreadSimulation"],
+            name: "SimulationTests", dependencies: ["Posix", "Raft", "Simulation", "FailoverSimulation", "VirtualIP"],
             path: "Tests/Simulation/Suites",
             swiftSettings: smallTest),
         .testTarget(

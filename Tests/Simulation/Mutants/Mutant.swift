@@ -1,4 +1,4 @@
-/// A classic bug, expressed as a source change to the Raft core, its storage or address spreading. In `mutated`,
+/// A classic bug, expressed as a source change to Raft or the virtual addresses. In `mutated`,
 /// `MUTANT` stands for the condition that enables the bug.
 struct Mutant {
     var name: String

@@ -1,13 +1,18 @@
 import Glibc
 import Posix
 
-/// Generates a separate package in which the Raft core, its storage and address spreading contain every mutant, each
+/// Generates a separate package in which the modules `Raft` and `VirtualIP` contain every mutant, each
 /// behind a runtime switch. The switches exist only in that copy, so no build of the project can contain them.
 ///
 /// Usage: `write-mutants PROJECT OUTPUT`.
 @main
 enum WriteMutants {
     private static let sourceLimit = 1 << 20
+    /// Each mutant with the function of `Hunt` that must find it.
+    private static let all = [
+        ("raft", mutants), ("spread", spreadMutants), ("lone", loneMutants), ("moves", moveMutants),
+    ]
+    .flatMap { simulation, mutants in mutants.map { (mutant: $0, simulation: simulation) } }
 
     static func main() throws {
         guard CommandLine.arguments.count == 3 else {
@@ -15,33 +20,18 @@ enum WriteMutants {
             exit(2)
         }
         let (project, output) = (CommandLine.arguments[1], CommandLine.arguments[2])
-        for folder in ["Sources/Raft", "Sources/VirtualIP", "Sources/Hunt", "Tests/Simulation"] {
-            try makeDirectories(output + "/" + folder)
-        }
-        for folder in ["Sources/CLinux", "Sources/Posix", "Tests/Simulation/Raft", "Tests/Simulation/Spread"] {
+        for folder in ["Sources/Hunt", "Tests/Simulation"] { try makeDirectories(output + "/" + folder) }
+        for folder in [
+            "Sources/CLinux", "Sources/COpenSSL", "Sources/Posix", "Sources/TLS", "Tests/Simulation/Raft",
+            "Tests/Simulation/Failover",
+        ] {
             unlink(output + "/" + folder)
             guard symlink(project + "/" + folder, output + "/" + folder) == 0 else { throw SystemError("symlink") }
         }
-        for folder in ["Core", "Coding", "Storage"] {
-            try copy(project + "/Sources/Raft/" + folder, to: output + "/Sources/Raft")
+        let files = try ["Sources/Raft", "Sources/VirtualIP"].flatMap {
+            try copy(project + "/" + $0, to: output + "/" + $0)
         }
-        let addresses = project + "/Sources/VirtualIP"
-        for folder in ["Model", "Spread"] { try copy(addresses + "/" + folder, to: output + "/Sources/VirtualIP") }
-        try copy(
-            addresses + "/Alone", to: output + "/Sources/VirtualIP",
-            only: [
-                "LoneHolder.swift", "LoneHolder+Conditions.swift", "LoneAddressState.swift", "LoneHolderTiming.swift",
-            ])
-        try copy(addresses + "/Guard", to: output + "/Sources/VirtualIP", only: ["GuardPIDAndVersion.swift"])
-        try copy(
-            addresses + "/Claim", to: output + "/Sources/VirtualIP",
-            only: [
-                "VirtualIPController.swift", "VirtualIPProblem.swift", "VirtualIPClaimBackoff.swift",
-                "VirtualIPClaimStateMachine.swift",
-                "VirtualIPClaimDriver.swift",
-                "VirtualIPProvider.swift",
-            ])
-        for mutant in mutants + spreadMutants + loneMutants where !isCopied(mutant.file, to: output) {
+        for (mutant, _) in all where !files.contains(mutant.file) {
             print("mutant \"\(mutant.name)\": there is no file \(mutant.file); was it renamed?")
             exit(1)
         }
@@ -51,25 +41,26 @@ enum WriteMutants {
         try write(manifest, to: output + "/Package.swift")
     }
 
-    private static func isCopied(_ file: String, to output: String) -> Bool {
-        ["Raft", "VirtualIP"].contains { access("\(output)/Sources/\($0)/\(file)", F_OK) == 0 }
-    }
-
-    /// Copies the Swift files of a folder, or only `fileNames`, and inserts their mutants.
-    private static func copy(_ source: String, to target: String, only fileNames: Set<String>? = nil) throws {
+    /// Copies the Swift files below a folder, inserts their mutants, and returns their names.
+    private static func copy(_ source: String, to target: String) throws -> [String] {
+        try makeDirectories(target)
+        var files: [String] = []
         guard let folder = opendir(source) else { throw SystemError("opendir") }
         defer { closedir(folder) }
         while let entry = readdir(folder) {
             let file = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
                 pointer.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
             }
-            guard file.hasSuffix(".swift"), fileNames?.contains(file) != false else { continue }
+            if !file.contains(".") { files += try copy(source + "/" + file, to: target + "/" + file) }
+            guard file.hasSuffix(".swift") else { continue }
             var text = try read(source + "/" + file)
-            for (number, mutant) in (mutants + spreadMutants + loneMutants).enumerated() where mutant.file == file {
+            for (number, (mutant, _)) in all.enumerated() where mutant.file == file {
                 text = replace(mutant, number, in: text)
             }
             try write(text, to: target + "/" + file)
+            files.append(file)
         }
+        return files
     }
 
     /// Inserts one mutant. Exits unless its original text occurs exactly once, because the mutant then needs updating.
@@ -93,12 +84,9 @@ enum WriteMutants {
     }
 
     private static var table: String {
-        func rows(_ mutants: [Mutant]) -> String {
-            mutants.map { "    (\"\($0.name)\", \"\($0.source)\", \($0.firstSeed)),\n" }.joined()
-        }
-        let type = "[(name: String, source: String, firstSeed: UInt64)]"
-        return "let mutants: \(type) = [\n\(rows(mutants))]\nlet spreadMutants: \(type) = [\n\(rows(spreadMutants))]\n"
-            + "let loneMutants: \(type) = [\n\(rows(loneMutants))]\n"
+        let rows = all.map { "    (\"\($0.name)\", \"\($0.source)\", \($0.firstSeed), Hunt.\($1)),\n" }.joined()
+        let type = "[(name: String, source: String, firstSeed: UInt64, violation: @Sendable (UInt64) -> String?)]"
+        return "let mutants: \(type) = [\n\(rows)]\n"
     }
 
     private static var manifest: String {
@@ -116,17 +104,21 @@ enum WriteMutants {
             targets: [
                 .target(name: "CLinux"),
                 .target(name: "Posix", dependencies: ["CLinux"], swiftSettings: settings),
-                .target(name: "Raft", dependencies: ["Posix", "CLinux"], swiftSettings: settings),
+                .systemLibrary(name: "COpenSSL", pkgConfig: "openssl"),
+                .target(name: "TLS", dependencies: ["COpenSSL", "Posix"], swiftSettings: settings),
+                .target(name: "Raft", dependencies: ["TLS", "Posix", "CLinux"], swiftSettings: settings),
                 .target(
-                    name: "Simulation", dependencies: ["Raft", "Posix"], path: "Tests/Simulation/Raft",
+                    name: "VirtualIPModel", dependencies: ["Posix"], path: "Sources/VirtualIP/Model",
                     swiftSettings: settings),
-                .target(name: "VirtualIP", dependencies: ["Raft", "Posix"], swiftSettings: settings),
                 .target(
-                    name: "SpreadSimulation", dependencies: ["VirtualIP", "Raft", "Posix"],
-                    path: "Tests/Simulation/Spread", swiftSettings: settings),
-                .executableTarget(
-                    name: "hunt", dependencies: ["Simulation", "SpreadSimulation", "Raft", "Posix"],
-                    path: "Sources/Hunt"),
+                    name: "VirtualIP", dependencies: ["VirtualIPModel", "Raft"], exclude: ["Model"],
+                    swiftSettings: settings),
+                .target(
+                    name: "Simulation", dependencies: ["Raft"], path: "Tests/Simulation/Raft", swiftSettings: settings),
+                .target(
+                    name: "FailoverSimulation", dependencies: ["Simulation", "VirtualIP"],
+                    path: "Tests/Simulation/Failover", swiftSettings: settings),
+                .executableTarget(name: "hunt", dependencies: ["FailoverSimulation"], path: "Sources/Hunt"),
             ]
         )
 

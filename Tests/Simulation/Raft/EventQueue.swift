@@ -1,5 +1,5 @@
 /// A binary min-heap of events, ordered by time. Events with equal times keep the order in which they were scheduled.
-struct EventQueue<Event> {
+package struct EventQueue<Event> {
     private struct Item {
         var time: UInt64
         var sequence: UInt64
@@ -11,7 +11,10 @@ struct EventQueue<Event> {
     private var heap: [Item] = []
     private var sequence: UInt64 = 0
 
-    mutating func schedule(_ event: Event, at time: UInt64) {
+    package init() {}
+
+    @_specialize(where Event == () -> Void)
+    package mutating func schedule(_ event: Event, at time: UInt64) {
         sequence += 1
         heap.append(Item(time: time, sequence: sequence, event: event))
         var child = heap.count - 1
@@ -21,7 +24,8 @@ struct EventQueue<Event> {
         }
     }
 
-    mutating func next() -> (time: UInt64, event: Event)? {
+    @_specialize(where Event == () -> Void)
+    package mutating func next() -> (time: UInt64, event: Event)? {
         guard let first = heap.first else { return nil }
         let last = heap.removeLast()
         if !heap.isEmpty {

@@ -1,24 +1,29 @@
+import FailoverSimulation
 import Glibc
 import Posix
 import Simulation
 
-/// Runs the simulation for consecutive seeds: `soak [--first SEED] [--seeds COUNT] [--seconds LIMIT]`. At the first
-/// violation, it prints a transcript and the seed and exits with status 1. A seed always reproduces the same run.
+/// Runs a simulation for consecutive seeds. At the first violation, it prints a transcript and the seed and exits with
+/// status 1. A seed always reproduces the same run.
 @main
 enum Soak {
     static func main() {
         let options = Options(CommandLine.arguments.dropFirst())
         let startedAt = Instant.now()
         var coverage = SimulationCoverage()
+        var counts: [String: Int] = [:]
         var completed: UInt64 = 0
+        Log.setLevel(nil)
         while completed < options.seeds && (Instant.now() - startedAt).seconds < options.seconds {
-            let outcome = Simulation.outcome(ofSeed: options.first + completed)
-            if let violation = outcome.violation {
-                print(outcome.transcript.suffix(options.lines).joined(separator: "\n"))
-                print("seed \(outcome.seed): \(violation)")
-                exit(1)
+            let seed = options.first + completed
+            if let report = options.scenario?(seed) {
+                check(report.violation, report.transcript.suffix(options.lines), seed: seed)
+                counts.merge(report.counts, uniquingKeysWith: +)
+            } else {
+                let outcome = Simulation.outcome(ofSeed: seed)
+                check(outcome.violation, outcome.transcript.suffix(options.lines), seed: seed)
+                coverage += outcome.coverage
             }
-            coverage += outcome.coverage
             completed += 1
             if completed % options.reportEvery == 0 {
                 print("\(completed) seeds after \(Int((Instant.now() - startedAt).seconds)) s")
@@ -26,10 +31,20 @@ enum Soak {
             }
         }
         let seconds = Int((Instant.now() - startedAt).seconds)
-        print("\(completed) seeds from \(options.first) on without a violation in \(seconds) s, in all: \(coverage)")
+        let totals = counts.isEmpty ? "\(coverage)" : counts.map { "\n\($0): \($1)" }.sorted().joined()
+        print("\(completed) seeds from \(options.first) on without a violation in \(seconds) s, in all: \(totals)")
+    }
+
+    private static func check(_ violation: String?, _ transcript: ArraySlice<String>, seed: UInt64) {
+        guard let violation else { return }
+        print(transcript.joined(separator: "\n"))
+        print("seed \(seed): \(violation)")
+        exit(1)
     }
 
     private struct Options {
+        /// The scenario of the failover simulator, or nil for the simulator of Raft and its storage.
+        var scenario: ((UInt64) -> FailoverReport)?
         var first: UInt64 = 1
         var seeds = UInt64.max
         var seconds = Double.infinity
@@ -41,12 +56,17 @@ enum Soak {
             while let name = remaining.popFirst() {
                 let text = remaining.popFirst() ?? ""
                 switch (name, UInt64(text)) {
+                case ("--scenario", _) where text == "moves": scenario = MoveScenario.run
+                case ("--scenario", _) where text == "spread": scenario = { SpreadScenario.run(seed: $0) }
+                case ("--scenario", _) where text == "lone": scenario = LoneScenario.run
                 case ("--first", let number?): first = number
                 case ("--seeds", let number?): seeds = number
                 case ("--seconds", let number?): seconds = Double(number)
                 case ("--lines", let number?): lines = Int(min(number, 1_000_000))
                 default:
-                    print("usage: soak [--first SEED] [--seeds COUNT] [--seconds LIMIT] [--lines OF_TRANSCRIPT]")
+                    print(
+                        "usage: soak [--scenario moves|spread|lone] [--first SEED] [--seeds COUNT] [--seconds LIMIT] [--lines OF_TRANSCRIPT]"
+                    )
                     exit(2)
                 }
             }

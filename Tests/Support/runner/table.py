@@ -289,6 +289,18 @@ NIGHTLY = [
         arguments=["--seeds 1000000000 --seconds 600"],
     ),
     nightly(
+        "failover-soak",
+        '"$PROGRAM" "$@"',
+        program=Requirement(".build/release/soak", "build-soak"),
+        arguments=[
+            "--scenario moves --seeds 5000",
+            "--scenario moves --seeds 5000 --first 5001",
+            "--scenario spread --seeds 1000",
+            "--scenario lone --seeds 1000",
+        ],
+        is_cpu_bound=True,
+    ),
+    nightly(
         "lone-holder",
         f"GWNODE_LONE_FAULTS=${{GWNODE_LONE_FAULTS:-300}} {SWIFT}",
         program=OPTIMISED_TESTS,

@@ -1,0 +1,190 @@
+import Posix
+import Raft
+import VirtualIP
+
+struct SimulatedOffer {
+    var move: UInt64
+    var addresses: Set<IPAddress>
+    var images: [SimulatedImage]
+    var toReset: [SimulatedClient]
+}
+
+/// Runs `ImportedConnections` as `ConnectionImporter` does.
+final class SimulatedImporter {
+    private final class Restored: ImportedConnection {
+        let image: SimulatedImage
+        let socket: SimulatedSocket
+
+        init(_ image: SimulatedImage, on machine: SimulatedMachine) {
+            self.image = image
+            socket = SimulatedSocket(of: image.client, on: machine, .frozen, position: image.position)
+            socket.hasRequest = image.hasRequest
+        }
+
+        deinit { if socket.state == .frozen { socket.state = .closed } }
+
+        var address: IPAddress { image.client.address }
+    }
+
+    /// The time that keepalive takes to end a stale socket.
+    static let keepaliveTimeout = Nanoseconds.seconds(4)
+
+    private unowned let gateway: SimulatedGateway
+    let thread: SimulatedThread
+    private var imports = ImportedConnections<Restored>()
+
+    private var machine: SimulatedMachine { gateway.machine }
+
+    init(_ gateway: SimulatedGateway) {
+        self.gateway = gateway
+        thread = SimulatedThread(on: gateway.machine)
+    }
+
+    func handle(_ offer: SimulatedOffer, by node: NodeID) {
+        thread.post { [self] in
+            if offer.images.contains(where: { $0.client.kind == .tls }) {
+                imports.expectSessions(of: offer.move, by: node)
+            }
+            guard gateway.view?.acceptsOffer(from: node, for: offer.addresses) == true else { return }
+            machine.trace("accepts \(offer.images.count) connections from node \(node)")
+            _ = imports.beginBatch(of: offer.move, by: node, for: offer.addresses, at: machine.now)
+            imports.add(offer.images.map { Restored($0, on: machine) }, of: offer.move, by: node)
+            for image in offer.images { image.client.knownTo.insert(gateway.boot) }
+            gateway.rebuilder.handle(offer, by: node)
+            reply(.acknowledged(move: offer.move, by: machine.id), to: node)
+            turn()
+        }
+    }
+
+    func handleWithdrawal(_ move: UInt64, by node: NodeID) {
+        thread.post { [self] in
+            machine.trace("drops the offer of node \(node)")
+            if imports.withdraw(move, by: node) { reply(.discarded(move: move, by: machine.id), to: node) }
+            gateway.rebuilder.cancel(move: move)
+        }
+    }
+
+    private func reply(_ event: PlannedMove.Event, to node: NodeID) {
+        machine.cluster.network.sendMoveMessage(from: machine, to: node) { $0.mover.post(event) }
+    }
+
+    private func turn() {
+        guard let view = gateway.view else { return }
+        let (timely, late) = imports.take(for: gateway.held, at: machine.now)
+        for restored in timely + late where restored.socket.state == .frozen {
+            machine.cluster.count("connections migrated")
+            restored.image.didContinue(on: machine)
+            gateway.workers.adopt([restored.socket])
+        }
+        for socket in late.map(\.socket) {
+            machine.cluster.schedule(after: Self.keepaliveTimeout) {
+                socket.client.receiveKeepalive(from: socket)
+            }
+        }
+        let expired = imports.expire(at: machine.now, view.isHeldElsewhere).map(\.image.client).sorted {
+            $0.number < $1.number
+        }
+        if !expired.isEmpty {
+            machine.cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(expired) }
+            gateway.rebuilder.store(
+                ConnectionRebuildRecord.all(of: expired.map(\.flow)), from: machine.id, move: machine.cluster.draw())
+        }
+        thread.setTimer(at: imports.isEmpty ? .distantFuture : machine.now + .milliseconds(1), turn)
+    }
+}
+
+/// Runs the table of records and the ownership tracker as `ConnectionRebuilder` does. Probes take no time.
+final class SimulatedRebuilder {
+    private unowned let gateway: SimulatedGateway
+    let thread: SimulatedThread
+    private var records = ConnectionRebuildRecordTable()
+    private var tracker = VirtualIPOwnershipTracker()
+    private(set) var pendingResets: [SimulatedClient] = []
+
+    private var machine: SimulatedMachine { gateway.machine }
+
+    init(_ gateway: SimulatedGateway) {
+        self.gateway = gateway
+        thread = SimulatedThread(on: gateway.machine)
+    }
+
+    private func client(of record: ConnectionRebuildRecord) -> SimulatedClient {
+        machine.cluster.clients[Int(record.peer.port)]
+    }
+
+    func handleShared(_ shared: [ConnectionRebuildRecord], by node: NodeID) {
+        store(shared, from: node, move: nil)
+        thread.post { [self] in abandon(tracker.concede(shared.map(\.local.ip), to: node, at: machine.now), for: node) }
+    }
+
+    func handle(_ offer: SimulatedOffer, by node: NodeID) {
+        thread.post { [self] in records.supersedeRecords(for: offer.addresses, by: offer.move) }
+        store(ConnectionRebuildRecord.all(of: offer.toReset.map(\.flow)), from: node, move: offer.move)
+    }
+
+    func store(_ stored: [ConnectionRebuildRecord], from node: NodeID, move: UInt64?) {
+        thread.post { [self] in
+            _ = records.insert(stored, from: node, move: move, at: machine.now)
+            for record in stored { client(of: record).knownTo.insert(gateway.boot) }
+        }
+    }
+
+    func cancel(move: UInt64) { thread.post { [self] in records.cancel(move: move) } }
+
+    func resetAbsent(_ clients: [SimulatedClient]) {
+        thread.post { [self] in reset(clients.filter { machine.socket(of: $0) == nil }) }
+    }
+
+    /// Reports the connections that this node's own move has closed.
+    func didDrop(_ clients: [SimulatedClient]) {
+        thread.post { [self] in tracker.recordDropped(clients.map(\.flow)) }
+        resetAbsent(clients)
+    }
+
+    func setHeld(_ addresses: [IPAddress]) {
+        thread.post { [self] in
+            let gained = tracker.setHeld(Set(addresses))
+            let conceded = tracker.concedeContested(at: machine.now)
+            for record in records.takeRecords(for: gained, at: machine.now).records.sorted(by: {
+                $0.peer.port < $1.peer.port
+            }) {
+                rebuild(record)
+            }
+            for (node, addresses) in conceded.sorted(by: { $0.key < $1.key }) { abandon(addresses, for: node) }
+        }
+    }
+
+    private func rebuild(_ record: ConnectionRebuildRecord) {
+        let client = client(of: record)
+        guard client.state == .idle || client.state == .sending, client.isReachable(from: machine),
+            record.idleState?.sendSequence == UInt32(client.position)
+        else { return reset([client]) }
+        machine.cluster.count("connections rebuilt")
+        gateway.workers.adopt([SimulatedSocket(of: client, on: machine, .frozen, position: client.position)])
+    }
+
+    /// A probe makes the client send an ACK, which the kernel answers with an RST unless it has the connection.
+    private func reset(_ clients: [SimulatedClient]) {
+        pendingResets = (pendingResets + clients).filter { $0.isOpen && tracker.held.contains($0.address) }
+        pendingResets.removeAll { client in
+            guard client.isReachable(from: machine) else { return false }
+            if machine.socket(of: client) == nil { client.end(.reset) }
+            return true
+        }
+        thread.setTimer(at: pendingResets.isEmpty ? .distantFuture : machine.now + .milliseconds(50)) { [self] in
+            reset([])
+        }
+    }
+
+    private func abandon(_ conceded: Set<IPAddress>, for node: NodeID) {
+        let addresses = conceded.subtracting(gateway.held)
+        if addresses.isEmpty { return }
+        machine.trace("concedes \(addresses.count) addresses to node \(node)")
+        let dropped = tracker.takeDropped(to: conceded)
+        let clients = machine.cluster.clients.filter {
+            addresses.contains($0.address) && (machine.socket(of: $0) != nil || dropped.contains($0.flow))
+        }
+        gateway.workers.dropConnections(addresses)
+        machine.cluster.network.sendBulk(from: machine, to: node) { $0.rebuilder.resetAbsent(clients) }
+    }
+}

@@ -1,0 +1,117 @@
+import Posix
+import Raft
+import VirtualIP
+
+/// A machine with the state that outlives its processes: its clock, its disk and its kernel.
+final class SimulatedMachine {
+    unowned let cluster: SimulatedCluster
+    let index: Int
+    let id: NodeID
+    private let clockStart: UInt64
+    /// The local nanoseconds that pass per million true nanoseconds.
+    private let clockRate: UInt64
+    var durable: RecoveredRaftState
+    /// The content of the file `last-quorum-contact`.
+    var stateExpiry = Instant.zero
+    var diskFreeAt = Instant.zero
+    private(set) var gate: SimulatedGate!
+    private(set) var gateway: SimulatedGateway?
+    private(set) var addressGuard: SimulatedGuard?
+    /// The sockets by the number of their client.
+    private var socketTable: [Int: SimulatedSocket] = [:]
+    var hasUplink = true
+    var lostProbes = 0
+    /// Whether the node's replicated state counts as stale, so that it borrows no address.
+    var isStale = false
+
+    init(_ cluster: SimulatedCluster, index: Int, _ membership: Membership) {
+        self.cluster = cluster
+        self.index = index
+        id = NodeID(UInt64(index) + 1)
+        clockStart = 1 << 40 + cluster.draw() % 1_000_000
+        clockRate = 1_000_000 - cluster.options.clockDrift + cluster.draw() % (2 * cluster.options.clockDrift + 1)
+        durable = RecoveredRaftState(initialMembership: membership)
+        gate = SimulatedGate(self)
+    }
+
+    var now: Instant { Instant(nanoseconds: clockStart + cluster.now.nanoseconds * clockRate / 1_000_000) }
+
+    func trueTime(of instant: Instant) -> Instant {
+        guard instant.nanoseconds > clockStart else { return .zero }
+        let (product, overflow) = (instant.nanoseconds - clockStart).multipliedReportingOverflow(by: 1_000_000)
+        return overflow ? .distantFuture : Instant(nanoseconds: (product + clockRate - 1) / clockRate)
+    }
+
+    func trace(_ line: String) { cluster.trace("node \(id) \(line)") }
+
+    // MARK: Sockets
+
+    var sockets: [SimulatedSocket] { cluster.clients.compactMap(socket) }
+
+    func socket(of client: SimulatedClient) -> SimulatedSocket? {
+        socketTable[client.number].flatMap { $0.state == .closed ? nil : $0 }
+    }
+
+    /// A stale socket of the same connection is destroyed first.
+    func add(_ socket: SimulatedSocket) {
+        socketTable.updateValue(socket, forKey: socket.client.number)?.state = .closed
+    }
+
+    // MARK: Processes
+
+    /// The new guard removes the addresses that an earlier one has left.
+    func start() {
+        guard gateway == nil else { return }
+        trace("starts")
+        addressGuard?.stop()
+        let addressGuard = SimulatedGuard(on: self)
+        self.addressGuard = addressGuard
+        startGateway(addressGuard, resuming: nil)
+    }
+
+    func startGateway(_ addressGuard: SimulatedGuard, resuming: RaftResumeState?) {
+        gateway = SimulatedGateway(on: self, addressGuard, resuming: resuming)
+        cluster.network.reconnections += 1
+        gateway?.start()
+    }
+
+    /// Ends the gateway process. Its guard then releases the addresses, tells the other nodes and exits.
+    func kill() {
+        trace("is killed")
+        for socket in sockets { socket.reset() }
+        gateway.take()?.stop()
+        addressGuard?.handleGatewayExit()
+        // The process may have been the only one to know of a connection that its move has closed.
+        for client in cluster.clients
+        where client.state == .waiting && cluster.machines.allSatisfy({ $0.socket(of: client) == nil }) {
+            client.didLoseMachine()
+        }
+    }
+
+    /// Ends both processes. The kernel keeps the gate open until it expires.
+    func killWithGuard() {
+        kill()
+        addressGuard.take()?.stop()
+    }
+
+    func powerOff() {
+        trace("loses power")
+        stopThreads()
+        for socket in sockets {
+            socket.state = .closed
+            socket.client.didLoseMachine()
+        }
+        gate.reboot()
+    }
+
+    func stopThreads() {
+        gateway.take()?.stop()
+        addressGuard.take()?.stop()
+    }
+
+    func stall(_ threads: [SimulatedThread], for duration: Nanoseconds) {
+        trace("stalls \(threads.count) threads for \(duration)")
+        for thread in threads { thread.stall() }
+        cluster.schedule(after: duration) { for thread in threads { thread.resume() } }
+    }
+}

@@ -1,0 +1,234 @@
+import Posix
+import Raft
+import VirtualIP
+
+/// Runs `PlannedMove` as `VirtualIPMover` does. Each action takes time, so a fault can strike between any two.
+final class SimulatedMover {
+    static let convergenceTime = Nanoseconds.milliseconds(300)
+
+    private unowned let gateway: SimulatedGateway
+    let thread: SimulatedThread
+    let settings: PlannedMove.Settings
+    private(set) var move: PlannedMove?
+    private var isPerforming = false
+    private var inbox: [PlannedMove.Event] = []
+    private var departure = SimulatedWorkers.Departure([], migrates: false)
+    private var exported: [(socket: SimulatedSocket, image: SimulatedImage)] = []
+    private var clientsToReset: [SimulatedClient] = []
+    /// The term in which the log has asked this leader for a transfer that Raft has not been asked for yet.
+    private(set) var expectedTransfer: Term?
+    var refusesNextTransfer = false
+
+    private var machine: SimulatedMachine { gateway.machine }
+    private var cluster: SimulatedCluster { machine.cluster }
+
+    init(_ gateway: SimulatedGateway) {
+        let options = gateway.machine.cluster.options
+        self.gateway = gateway
+        thread = SimulatedThread(on: gateway.machine)
+        settings = PlannedMove.Settings(
+            migratesConnections: options.migratesConnections && !options.isAnycast, moveTimeout: .milliseconds(600),
+            drainTimeout: .milliseconds(800), maxUnblockedWait: .milliseconds(600),
+            convergenceTime: options.isAnycast ? Self.convergenceTime : nil)
+    }
+
+    func expectTransfer(in term: Term) { expectedTransfer = term }
+
+    func didPublishView() { if gateway.ownership.withState({ $0.move != nil }) { thread.post(turn) } }
+
+    func post(_ event: PlannedMove.Event) {
+        inbox.append(event)
+        thread.post(turn)
+    }
+
+    private func turn() {
+        if isPerforming { return }
+        if move == nil, let purpose = gateway.ownership.withState({ $0.move }) {
+            move = PlannedMove(purpose, id: cluster.draw(), settings)
+            cluster.count("moves")
+            didEnterPhase()
+            return perform([])
+        }
+        for event in inbox { move?.record(event) }
+        inbox = []
+        guard move != nil, let view = gateway.view else { return }
+        if let state = move?.awaitedClients, areClients(in: state) { move?.record(.clientsReady) }
+        guard
+            let actions = move?.turn(gateway.ownership.withState { PlannedMove.Conditions(view, $0, at: machine.now) })
+        else {
+            let nextCheck = move?.awaitedClients == nil ? .distantFuture : machine.now + .milliseconds(1)
+            return thread.setTimer(at: min(move?.deadline ?? .distantFuture, nextCheck), turn)
+        }
+        perform(actions[...])
+        didEnterPhase()
+    }
+
+    private func didEnterPhase() {
+        guard let move else { return }
+        machine.trace("enters \(move.phase)")
+        cluster.observers.didEnterPhase?(move, gateway)
+    }
+
+    private func areClients(in state: PlannedMove.ClientState) -> Bool {
+        switch state {
+        case .requestsFinished: gateway.workers.haveFinishedRequests(of: departure)
+        case .connectionsReleased: departure.released.count >= openSockets.count
+        case .connectionsClosed: openSockets.isEmpty
+        }
+    }
+
+    private var openSockets: [SimulatedSocket] {
+        machine.sockets.filter { departure.addresses.contains($0.client.address) }
+    }
+
+    private func perform(_ actions: ArraySlice<PlannedMove.Action>) {
+        isPerforming = true
+        thread.post { [self] in
+            if let action = actions.first {
+                perform(action)
+                return perform(actions.dropFirst())
+            }
+            isPerforming = false
+            if move?.phase == .ended {
+                move = nil
+                replaceDeparture(with: SimulatedWorkers.Departure([], migrates: false))
+                if !exported.isEmpty { cluster.fail("the move on node \(machine.id) left frozen connections") }
+            }
+            turn()
+        }
+    }
+
+    /// The sockets that nobody has taken are closed with their departure.
+    private func replaceDeparture(with new: SimulatedWorkers.Departure) {
+        for socket in departure.released where socket.state == .released { socket.close() }
+        departure = new
+    }
+
+    private func perform(_ action: PlannedMove.Action) {
+        guard let move, let workers = gateway.workers else { return }
+        switch action {
+        case .announce(let recipient):
+            replaceDeparture(with: SimulatedWorkers.Departure(move.addresses, migrates: recipient != nil))
+            workers.announce(departure)
+        case .blockIngress(let level, let addresses):
+            gateway.perform { $0.addressGuard.blockIngress(level, for: addresses) }
+        case .releaseConnections(let overdueSince, let idleDeadline):
+            workers.release(departure, overdueSince: overdueSince, idleDeadline: idleDeadline)
+        case .endDeparture: workers.endDeparture()
+        case .resumeReleased:
+            workers.adopt(departure.released)
+            departure.released = []
+        case .export(let resetsOpenConnections): export(resetsOpenConnections: resetsOpenConnections)
+        case .exported(let action): perform(action, move)
+        case .dropConnections(let addresses): workers.dropConnections(addresses)
+        case .transferLeadership(let target): transferLeadership(to: target, move.id)
+        case .addLocalRoutes(let addresses): machine.gate.localRoutes.formUnion(addresses)
+        case .removeLocalRoutes(let addresses): machine.gate.localRoutes.subtract(addresses)
+        case .report(let progress): gateway.request { $0.record(progress) }
+        case .countLost(let count): for _ in 0..<count { cluster.count("counted as lost") }
+        case .reportCutRequests(let includesOpenConnections):
+            let open = includesOpenConnections ? openSockets.count { $0.state != .frozen } : 0
+            perform(.countLost(departure.interrupted.count + open))
+        case .warn(let warning): machine.trace("warns: \(warning)")
+        case .startForwarding, .stopForwarding: break
+        }
+    }
+
+    private func transferLeadership(to target: NodeID?, _ move: UInt64) {
+        let target = refusesNextTransfer ? machine.id : target
+        (refusesNextTransfer, expectedTransfer) = (false, nil)
+        gateway.perform { [self] in
+            do throws(LeadershipTransferError) { try $0.core.transferLeadership(to: target, at: machine.now) } catch {
+                post(.transferRefused(move: move))
+            }
+        }
+    }
+
+    // MARK: Exported connections
+
+    private func export(resetsOpenConnections: Bool) {
+        var summary = PlannedMove.Export()
+        summary.released = departure.released.count
+        for socket in departure.released where socket.state == .released {
+            socket.state = socket.isClosedByClient ? .closed : .frozen
+            if socket.isClosedByClient {
+                summary.closedByClients += 1
+            } else {
+                exported.append((socket, SimulatedImage(socket)))
+            }
+        }
+        departure.released = []
+        let open = resetsOpenConnections ? openSockets.map(\.client) : []
+        clientsToReset = (open + departure.interrupted + gateway.rebuilder.pendingResets).filter { client in
+            departure.addresses.contains(client.address) && !exported.contains { $0.socket.client === client }
+        }
+        (summary.captured, summary.sockets) = (exported.count, exported.count)
+        summary.hasKeys = exported.contains { $0.socket.client.kind == .tls }
+        move?.record(.exported(summary))
+    }
+
+    /// Follows `ConnectionExporter.perform`.
+    private func perform(_ action: PlannedMove.ExportAction, _ move: PlannedMove) {
+        let (id, images) = (machine.id, exported.map(\.image))
+        let clients = images.map(\.client) + clientsToReset
+        switch action {
+        case .offer(let recipient):
+            let offer = SimulatedOffer(
+                move: move.id, addresses: move.addresses, images: images, toReset: clientsToReset)
+            cluster.network.sendMoveMessage(from: machine, to: recipient) { $0.importer.handle(offer, by: id) }
+            return
+        case .retainRecords(let recipient):
+            return gateway.rebuilder.store(images.map(\.record), from: recipient, move: move.id)
+        case .withdrawOffer(let recipient):
+            for image in images { image.isWithdrawn = true }
+            gateway.rebuilder.cancel(move: move.id)
+            return cluster.network.sendMoveMessage(from: machine, to: recipient) {
+                $0.importer.handleWithdrawal(move.id, by: id)
+            }
+        case .resume(let isOnlyCopy):
+            for (socket, image) in exported where socket.state == .frozen {
+                if isOnlyCopy || image.isRepeatable && !socket.hasRequest {
+                    image.didContinue(on: machine)
+                    gateway.workers.adopt([socket])
+                } else {
+                    socket.state = .released
+                    socket.close(sending: .reset)
+                }
+            }
+            gateway.rebuilder.didDrop(clients)
+        case .discard: break
+        case .abandon(let recipient):
+            gateway.rebuilder.store(images.map(\.record), from: recipient, move: move.id)
+            gateway.rebuilder.didDrop(clients)
+            cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(clients) }
+        }
+        for (socket, _) in exported where socket.state == .frozen { socket.state = .closed }
+        exported = []
+    }
+}
+
+/// A connection as one export captured it. All copies share this object, which checks how many of them continue.
+final class SimulatedImage {
+    let client: SimulatedClient
+    let position: Int
+    let hasRequest: Bool
+    let record: ConnectionRebuildRecord
+    var isWithdrawn = false
+    private var continuedOn: NodeID?
+
+    init(_ socket: SimulatedSocket) {
+        (client, position, hasRequest, record) = (socket.client, socket.position, socket.hasRequest, socket.record)
+    }
+
+    /// Whether a second copy could neither reuse a nonce nor repeat a request.
+    var isRepeatable: Bool { client.kind == .plain && !hasRequest }
+
+    /// If a withdrawal is lost, a repeatable connection may continue on the recipient after the exporter has lost the
+    /// address, as it would after a rebuild.
+    func didContinue(on machine: SimulatedMachine) {
+        if let first = continuedOn, !(isRepeatable && isWithdrawn) {
+            machine.cluster.fail("nodes \(first) and \(machine.id) both serve client \(client.number)")
+        }
+        continuedOn = machine.id
+    }
+}

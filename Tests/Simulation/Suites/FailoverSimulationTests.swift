@@ -1,0 +1,67 @@
+import FailoverSimulation
+import Glibc
+import Posix
+import Testing
+import VirtualIP
+
+@Suite struct FailoverSimulationTests {
+    /// Runs the number of seeds in `GWNODE_SEEDS`, and returns the total counts. The default is lower if unoptimised.
+    private func run(_ scenario: (UInt64) -> FailoverReport, seeds: (optimized: UInt64, unoptimized: UInt64))
+        -> [String: Int]
+    {
+        let requested = getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) }
+        var totals: [String: Int] = [:]
+        for seed in 1...(requested ?? (isOptimizedBuild ? seeds.optimized : seeds.unoptimized)) {
+            let report = scenario(seed)
+            check(report, "seed \(seed)")
+            totals.merge(report.counts, uniquingKeysWith: +)
+        }
+        return totals
+    }
+
+    private func check(_ report: FailoverReport, _ run: String) {
+        guard let violation = report.violation else { return }
+        Issue.record("\(run): \(violation)\n\(report.transcript.suffix(80).joined(separator: "\n"))")
+    }
+
+    @Test func noSpreadAddressEverHasTwoHoldersAndAllAreHeldInTheEnd() {
+        let totals = run({ SpreadScenario.run(seed: $0) }, seeds: (16, 1))
+        #expect(totals["changes of loans", default: 0] > 10 && totals["crashes", default: 0] > 5, "\(totals)")
+    }
+
+    @Test func holdersWithoutAQuorumKeepThePromise() {
+        let totals = run(LoneScenario.run, seeds: (20, 6))
+        #expect(totals["lone claims", default: 0] > 5 && totals["overlaps", default: 0] > 0, "\(totals)")
+    }
+
+    @Test func randomMovesSurviveAFault() {
+        let totals = run(MoveScenario.run, seeds: (50, 6))
+        #expect(
+            totals["connections migrated", default: 0] > 0 && totals["connections rebuilt", default: 0] > 0, "\(totals)"
+        )
+    }
+
+    /// Unoptimised, this checks only the usual move of each layout, without faults.
+    @Test func everyPhaseOfAMoveSurvivesEveryFault() {
+        var reached: Set<PlannedMove.Phase> = [.ended]
+        for layout in MovePlan.Layout.allCases {
+            var tried: Set<PlannedMove.Phase> = []
+            for plan in MovePlan.all.filter({ $0.layout == layout }).prefix(isOptimizedBuild ? .max : 1) {
+                let (report, phases) = MoveScenario.run(plan, seed: 1)
+                check(report, "\(plan)")
+                for phase in phases where isOptimizedBuild && tried.insert(phase).inserted {
+                    for fault in MovePlan.Fault.allCases {
+                        check(MoveScenario.run(plan, fault, in: phase, seed: 1), "\(plan), \(fault) in \(phase)")
+                    }
+                }
+            }
+            reached.formUnion(tried)
+        }
+        #expect(!isOptimizedBuild || reached == Set(PlannedMove.Phase.allCases))
+    }
+
+    @Test func runsAreDeterministic() {
+        #expect(SpreadScenario.run(seed: 3, recovers: false) == SpreadScenario.run(seed: 3, recovers: false))
+        #expect(MoveScenario.run(seed: 3) == MoveScenario.run(seed: 3))
+    }
+}

@@ -25,7 +25,7 @@ import VirtualIP
     }
 
     @Test func noSpreadAddressEverHasTwoHoldersAndAllAreHeldInTheEnd() {
-        let totals = run({ SpreadScenario.run(seed: $0) }, seeds: (16, 1))
+        let totals = run({ SpreadScenario.run(seed: $0) }, seeds: (16, 2))
         #expect(totals["changes of loans", default: 0] > 10 && totals["crashes", default: 0] > 5, "\(totals)")
     }
 

@@ -103,7 +103,9 @@ struct ConnectionRebuilderState: ~Copyable {
     /// Sets the virtual addresses that this node holds, and rebuilds the connections that a dead machine had on the
     /// newly gained ones. Returns the lost addresses that are already known to be at other nodes.
     mutating func setHeld(_ addresses: Set<IPAddress>) -> [NodeID: Set<IPAddress>] {
+        let unfinished = resetter.schedule.pending(to: ownership.held.subtracting(addresses))
         let gained = ownership.setHeld(addresses)
+        ownership.recordDropped(unfinished)
         let conceded = ownership.concedeContested(at: .now())
         resetter.retain(for: addresses)
         probation.retain(for: addresses)

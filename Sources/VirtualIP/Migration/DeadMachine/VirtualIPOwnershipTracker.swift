@@ -12,7 +12,7 @@ package struct VirtualIPOwnershipTracker: Sendable {
     /// The last node that reported connections to an address while this node held it.
     private var contested: [IPAddress: (node: NodeID, at: Instant)] = [:]
 
-    /// The connections to lost addresses that a move has closed silently. The kernel cannot list them any more.
+    /// The connections to lost addresses that are closed, but whose clients may not know. The kernel cannot list them.
     private var dropped: Set<ConnectionRebuildRecord.Flow> = []
 
     package init() {}

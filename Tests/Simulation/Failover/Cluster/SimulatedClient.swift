@@ -139,16 +139,11 @@ final class SimulatedClient {
         if socket.position == position { self.end(state == .waiting ? .reset : end) }
     }
 
-    /// A stale copy ignores the replies and resets the connection. One that lacks only a request accepts them, and
-    /// leaves the client to the idle timeout.
+    /// A stale copy ignores the replies and closes, so the client's next segment gets an RST. A waiting client sends none.
     func receiveKeepalive(from socket: SimulatedSocket) {
         guard socket.state == .served else { return }
-        if socket.position != position {
-            socket.state = .closed
-            if isReachable(from: socket.machine) { end(.reset) }
-        } else if state == .waiting, !socket.hasRequest {
-            mayHang = true
-        }
+        if socket.position != position { socket.state = .closed }
+        if state == .waiting, socket.position != position || !socket.hasRequest { mayHang = true }
     }
 
     func end(_ end: State) {

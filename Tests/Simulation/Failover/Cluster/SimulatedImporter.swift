@@ -144,6 +144,8 @@ final class SimulatedRebuilder {
     func setHeld(_ addresses: [IPAddress]) {
         thread.post { [self] in
             let gained = tracker.setHeld(Set(addresses))
+            tracker.recordDropped(pendingResets.map(\.flow))
+            pendingResets.removeAll { !addresses.contains($0.address) }
             let conceded = tracker.concedeContested(at: machine.now)
             for record in records.takeRecords(for: gained, at: machine.now).records.sorted(by: {
                 $0.peer.port < $1.peer.port

@@ -66,6 +66,13 @@ final class SimulatedMover {
     private func didEnterPhase() {
         guard let move else { return }
         machine.trace("enters \(move.phase)")
+        if [.transferringLeadership, .changingLoan, .returningLoans].contains(move.phase),
+            let (socket, _) = exported.first(where: {
+                $0.socket.state == .frozen && $0.socket.hasRequest && !$0.image.hasRequest
+            })
+        {
+            cluster.fail("the offer lacks a request of client \(socket.client.number) that was acknowledged")
+        }
         cluster.observers.didEnterPhase?(move, gateway)
     }
 

@@ -17,7 +17,7 @@ package struct MovePlan: Sendable, CustomStringConvertible {
     enum Trigger {
         case transfer, stopLeader, lend, drainBorrower, stopFollower, withdraw
 
-        var isFromLeader: Bool { self == .transfer || self == .stopLeader || self == .lend }
+        var isFromLeader: Bool { self != .drainBorrower && self != .stopFollower }
     }
 
     enum Obstacle {

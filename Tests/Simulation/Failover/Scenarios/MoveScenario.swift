@@ -132,14 +132,16 @@ package final class MoveScenario {
         }
         let isNew = !phases.contains(move.phase)
         if isNew { phases.append(move.phase) }
-        // A client arrives in every phase, and another leaves at the last moment.
+        // A client arrives in every phase, and two others send a request and a FIN at the last moment.
         if let address = cluster.addresses.first(where: move.addresses.contains), isNew {
             SimulatedClient(.plain, to: address, in: cluster, thinkTime: milliseconds(0...20))
         }
         if move.phase == .blockingAllPackets {
-            gateway.machine.sockets.last {
-                $0.state == .released && $0.client.thinkTime != nil && $0.client.state == .idle
-            }?.client.close()
+            let idle = gateway.machine.sockets.filter { $0.state == .released }.map(\.client).filter {
+                $0.thinkTime != nil && $0.state == .idle
+            }
+            idle.last?.sendRequest()
+            idle.first?.close()
         }
         guard let fault, isNew, move.phase == fault.phase else { return }
         cluster.schedule(after: cluster.chance(500) ? .zero : cluster.draw(microseconds(0...150))) { [self] in

@@ -43,6 +43,7 @@ struct ImportedConnectionsTests {
         let stale = RestoredConnection.resume([.socket(try TCPRepairSocket(restoring: image))], mayBeStale: true)
         let server = FileDescriptor(owning: try #require(stale.connections.first).socket.descriptor)
         #expect(Poll.wait(for: server.raw, until: .now() + .seconds(60)).contains(.error))
+        try pair.clientSendsWithoutWaiting("GET")
         #expect(try pair.clientReceives() == .failure(ECONNRESET))
     }
 

@@ -31,8 +31,12 @@ final class LoopbackConnection {
 
     /// Sends `text` from the client and waits until the server's socket is readable.
     func clientSends(_ text: String) throws {
-        try #require(send(client.raw, text, text.utf8.count, 0) == text.utf8.count)
+        try clientSendsWithoutWaiting(text)
         try Self.wait(for: POLLIN, server)
+    }
+
+    func clientSendsWithoutWaiting(_ text: String) throws {
+        try #require(send(client.raw, text, text.utf8.count, 0) == text.utf8.count)
     }
 
     func clientReceives() throws -> ClientReadResult {

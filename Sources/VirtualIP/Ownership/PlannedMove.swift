@@ -181,7 +181,7 @@ package struct PlannedMove: Sendable {
         switch handover {
         case .withdrawal: return awaitRequests(conditions)
         case .leadership(let target):
-            if cluster.isAnycast { addresses = [] }
+            if cluster.isAnycast || cluster.raft.role != .leader { addresses = [] }
             if addresses.isEmpty { return handOver(conditions) }
             recipient = target ?? cluster.raft.nextLeader
         case .loan(let move, _): (addresses, recipient) = (move.addresses, move.nextHolder)

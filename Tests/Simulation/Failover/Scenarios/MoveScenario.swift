@@ -168,7 +168,7 @@ package final class MoveScenario {
                 mayEndIdleClients = true
             }
             if isKilled { victim.kill() } else { victim.powerOff() }
-            cluster.schedule(after: duration + .milliseconds(400), victim.start)
+            faultEndsAt = faultEndsAt + .milliseconds(400)
         case .stall:
             mayEndIdleClients = true
             guard let gateway = victim.gateway else { return }

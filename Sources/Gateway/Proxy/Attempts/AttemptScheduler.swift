@@ -195,4 +195,339 @@ struct AttemptScheduler {
         upstream.pointee.gate.pointee.release()
         wakeNextQueued(attempts)
     }
+
+    // MARK: - Queues for upstreams that are at their concurrency limit or unreachable
+
+    /// Counts the request against the upstream's concurrency limit. Returns false if it has to be queued.
+    @inline(__always)
+    func acquirePermit(_ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>) -> Bool {
+        if !upstream.pointee.limits.isSet { return true }
+        // A request that was woken from the queue goes first. Any other request must line up behind the queued ones.
+        guard attempts.wait.isWoken || upstream.pointee.gate.pointee.queueLength == 0,
+            upstream.pointee.gate.pointee.tryAcquire(upstream.pointee.limits)
+        else { return false }
+        attempts.current.holdsPermit = true
+        return true
+    }
+
+    /// Stops counting the current attempt against the upstream's concurrency limit, if it was counted, and wakes the
+    /// next queued request.
+    @inline(__always)
+    func releasePermit(_ attempts: inout Attempts) {
+        guard attempts.current.holdsPermit, let upstream = attempts.upstream else { return }
+        attempts.current.holdsPermit = false
+        upstream.pointee.gate.pointee.release()
+        wakeNextQueued(attempts)
+    }
+
+    @inline(never)
+    func queueForCapacity(
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
+        at now: Instant
+    ) -> BackendAttemptDecision {
+        if !attempts.wait.isForCapacity {
+            attempts.wait.isForCapacity = true
+            attempts.wait.deadline = now + upstream.pointee.limits.queueTimeout
+        }
+        let decision = enqueue(&attempts, upstream, for: owner, at: now)
+        // Check for capacity again: another request may have finished just before this one was queued, and then found
+        // no request to wake.
+        if case .wait = decision, upstream.pointee.gate.pointee.hasCapacity(upstream.pointee.limits),
+            upstream.pointee.hasCapacity(attempts.tried)
+        {
+            wakeNextQueued(attempts)
+        }
+        return decision
+    }
+
+    /// Adds the request to the upstream's queue, unless that is full. A request that was queued before regains its
+    /// position and keeps its deadline.
+    func enqueue(
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
+        at now: Instant
+    ) -> BackendAttemptDecision {
+        let (gate, ticket) = (upstream.pointee.gate, attempts.wait.ticket)
+        if attempts.current.holdsPermit {
+            attempts.current.holdsPermit = false
+            gate.pointee.release()
+        }
+        attempts.wait.isWoken = false
+        attempts.wait.isProbing = false
+        if ticket == 0 || ticket == Attempts.WaitState.notQueued {
+            guard owner.mayQueue,
+                let waiter = gate.pointee.enqueue(worker: worker, request: owner.slot, upstream.pointee.limits)
+            else {
+                attempts.wait = Attempts.WaitState()
+                return .queueFull
+            }
+            attempts.wait.ticket = waiter.ticket
+        } else {
+            gate.pointee.requeue(UpstreamRequestQueue.Waiter(worker: worker, request: owner.slot, ticket: ticket))
+        }
+        return continueWaiting(attempts, at: now)
+    }
+
+    private func continueWaiting(_ attempts: Attempts, at now: Instant) -> BackendAttemptDecision {
+        let remaining = attempts.wait.deadline - now
+        return .wait(attempts.wait.isForBackend ? min(remaining, UpstreamOutageProber.probeInterval) : remaining)
+    }
+
+    /// Handles the timer of a queued request: wakes requests that may probe a backend, and fails this one if its
+    /// deadline has passed.
+    func checkQueued(_ attempts: Attempts, at now: Instant) -> BackendAttemptDecision {
+        guard let upstream = attempts.upstream else { return .unavailable }
+        let isForBackend = attempts.wait.isForBackend
+        if isForBackend {
+            for _ in 0..<upstream.pointee.gate.pointee.withOutage({ $0.poll(at: now) }) { wakeNextQueued(attempts) }
+        }
+        guard isForBackend ? hasOutageWaitExpired(attempts, upstream, at: now) : attempts.wait.deadline <= now else {
+            return continueWaiting(attempts, at: now)
+        }
+        upstream.pointee.gate.pointee.timedOut.add(1, ordering: .relaxed)
+        return isForBackend || upstream.pointee.outageStart != nil ? .unavailable : .queueTimeout
+    }
+
+    /// Wakes the oldest request in the queue of the upstream of `attempts`, on whichever worker owns it.
+    func wakeNextQueued(_ attempts: Attempts) {
+        guard let upstream = attempts.upstream, let waiter = upstream.pointee.gate.pointee.dequeue(),
+            let table = attempts.routingTable
+        else { return }
+        postWakeup(waiter, table.runtime(upstream: upstream.pointee.index))
+    }
+
+    private func postWakeup(_ waiter: UpstreamRequestQueue.Waiter, _ upstream: SharedUpstreamState) {
+        if !allWorkers[waiter.worker].mailbox.post(.wakeQueued(waiter, upstream)) {
+            Log.error("proxy: cannot wake a queued request: a worker is stuck and its mailbox is full")
+        }
+    }
+
+    /// Marks a request in the upstream's queue as woken. If the request has ended since the wakeup was posted, wakes
+    /// the next queued request instead and returns false.
+    func acceptWakeup(
+        _ attempts: inout Attempts, as waiter: UpstreamRequestQueue.Waiter, at upstream: SharedUpstreamState
+    ) -> Bool {
+        // The wakeup may be stale: the request slot may now hold another request, which could even have the same queue
+        // ticket at a different upstream.
+        guard attempts.wait.ticket == waiter.ticket, attempts.upstream?.pointee.gate == upstream.gate else {
+            passOnWakeup(at: upstream)
+            return false
+        }
+        attempts.wait.isWoken = true
+        // The request has waited out part of an outage, so let it try again the backends at which it failed earlier.
+        if attempts.wait.isForBackend { attempts.tried = TriedBackends() }
+        return true
+    }
+
+    /// Wakes the next queued request in place of one that has ended.
+    func passOnWakeup(at upstream: SharedUpstreamState) {
+        if let next = upstream.gate.pointee.dequeue() { postWakeup(next, upstream) }
+    }
+
+    /// Removes a request from its upstream's queue because it ends before it was woken, or before it handled the
+    /// wakeup.
+    @inline(__always)
+    func cancelWaiting(_ attempts: inout Attempts) {
+        if attempts.wait.ticket != 0 { leaveQueue(&attempts) }
+    }
+
+    @inline(never)
+    private func leaveQueue(_ attempts: inout Attempts) {
+        let wait = attempts.wait
+        attempts.wait = Attempts.WaitState()
+        if !wait.isWoken, wait.ticket != Attempts.WaitState.notQueued {
+            attempts.upstream?.pointee.gate.pointee.cancel(wait.ticket)
+        }
+        // A request that was waiting for a reachable backend is leaving the queue. Wake the next one, because the
+        // remaining requests may be waiting only for capacity and would never probe the backends.
+        if wait.isForBackend { wakeNextQueued(attempts) }
+    }
+
+    // MARK: - Upstreams without a reachable backend
+
+    /// Decides what happens to a request for which the load balancer finds no backend.
+    @inline(never)
+    mutating func fallBack(
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
+        at now: Instant
+    ) -> BackendAttemptDecision {
+        switch upstream.pointee.fallback(from: random.next(), tried: attempts.tried) {
+        case .suspected(let backend):
+            // While the upstream's request queue is draining after an outage, new requests must line up behind the
+            // queued ones.
+            if attempts.wait.isWoken || upstream.pointee.gate.pointee.queueLength == 0 { return .connect(backend) }
+            return queueForBackend(&attempts, upstream, for: owner, at: now)
+        case .full: return queueForCapacity(&attempts, upstream, for: owner, at: now)
+        case .allTried: return backOffBeforeSameBackend(&attempts, upstream)
+        case .unreachable(let start): return probeOrWait(&attempts, upstream, since: start, for: owner, at: now)
+        case .noneUsable: return .unavailable
+        }
+    }
+
+    private mutating func probeOrWait(
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, since outageStart: Instant,
+        for owner: AttemptRequestInfo, at now: Instant
+    ) -> BackendAttemptDecision {
+        // A request that is probing for the end of an outage tries one backend after another, up to a limit, before it
+        // waits again.
+        if attempts.wait.isProbing, attempts.tried.count < TriedBackends.capacity / 2,
+            let next = upstream.pointee.backendToProbe(from: random.next(), tried: attempts.tried)
+        {
+            return .connect(next)
+        }
+        setOutageDeadline(&attempts, upstream, at: now)
+        if !owner.isReplayable || (attempts.count > 0 && hasOutageWaitExpired(attempts, upstream, at: now)) {
+            return .unavailable
+        }
+        let isFirst = attempts.wait.isWoken || upstream.pointee.gate.pointee.queueLength == 0
+        switch upstream.pointee.gate.pointee.withOutage({ $0.decide(since: outageStart, isFirst: isFirst, at: now) }) {
+        case .probe:
+            attempts.tried = TriedBackends()
+            if let backend = upstream.pointee.backendToProbe(from: random.next(), tried: attempts.tried) {
+                attempts.wait.isWoken = true
+                return .connect(backend)
+            }
+            // The upstream has no backend yet, or none is left to probe.
+            guard now - outageStart < UpstreamOutageProber.waitWindow else { return .unavailable }
+            return queueForBackend(&attempts, upstream, for: owner, at: now)
+        case .wait: return queueForBackend(&attempts, upstream, for: owner, at: now)
+        case .fail: return .unavailable
+        }
+    }
+
+    private func queueForBackend(
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
+        at now: Instant
+    ) -> BackendAttemptDecision {
+        setOutageDeadline(&attempts, upstream, at: now)
+        if upstream.pointee.retry.waitForBackend == .zero { return .unavailable }
+        return enqueue(&attempts, upstream, for: owner, at: now)
+    }
+
+    /// Sets the deadline until which the request waits for a reachable backend, unless it already has such a deadline.
+    /// If no backend has received the request, the wait counts from the start of its last attempt, so that a slow
+    /// connect failure does not extend it.
+    func setOutageDeadline(_ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, at now: Instant) {
+        if attempts.wait.isForBackend { return }
+        attempts.wait.isForBackend = true
+        if attempts.wait.ticket == 0 { attempts.wait.ticket = Attempts.WaitState.notQueued }
+        let isUnseen = attempts.count > 0 && attempts.retryCost == .none
+        let start = isUnseen ? attempts.current.startedAt : now
+        attempts.wait.deadline = UpstreamOutageProber.deadline(of: upstream.pointee.retry.waitForBackend, from: start)
+    }
+
+    func hasOutageWaitExpired(_ attempts: Attempts, _ upstream: UnsafePointer<CompiledUpstream>, at now: Instant)
+        -> Bool
+    {
+        let (deadline, wait) = (attempts.wait.deadline, upstream.pointee.retry.waitForBackend)
+        return upstream.pointee.gate.pointee.withOutage { $0.hasExpired(deadline, of: wait, at: now) }
+    }
+
+    /// Records that the attempt has connected to its backend. If the attempt is probing an upstream outage, this is a
+    /// sign of recovery, so queued requests may wait longer.
+    @inline(__always)
+    func recordConnected(_ attempts: Attempts) {
+        if attempts.wait.isProbing { attempts.upstream?.pointee.gate.pointee.withOutage { $0.recordConnected() } }
+    }
+
+    /// Handles the response to a request that probed an unreachable backend: marks the backend as reachable, and wakes
+    /// requests that were queued during the outage.
+    @inline(never)
+    func recordProbeResponse(_ attempts: inout Attempts) {
+        guard attempts.wait.isProbing, let upstream = attempts.upstream, let backend = attempts.backend else { return }
+        backend.pointee.counters.pointee.recordReached(since: attempts.current.startedAt)
+        recordConnected(attempts)
+        attempts.wait = Attempts.WaitState()
+        for _ in 0..<UpstreamOutageProber.wakeupsPerResponse { wakeNextQueued(attempts) }
+        // The load balancer keeps avoiding the recovered backend until the upstream's request queue is empty, so that
+        // new requests line up behind the queued ones.
+        if upstream.pointee.gate.pointee.queueLength == 0 { backend.pointee.counters.pointee.stopAvoiding() }
+    }
+
+    // MARK: - Passive health checks
+
+    /// Records that the backend of the current attempt has responded normally.
+    @inline(__always)
+    func recordSuccess(_ attempts: Attempts, at now: Instant) {
+        guard let backend = attempts.backend else { return }
+        if backend.pointee.counters.pointee.hasRecentFailure() {
+            backend.pointee.counters.pointee.recordSuccess(since: attempts.current.startedAt)
+        }
+        recordLatency(attempts, at: now)
+    }
+
+    /// Feeds the time since the current attempt started into its backend's latency average, if the upstream balances
+    /// load by latency (peak EWMA).
+    @inline(__always)
+    func recordLatency(_ attempts: Attempts, at now: Instant) {
+        guard attempts.upstream?.pointee.algorithm == .peakEWMA else { return }
+        attempts.backend?.pointee.counters.pointee.observe(now - attempts.current.startedAt, at: now)
+    }
+
+    /// Records a failure of the backend of `attempt`, and avoids or ejects that backend if warranted.
+    func recordFailure(
+        _ failure: PassiveHealthFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant
+    ) {
+        guard attempt.backendIndex >= 0, let upstream = attempts.upstream, let table = attempts.routingTable else {
+            return
+        }
+        // A full backlog fails the connect at once, where TCP would wait. The backend is only busy, so the request is
+        // retried, and the backend stays in use.
+        if failure == .unixConnectFailed(.backlogFull) {
+            return logFailure(failure, of: attempt, in: attempts, at: now)
+        }
+        let backend = upstream.pointee.backends.baseAddress! + Int(attempt.backendIndex)
+        let count = backend.pointee.counters.pointee.countFailure(failure)
+        let upstreamIndex = upstream.pointee.index
+        logFailure(failure, of: attempt, in: attempts, at: now)
+        switch failure {
+        case .connectRefused, .connectTimedOut, .connectFailed, .unixConnectFailed, .closedBeforeResponse, .tlsFailed:
+            // The backend is unreachable, so steer requests away from it immediately, until a health check succeeds or
+            // the `avoidance` period ends.
+            table.runtime(upstream: upstreamIndex, backend: attempt.backendIndex)
+                .avoid(until: now + avoidance, because: failure)
+            // One connection that closes before a response may have been caused by that request. Only repeated closes
+            // mark the backend as unreachable, because they suggest a port forwarder that accepts connections for a
+            // server that is down.
+            if failure != .closedBeforeResponse || count > 1 {
+                backend.pointee.counters.pointee.recordUnreachable(at: now)
+                upstream.pointee.gate.pointee.withOutage { $0.recordFailure(at: now) }
+            }
+        case .responseTimedOut: backend.pointee.counters.pointee.observe(now - attempt.startedAt, at: now)
+        // Error responses are often fast. Recording their latency would attract more requests to a failing backend.
+        case .invalidResponse, .status, .streamReset: break
+        }
+        // Count only reachable backends, so that the last reachable one is never ejected.
+        let otherReachable = upstream.pointee.usableCount - (backend.pointee.counters.pointee.isReachable() ? 1 : 0)
+        let ejections = table.runtime(upstream: upstreamIndex).recordFailure(
+            after: failure, of: backend.pointee.runtimeID, consecutiveFailures: count,
+            among: max(0, otherReachable) + 1,
+            upstream.pointee.ejection, at: now
+        ) { upstream.pointee.outlierStats }
+        for ejection in ejections {
+            guard let index = upstream.pointee.backends.firstIndex(where: { $0.runtimeID == ejection.backend }) else {
+                continue
+            }
+            table.runtime(upstream: upstreamIndex, backend: Int32(index)).eject(
+                until: ejection.until, because: ejection.cause)
+            Log.warning(
+                "proxy: upstream \(attempts.upstreamName): \(upstream.pointee.backends[index].address) is ejected "
+                    + "for \(Int((ejection.until - now).seconds.rounded(.up))) s: \(ejection.cause)")
+        }
+    }
+
+    /// Logs a backend failure that may cause a 502, at a limited rate. Error statuses are skipped because they are the
+    /// backend's own responses, and TLS handshake failures are logged elsewhere.
+    func logFailure(_ failure: PassiveHealthFailure, of attempt: BackendAttempt, in attempts: Attempts, at now: Instant)
+    {
+        guard attempt.backendIndex >= 0, failure.kind != .status, failure.kind != .tlsFailed,
+            let upstream = attempts.upstream,
+            let runtime = attempts.routingTable?.runtime(
+                upstream: upstream.pointee.index, backend: attempt.backendIndex),
+            let suppressedSuffix = runtime.failureLogSuffix(at: now)
+        else { return }
+        let (name, backend) = (attempts.upstreamName, upstream.pointee.backends[Int(attempt.backendIndex)].address)
+        Log.warning(
+            "proxy: upstream \(name): \(backend): \(failure)\(suppressedSuffix)",
+            [.event("backend-failed"), .upstream(name), .address("\(backend)"), .reason("\(failure)")])
+    }
 }

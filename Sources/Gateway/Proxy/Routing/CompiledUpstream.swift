@@ -69,6 +69,242 @@ package struct CompiledUpstream {
                 failures: backend.counters.pointee.failures.load(ordering: .relaxed))
         }
     }
+
+    // MARK: - Load balancing
+
+    // `pick` does not allocate, and the round-robin cursor is the only shared state that it writes.
+
+    /// Chooses a backend for a request. Returns nil if none is available; `fallback` then gives the remaining option.
+    ///
+    /// - Parameters:
+    ///   - preferred: The sticky session's backend, or -1. It overrides the algorithm if it is usable.
+    ///   - clientHash: The hash that selects the backend under `ip-hash`.
+    package func pick(
+        preferred: Int32 = -1, clientHash: UInt64, random: inout RandomSource, tried: TriedBackends, now: Instant
+    ) -> Int32? {
+        if backends.isEmpty { return nil }
+        if preferred >= 0, isUsable(preferred, tried), keepsAffinity(preferred, now) { return preferred }
+        let choice: Int32?
+        switch algorithm {
+        case .roundRobin, .weighted: choice = pickRoundRobin(&random, tried, now)
+        case .random: choice = pickWeightedRandom(&random, tried, now)
+        case .leastConnections: choice = pickLeastLoaded(&random, tried, now)
+        case .leastRequestP2C: choice = pickBetterOfTwo(&random, tried, now) { load(of: $0) }
+        case .peakEWMA: choice = pickBetterOfTwo(&random, tried, now) { latencyCost(of: $0, at: now) }
+        case .ipHash: choice = pickByHash(clientHash, tried, now)
+        // Only the selected backend is usable, and the scan below finds it.
+        case .failover: choice = nil
+        }
+        if let choice { return choice }
+        let start = algorithm == .ipHash ? mix(clientHash) : random.next()
+        return firstAvailable(from: Int(start % UInt64(backends.count)), tried, now)
+    }
+
+    /// Scans for a backend when the load-balancing algorithm has found none: a primary backend that is in slow start or
+    /// was missed by chance, or else a backup.
+    private func firstAvailable(from start: Int, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+        firstPreferringPrimary(from: start) { isAvailable($0, tried, now) }
+    }
+
+    /// Returns a backend that satisfies `predicate`, choosing a backup only if no primary does.
+    private func firstPreferringPrimary(from start: Int, where predicate: (Int32) -> Bool) -> Int32? {
+        firstBackend(from: start) { !backends[Int($0)].isBackup && predicate($0) }
+            ?? firstBackend(from: start) { backends[Int($0)].isBackup && predicate($0) }
+    }
+
+    @inline(__always)
+    private func firstBackend(from start: Int, where predicate: (Int32) -> Bool) -> Int32? {
+        for step in 0..<backends.count {
+            let candidate = Int32((start + step) % backends.count)
+            if predicate(candidate) { return candidate }
+        }
+        return nil
+    }
+
+    @inline(__always)
+    private func isUsable(_ index: Int32, _ tried: TriedBackends) -> Bool {
+        let slot = backends[Int(index)]
+        return slot.isUsable && !tried.contains(index) && hasCapacity(slot)
+    }
+
+    @inline(__always)
+    private func hasCapacity(_ slot: CompiledBackend) -> Bool {
+        slot.counters.pointee.activeRequests.load(ordering: .relaxed) < maxRequestsPerBackend
+    }
+
+    @inline(__always)
+    private func isAvailable(_ index: Int32, _ tried: TriedBackends, _ now: Instant) -> Bool {
+        isUsable(index, tried) && !backends[Int(index)].counters.pointee.isAvoided(at: now)
+    }
+
+    /// Whether the load-balancing algorithm may choose this backend: it is available and not a backup, and during slow
+    /// start it also wins a random draw.
+    @inline(__always)
+    private func acceptsTurn(_ index: Int32, _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant)
+        -> Bool
+    {
+        let slot = backends[Int(index)]
+        guard isAvailable(index, tried, now), !slot.isBackup else { return false }
+        if slowStart == .zero { return true }
+        let start = slot.counters.pointee.availableSince()
+        return start == .zero || SlowStart.admits(after: now - start, of: slowStart, &random)
+    }
+
+    /// Whether sticky clients stay with this backend, since moving would lose their sessions. One failed request or a
+    /// full backend is not enough to move them.
+    @inline(__always)
+    func keepsAffinity(_ index: Int32, _ now: Instant) -> Bool {
+        let slot = backends[Int(index)]
+        return slot.isUsable && slot.counters.pointee.isReachable() && slot.counters.pointee.ejectionEnd() <= now
+    }
+
+    private func pickRoundRobin(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+        guard lookupTable.count > 0 else { return nil }
+        // Every usable primary backend appears at least once in the round-robin schedule, so one pass over the schedule
+        // visits them all.
+        for _ in 0..<lookupTable.count {
+            let step = UInt(bitPattern: cursor.pointee.add(1, ordering: .relaxed).oldValue)
+            let choice = Int32(lookupTable[Int(step % UInt(lookupTable.count))])
+            if acceptsTurn(choice, &random, tried, now) { return choice }
+        }
+        return nil
+    }
+
+    private func pickWeightedRandom(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+        guard let total = cumulativeWeights.last, total > 0 else { return nil }
+        for _ in 0..<CompiledUpstream.maxDraws {
+            let target = random.below(total)
+            var low = 0
+            var high = cumulativeWeights.count - 1
+            while low < high {
+                let middle = (low + high) / 2
+                if cumulativeWeights[middle] > target { high = middle } else { low = middle + 1 }
+            }
+            if acceptsTurn(Int32(low), &random, tried, now) { return Int32(low) }
+        }
+        return nil
+    }
+
+    /// Returns the backend with the fewest requests in flight relative to its weight. Ties are broken in round-robin
+    /// order.
+    private func pickLeastLoaded(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+        let count = backends.count
+        var index = Int(UInt(bitPattern: cursor.pointee.add(1, ordering: .relaxed).oldValue) % UInt(count))
+        var best: Int32?
+        var bestLoad = 0
+        var bestWeight = 1
+        for _ in 0..<count {
+            let candidate = Int32(index)
+            index = index + 1 == count ? 0 : index + 1
+            guard acceptsTurn(candidate, &random, tried, now) else { continue }
+            let slot = backends[Int(candidate)]
+            let load = slot.counters.pointee.activeRequests.load(ordering: .relaxed) + 1
+            // This compares load / weight < bestLoad / bestWeight without dividing.
+            if best == nil || load * bestWeight < bestLoad * Int(slot.weight) {
+                best = candidate
+                bestLoad = load
+                bestWeight = Int(slot.weight)
+            }
+        }
+        return best
+    }
+
+    /// Returns the cheaper of two random backends (Mitzenmacher, "The power of two choices", 2001). This balances
+    /// almost as well as a full scan, and it keeps workers from all choosing the same backend at once.
+    @inline(__always)
+    private func pickBetterOfTwo(
+        _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant, cost: (CompiledBackend) -> Double
+    ) -> Int32? {
+        guard let one = pickUniformly(&random, tried, now) else { return nil }
+        guard let other = pickUniformly(&random, tried, now, excluding: one) else { return one }
+        return cost(backends[Int(other)]) < cost(backends[Int(one)]) ? other : one
+    }
+
+    private func pickUniformly(
+        _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant, excluding excluded: Int32 = -1
+    ) -> Int32? {
+        for _ in 0..<CompiledUpstream.maxDraws {
+            let candidate = Int32(random.below(UInt32(backends.count)))
+            if candidate != excluded, acceptsTurn(candidate, &random, tried, now) { return candidate }
+        }
+        return nil
+    }
+
+    @inline(__always)
+    private func load(of slot: CompiledBackend) -> Double {
+        Double(slot.counters.pointee.activeRequests.load(ordering: .relaxed) + 1) / Double(slot.weight)
+    }
+
+    @inline(__always)
+    private func latencyCost(of slot: CompiledBackend, at now: Instant) -> Double {
+        let active = slot.counters.pointee.activeRequests.load(ordering: .relaxed)
+        return slot.counters.pointee.latency().cost(active: active, at: now) / Double(slot.weight)
+    }
+
+    /// Looks up the client's backend in the Maglev table, and rehashes if that backend is unavailable. Only the clients
+    /// of a lost backend move, and they return when it recovers.
+    private func pickByHash(_ clientHash: UInt64, _ tried: TriedBackends, _ now: Instant) -> Int32? {
+        guard lookupTable.count > 0 else { return nil }
+        var hash = clientHash
+        // Seed the random slow-start decision with the client's hash, so that a client does not flap between backends
+        // while its own is ramping up.
+        var clientRandom = RandomSource(seed: clientHash)
+        for _ in 0..<CompiledUpstream.maxDraws {
+            let choice = Int32(lookupTable[Int(hash % UInt64(lookupTable.count))])
+            if acceptsTurn(choice, &clientRandom, tried, now) { return choice }
+            hash = mix(hash)
+        }
+        return nil
+    }
+
+    /// The number of random draws or rehashes before the backends are scanned linearly.
+    private static let maxDraws = 8
+
+    /// Returns the remaining option for a request for which `pick` found no backend. Backends that are avoided after a
+    /// recent failure are used here, because that is no reason to refuse service. This is too slow to call for every
+    /// request.
+    package func fallback(from start: UInt64, tried: TriedBackends) -> BackendPickFallback {
+        if backends.isEmpty { return .unreachable(since: emptySince) }
+        let start = Int(start % UInt64(backends.count))
+        let reachable = firstPreferringPrimary(from: start) { isUsable($0, tried) && isReachable($0) }
+        if let reachable { return .suspected(reachable) }
+        let reachableBackends = backends.indices.filter { backends[$0].isUsable && isReachable(Int32($0)) }
+        if !reachableBackends.isEmpty {
+            return reachableBackends.allSatisfy { tried.contains(Int32($0)) } ? .allTried : .full
+        }
+        return outageStart.map { .unreachable(since: $0) } ?? .noneUsable
+    }
+
+    /// Returns a usable, untried backend regardless of its reachability, so that a request can probe it during an
+    /// outage.
+    func backendToProbe(from start: UInt64, tried: TriedBackends) -> Int32? {
+        if backends.isEmpty { return nil }
+        return firstPreferringPrimary(from: Int(start % UInt64(backends.count))) { isUsable($0, tried) }
+    }
+
+    /// The time since which all usable backends have been unreachable. It is nil if one is reachable, or if there are
+    /// backends but none is usable.
+    package var outageStart: Instant? {
+        if backends.isEmpty { return emptySince }
+        var latestStart: Instant?
+        for backend in backends where backend.isUsable {
+            if backend.counters.pointee.isReachable() { return nil }
+            latestStart = max(latestStart ?? .zero, backend.counters.pointee.outageStart())
+        }
+        return latestStart
+    }
+
+    private func isReachable(_ index: Int32) -> Bool { backends[Int(index)].counters.pointee.isReachable() }
+
+    /// Whether a request whose last attempt went to `backend` has another untried backend available.
+    func hasAlternative(to backend: Int32, _ tried: TriedBackends, _ now: Instant) -> Bool {
+        backends.indices.contains { Int32($0) != backend && isAvailable(Int32($0), tried, now) }
+    }
+
+    /// Whether any reachable backend that the request has not tried is below its concurrency limit.
+    func hasCapacity(_ tried: TriedBackends) -> Bool {
+        backends.indices.contains { isUsable(Int32($0), tried) && isReachable(Int32($0)) }
+    }
 }
 
 /// One backend within an `CompiledUpstream`.
@@ -88,4 +324,19 @@ package struct CompiledBackend {
     /// A small integer that identifies the backend across routing tables. Each worker indexes its connection pools by
     /// it.
     package let runtimeID: UInt32
+}
+
+/// The option that remains for a request when the load balancer finds no available backend.
+package enum BackendPickFallback: Equatable, Sendable {
+    /// The load balancer is avoiding the backend at this index after a recent failure, but it is reachable and can be
+    /// used as a last option.
+    case suspected(Int32)
+    /// All reachable backends that the request has not tried are at their concurrency limit.
+    case full
+    /// The request has already tried every reachable backend.
+    case allTried
+    /// The upstream has no backends, or all of its usable ones are unreachable.
+    case unreachable(since: Instant)
+    /// Every backend is disabled or unhealthy.
+    case noneUsable
 }

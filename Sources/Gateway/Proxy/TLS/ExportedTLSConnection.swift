@@ -1,4 +1,7 @@
+import Glibc
+import Posix
 import TLS
+import VirtualIP
 
 /// The state that another worker needs, besides the socket and the listener, to continue a TLS connection.
 package struct ExportedTLSConnection: Sendable {
@@ -25,5 +28,61 @@ package struct ExportedTLSConnection: Sendable {
         self.applicationProtocol = applicationProtocol
         self.isPeerClosed = isPeerClosed
         self.hasSentCloseNotify = hasSentCloseNotify
+    }
+
+    // MARK: - Encoding for another worker, process or node
+
+    private static let version: UInt8 = 1
+    /// The protocols in the order of their numbers in the encoding.
+    private static let protocols: [ApplicationProtocol?] = [nil, .http1, .http2]
+
+    /// Moves the keys into a session, and erases them here.
+    package mutating func takeSession(unsent: [UInt8]) -> MigratedTLSSession {
+        defer { records.wipe() }
+        let keys = MigratedTLSSession.Keys(encodedWithoutUnread())
+        return MigratedTLSSession(keys, plaintext: unread, unsent: unsent)
+    }
+
+    private func encodedWithoutUnread() -> [UInt8] {
+        // The buffer must not grow, because that would leave a copy of the keys in freed memory.
+        var writer = BinaryWriter(reserving: TLSRecordState.encodedSize + partialRecord.count + subject.count + 16)
+        writer.write(Self.version)
+        withUnsafeTemporaryAllocation(byteCount: TLSRecordState.encodedSize, alignment: 8) { buffer in
+            records.encode(into: buffer)
+            writer.write(raw: buffer)
+            explicit_bzero(buffer.baseAddress!, buffer.count)
+        }
+        writer.write(UInt8(Self.protocols.firstIndex(of: applicationProtocol) ?? 0))
+        writer.write(isPeerClosed)
+        writer.write(hasSentCloseNotify)
+        writer.write(bytes: partialRecord)
+        writer.write(bytes: subject)
+        return writer.bytes
+    }
+
+    /// Takes the keys out of the session. Returns nil if they are malformed or have been taken before.
+    package init?(taking session: MigratedTLSSession) {
+        guard let connection = session.keys.take({ try? Self(decoding: $0, unread: session.plaintext) }) else {
+            return nil
+        }
+        self = connection
+    }
+
+    private init(decoding bytes: [UInt8], unread: [UInt8]) throws(BinaryDecodingError) {
+        var reader = BinaryReader(bytes)
+        try reader.expectVersion(Self.version)
+        var state = try reader.readRaw(TLSRecordState.encodedSize)
+        defer { state.erase() }
+        let number = Int(try reader.read(UInt8.self))
+        guard let records = state.withUnsafeBytes(TLSRecordState.init(decoding:)), number < Self.protocols.count else {
+            throw .invalid(label: "TLS state", offset: 1)
+        }
+        let closed = (peer: try reader.readBool("received alert"), here: try reader.readBool("sent alert"))
+        self.init(
+            records: records,
+            partialRecord: try reader.readBytes("partial record", limit: TLSRecordState.maxRecordSize),
+            unread: unread, subject: try reader.readBytes("subject", limit: SSLHandle.maxSubjectBytes),
+            applicationProtocol: Self.protocols[number], isPeerClosed: closed.peer, hasSentCloseNotify: closed.here)
+        try reader.finish()
     }
 }

@@ -10,7 +10,7 @@ import VirtualIP
 ///
 /// All methods may be called from any thread.
 package final class WorkerPool: Sendable {
-    struct State {
+    fileprivate struct State {
         /// The listening sockets of all workers, indexed by listener ID. An empty entry marks a free ID.
         var listeners = [[Int32]](repeating: [], count: ListenerID.maximum)
         /// The address of each listener, indexed by listener ID.
@@ -26,7 +26,7 @@ package final class WorkerPool: Sendable {
 
     let workers: [WorkerHandle]
     /// The worker that serves other nodes' cache fetches, or nil if peer fetches are disabled.
-    let peerCacheWorker: WorkerHandle?
+    private let peerCacheWorker: WorkerHandle?
     /// The I/O engine that the workers use. It is never `auto`.
     package let engine: IOEngineKind
     private let backlog: Int32
@@ -44,7 +44,7 @@ package final class WorkerPool: Sendable {
     private let passwords: PasswordChecker
     package let tokenKeys: JWKSFetcher
     package let signIn: SignInService
-    let state = Lock(State())
+    private let state = Lock(State())
 
     /// Starts the worker threads, and returns once all of them have initialized.
     package init(_ options: DataPlaneOptions, table: RoutingTable) throws(SystemError) {

@@ -58,7 +58,7 @@ enum AccessLogFormatter {
 
     /// Writes the string at `range` of an access log entry, or a hyphen if the string is empty, as web servers do in
     /// their logs.
-    static func writeText(_ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter) {
+    private static func writeText(_ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter) {
         if range.isEmpty { output.write("-") } else { output.write(entry.text(range)) }
     }
 
@@ -161,7 +161,7 @@ enum AccessLogFormatter {
     // MARK: - Fields that explain how a request was served
 
     /// Writes what the format `extended` adds to `combined`.
-    static func writeNamedValues(_ entry: AccessLogEntry, _ record: RequestRecord, _ output: inout HeadWriter) {
+    private static func writeNamedValues(_ entry: AccessLogEntry, _ record: RequestRecord, _ output: inout HeadWriter) {
         output.write(" id=\"")
         writeText(entry, entry.requestID, &output)
         output.write("\" route=\"")
@@ -179,7 +179,7 @@ enum AccessLogFormatter {
     }
 
     /// Writes a JSON member whose value is null if `name` is empty.
-    static func writeName(_ key: StaticString, _ name: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
+    private static func writeName(_ key: StaticString, _ name: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
         output.write(key)
         if name.isEmpty { return output.write("null") }
         output.write("\"")
@@ -187,7 +187,7 @@ enum AccessLogFormatter {
         output.write("\"")
     }
 
-    static func writeAttempts(_ record: RequestRecord, _ output: inout HeadWriter) {
+    private static func writeAttempts(_ record: RequestRecord, _ output: inout HeadWriter) {
         output.write("\"attempts\":[")
         var start: StaticString = "{\"backend\":\""
         record.forEachAttempt { attempt in
@@ -205,7 +205,7 @@ enum AccessLogFormatter {
         output.write("]")
     }
 
-    static func writeTiming(_ timing: RequestRecord.Timing, _ output: inout HeadWriter) {
+    private static func writeTiming(_ timing: RequestRecord.Timing, _ output: inout HeadWriter) {
         output.write("\"timing\":{\"gateway\":")
         writeSeconds(timing.gateway, &output)
         output.write(",\"retries\":")

@@ -7,13 +7,21 @@ import Synchronization
 /// outages. It does no I/O; the worker carries out each `BackendAttemptDecision`.
 struct AttemptScheduler {
     /// The index of the worker that owns this scheduler.
-    let worker: Int
+    private let worker: Int
     /// The handles of all workers, because a queued request may belong to any of them.
     let allWorkers: [WorkerHandle]
-    let counters: UnsafeMutablePointer<WorkerCounters>
+    private let counters: UnsafeMutablePointer<WorkerCounters>
     /// How long the load balancer steers requests away from a backend that could not be reached.
-    let avoidance: Nanoseconds
-    var random: RandomSource
+    private let avoidance: Nanoseconds
+    private var random: RandomSource
+
+    init(_ handle: WorkerHandle, among allWorkers: [WorkerHandle], avoidance: Nanoseconds, seed: UInt64) {
+        worker = handle.index
+        self.allWorkers = allWorkers
+        counters = handle.counters
+        self.avoidance = avoidance
+        random = RandomSource(seed: seed)
+    }
 
     /// Picks a backend and starts an attempt there, or else queues, delays or fails the request.
     mutating func selectBackend(_ attempts: inout Attempts, for owner: AttemptRequestInfo, at now: Instant)
@@ -124,7 +132,9 @@ struct AttemptScheduler {
 
     /// Delays the next attempt of a request that has already tried every reachable backend, since the cause of its
     /// failures may be transient.
-    mutating func backOffBeforeSameBackend(_ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>)
+    private mutating func backOffBeforeSameBackend(
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>
+    )
         -> BackendAttemptDecision
     {
         releasePermit(&attempts)
@@ -213,7 +223,7 @@ struct AttemptScheduler {
     /// Stops counting the current attempt against the upstream's concurrency limit, if it was counted, and wakes the
     /// next queued request.
     @inline(__always)
-    func releasePermit(_ attempts: inout Attempts) {
+    private func releasePermit(_ attempts: inout Attempts) {
         guard attempts.current.holdsPermit, let upstream = attempts.upstream else { return }
         attempts.current.holdsPermit = false
         upstream.pointee.gate.pointee.release()
@@ -221,7 +231,7 @@ struct AttemptScheduler {
     }
 
     @inline(never)
-    func queueForCapacity(
+    private func queueForCapacity(
         _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
         at now: Instant
     ) -> BackendAttemptDecision {
@@ -242,7 +252,7 @@ struct AttemptScheduler {
 
     /// Adds the request to the upstream's queue, unless that is full. A request that was queued before regains its
     /// position and keeps its deadline.
-    func enqueue(
+    private func enqueue(
         _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
         at now: Instant
     ) -> BackendAttemptDecision {
@@ -288,7 +298,7 @@ struct AttemptScheduler {
     }
 
     /// Wakes the oldest request in the queue of the upstream of `attempts`, on whichever worker owns it.
-    func wakeNextQueued(_ attempts: Attempts) {
+    private func wakeNextQueued(_ attempts: Attempts) {
         guard let upstream = attempts.upstream, let waiter = upstream.pointee.gate.pointee.dequeue(),
             let table = attempts.routingTable
         else { return }
@@ -346,7 +356,7 @@ struct AttemptScheduler {
 
     /// Decides what happens to a request for which the load balancer finds no backend.
     @inline(never)
-    mutating func fallBack(
+    private mutating func fallBack(
         _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
         at now: Instant
     ) -> BackendAttemptDecision {
@@ -406,7 +416,9 @@ struct AttemptScheduler {
     /// Sets the deadline until which the request waits for a reachable backend, unless it already has such a deadline.
     /// If no backend has received the request, the wait counts from the start of its last attempt, so that a slow
     /// connect failure does not extend it.
-    func setOutageDeadline(_ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, at now: Instant) {
+    private func setOutageDeadline(
+        _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, at now: Instant
+    ) {
         if attempts.wait.isForBackend { return }
         attempts.wait.isForBackend = true
         if attempts.wait.ticket == 0 { attempts.wait.ticket = Attempts.WaitState.notQueued }
@@ -415,7 +427,9 @@ struct AttemptScheduler {
         attempts.wait.deadline = UpstreamOutageProber.deadline(of: upstream.pointee.retry.waitForBackend, from: start)
     }
 
-    func hasOutageWaitExpired(_ attempts: Attempts, _ upstream: UnsafePointer<CompiledUpstream>, at now: Instant)
+    private func hasOutageWaitExpired(
+        _ attempts: Attempts, _ upstream: UnsafePointer<CompiledUpstream>, at now: Instant
+    )
         -> Bool
     {
         let (deadline, wait) = (attempts.wait.deadline, upstream.pointee.retry.waitForBackend)

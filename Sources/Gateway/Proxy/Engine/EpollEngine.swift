@@ -8,20 +8,20 @@ import VirtualIP
 /// events.
 package struct EpollEngine: ~Copyable, Engine {
     /// Below this batch size, one send(2) per entry is cheaper than a single io_submit(2).
-    static let minSendsForAIO = 3
+    private static let minSendsForAIO = 3
     private static let wakeIndex = UInt32.max - 1
     private static let firstListenerIndex = wakeIndex - UInt32(ListenerID.maximum)
 
     private let poller: Poller
-    let channels: UnsafeMutablePointer<EngineSocketState>
+    private let channels: UnsafeMutablePointer<EngineSocketState>
     private let capacity: Int
     private var listeners: ListenerTable
     private var ready = ReadySocketQueue()
-    var splices = SpliceTable()
-    var buffers: EngineBuffers
-    var batch: SendBatch
+    private var splices = SpliceTable()
+    private var buffers: EngineBuffers
+    private var batch: SendBatch
     /// The Linux AIO context that submits a send batch in one system call, or nil if it is unavailable.
-    let aioContext: OpaquePointer?
+    private let aioContext: OpaquePointer?
     private let wake: Int32
     private var isWoken = false
     private var budget = EventLoopTurnBudget()
@@ -136,7 +136,7 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     @inline(__always)
-    mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.queued) { return }
         channel.pointee.flags.insert(.queued)
         ready.append(index, channels)
@@ -394,7 +394,7 @@ package struct EpollEngine: ~Copyable, Engine {
         return .pending
     }
 
-    mutating func flushBatch() {
+    private mutating func flushBatch() {
         if batch.count == 0 { return }
         if batch.reusedCount > 0 { batch.taintReusedWithInput(channels) }
         let results = batch.count < EpollEngine.minSendsForAIO ? nil : submitBatchWithAIO()
@@ -466,7 +466,7 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     /// Sends the output that was waiting for the socket to become writable.
-    mutating func flushOutbox(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    private mutating func flushOutbox(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
         -> IOCompletion?
     {
         let bytes = channel.pointee.outbox.bytes
@@ -577,7 +577,7 @@ package struct EpollEngine: ~Copyable, Engine {
         splices.isBlockedOnTarget(channels[Int(source.index)])
     }
 
-    mutating func advanceSplice(_ id: Int) -> IOCompletion? {
+    private mutating func advanceSplice(_ id: Int) -> IOCompletion? {
         let source = splices[id].source
         switch splices.advance(id, channels) {
         case .ended(let completion): return completion

@@ -34,7 +34,7 @@ final class FileLookup: @unchecked Sendable {
     let outcome: Outcome
     let contentType: UnsafeRawBufferPointer
     /// Whether the file is the route's fallback, under whatever path it was requested.
-    let isFallback: Bool
+    private let isFallback: Bool
     /// The file itself, followed by its precompressed forms in order of preference. Empty unless `outcome` is `file`.
     let variants: UnsafeBufferPointer<Variant>
     /// The codings of the precompressed forms.

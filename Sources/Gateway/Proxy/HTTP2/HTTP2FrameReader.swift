@@ -104,7 +104,7 @@ package enum HTTP2FrameReader {
 
     /// Returns whether the stream is idle, meaning that it has never been opened. Frames for a closed stream, in
     /// contrast, may still be in flight.
-    static func isIdle(_ streamID: Int32, _ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
+    private static func isIdle(_ streamID: Int32, _ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
         let isLocallyInitiated = (streamID & 1 == 1) != connection.pointee.isFrontend
         return isLocallyInitiated
             ? streamID >= connection.pointee.nextStreamID : streamID > connection.pointee.highestPeerStreamID
@@ -211,7 +211,7 @@ package enum HTTP2FrameReader {
     // Every header block is decoded, even for a closed or refused stream, because later blocks depend on the HPACK
     // dynamic table.
 
-    static func handleHeaders(
+    private static func handleHeaders(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
@@ -227,7 +227,7 @@ package enum HTTP2FrameReader {
         try decode(block, isLast: header.flags.contains(.endHeaders), connection)
     }
 
-    static func handleContinuation(
+    private static func handleContinuation(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
@@ -361,7 +361,7 @@ package enum HTTP2FrameReader {
 
     // MARK: - Control frames (RFC 9113 section 6)
 
-    static func handleSettings(
+    private static func handleSettings(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
@@ -423,7 +423,7 @@ package enum HTTP2FrameReader {
         connection.pointee.store.pointee.markDirty(connection)
     }
 
-    static func handlePing(
+    private static func handlePing(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
@@ -445,7 +445,7 @@ package enum HTTP2FrameReader {
         HTTP2FrameWriter.sendGoAway(connection.pointee.lastAcceptedStreamID, .noError, to: connection)
     }
 
-    static func handleWindowUpdate(
+    private static func handleWindowUpdate(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
@@ -465,7 +465,7 @@ package enum HTTP2FrameReader {
         if connection.pointee.sendQueueHead != nil { connection.pointee.store.pointee.markDirty(connection) }
     }
 
-    static func handleRSTStream(
+    private static func handleRSTStream(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
@@ -481,7 +481,7 @@ package enum HTTP2FrameReader {
         HTTP2StreamTermination.close(stream, code)
     }
 
-    static func handleGoAway(
+    private static func handleGoAway(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
@@ -504,7 +504,7 @@ package enum HTTP2FrameReader {
     }
 
     /// Validates a PRIORITY frame. Its content is deprecated (RFC 9113 section 5.3.2) and has no effect.
-    static func handlePriority(
+    private static func handlePriority(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {
@@ -520,7 +520,7 @@ package enum HTTP2FrameReader {
 
     /// Handles PRIORITY_UPDATE (RFC 9218 section 7.1). An update for a stream that is not open yet is ignored, because
     /// its request carries the priority too.
-    static func handlePriorityUpdate(
+    private static func handlePriorityUpdate(
         _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
         _ connection: UnsafeMutablePointer<HTTP2Connection>
     ) throws(HTTP2ErrorCode) {

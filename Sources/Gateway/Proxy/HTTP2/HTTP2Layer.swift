@@ -215,7 +215,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Frees an HTTP/2 connection and returns true if its socket is closed and it has no streams left. If the socket is
     /// closed but streams remain, it aborts them and returns false.
-    mutating func freeIfClosed(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
+    private mutating func freeIfClosed(_ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
         guard connection.pointee.isClosed else { return false }
         if connection.pointee.firstStream != nil {
             abortStreams(connection)

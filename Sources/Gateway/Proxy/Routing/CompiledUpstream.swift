@@ -35,11 +35,11 @@ package struct CompiledUpstream {
     package let algorithm: BalancingAlgorithm
     package let backends: UnsafeBufferPointer<CompiledBackend>
     /// If the upstream has no backends, the time at which the last one was removed, or zero if it never had any.
-    let emptySince: Instant
+    private let emptySince: Instant
     /// The backend indices of one round-robin period or of the Maglev table. It is empty for the other algorithms.
-    let lookupTable: UnsafeBufferPointer<UInt16>
+    private let lookupTable: UnsafeBufferPointer<UInt16>
     /// The running totals of the backends' weights for the `random` algorithm. It is empty for the other algorithms.
-    let cumulativeWeights: UnsafeBufferPointer<UInt32>
+    private let cumulativeWeights: UnsafeBufferPointer<UInt32>
     /// The round-robin position, which all workers share and which survives configuration changes.
     let cursor: UnsafeMutablePointer<Atomic<Int>>
     /// The start of the upstream's per-worker counters; see `UpstreamCounters`.

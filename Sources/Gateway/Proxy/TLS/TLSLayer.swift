@@ -11,12 +11,12 @@ import TLS
 /// per-thread buffer, and output is encrypted into another, so an idle TLS connection holds no buffer.
 struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     /// The most ciphertext that is requested from the engine in one receive.
-    static var maxCiphertextRead: Int { ReceiveBufferLayout.capacity - (32 << 10) }
+    private static var maxCiphertextRead: Int { ReceiveBufferLayout.capacity - (32 << 10) }
     /// The most plaintext that one receive on a TLS connection can yield. It allows for the requested ciphertext, any
     /// extra that the I/O engine had buffered or read ahead, a partial record, and plaintext that the
     /// worker put back.
     static var plaintextCapacity: Int { ReceiveBufferLayout.capacity + (96 << 10) }
-    static var plaintextBufferSize: Int {
+    private static var plaintextBufferSize: Int {
         ReceiveBufferLayout.headroom + plaintextCapacity + ReceiveBufferLayout.tailroom
     }
     /// The size of the encryption buffer. It holds the largest possible send plus the largest head.
@@ -28,14 +28,14 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     /// The TLS channels, indexed by slot. The entry is nil for a plain connection.
     let channels: UnsafeMutablePointer<UnsafeMutablePointer<TLSConnectionState>?>
     private let capacity: Int
-    var channelCount = 0
+    private var channelCount = 0
     let wire: SharedBIO
-    let recordCrypto = TLSRecordCryptoCache(capacity: 1024)
+    private let recordCrypto = TLSRecordCryptoCache(capacity: 1024)
     var pool: BufferPool
     /// The buffer that receives decrypted data. The data starts after `ReceiveBufferLayout.headroom`.
     let plaintextBuffer: UnsafeMutableRawPointer
     /// The TLS connections that can complete a receive without an I/O event.
-    var ready: [ConnectionSlot] = []
+    private var ready: [ConnectionSlot] = []
     var handshakeQueue = TLSHandshakeQueue()
     var handshakes: TLSHandshakeReporter
 
@@ -345,7 +345,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Decrypts received bytes into `plaintextBuffer`, and returns the plaintext length. Only a record that spans
     /// receives is copied.
-    mutating func openRecords(
+    private mutating func openRecords(
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
     ) -> Int {
         let crypto = recordCrypto[Int(slot.index)]
@@ -375,7 +375,9 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     /// An EOF inside a record has lost data, so it must not look like the end of the client's input.
-    mutating func refuseTruncatedRecord(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+    private mutating func refuseTruncatedRecord(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>
+    )
         -> IOCompletion
     {
         _ = send(.decodeError, slot, channel)

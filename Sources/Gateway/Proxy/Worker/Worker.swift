@@ -150,10 +150,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         random = RandomSource(seed: ~seed)
         traceRandom = TraceIDGenerator(highSeed: .random(in: 0 ... .max), lowSeed: .random(in: 0 ... .max))
 
-        scheduler = AttemptScheduler(
-            worker: handle.index, allWorkers: allWorkers, counters: handle.counters,
-            avoidance: options.timings.avoidance,
-            random: RandomSource(seed: seed))
+        scheduler = AttemptScheduler(handle, among: allWorkers, avoidance: options.timings.avoidance, seed: seed)
         backendConnections = Slab(firstIndex: UInt32(clientSlots), capacity: backendSlots)
         idlePool = IdleConnectionPool(maxIdlePerBackend: limits.idlePerBackend)
         connectionBudget = BackendConnectionBudget(

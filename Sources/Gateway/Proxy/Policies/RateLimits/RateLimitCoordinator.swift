@@ -35,7 +35,7 @@ package struct RateLimitCoordinator {
     static let leaseDuration = Nanoseconds.milliseconds(50)
     /// How long a node waits for rate limit quota from the leader, which owns the buckets, before it decides locally. A
     /// busy leader is worth waiting for, because it has the accurate counts.
-    static let ownerTimeout = Nanoseconds.milliseconds(500)
+    private static let ownerTimeout = Nanoseconds.milliseconds(500)
     /// The interval between passes that evict idle keys and shrink the rate limit tables.
     private static let trimInterval = Nanoseconds.seconds(10)
     /// The approximate number of rate limit buckets that are sent in each sync interval to bring a newly connected node

@@ -48,8 +48,7 @@ final class WorkerStartupResult: Sendable {
     }
 
     func wait() -> SystemError? {
-        var event = pollfd(fd: completed.raw, events: Int16(POLLIN), revents: 0)
-        while poll(&event, 1, -1) < 0 && errno == EINTR {}
+        Poll.wait(for: completed.raw)
         return error.withLock { $0 }
     }
 }

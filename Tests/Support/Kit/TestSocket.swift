@@ -106,8 +106,7 @@ final class TestSocket: @unchecked Sendable {
 
     /// Returns whether data or EOF arrives within the time limit.
     func hasInput(withinMilliseconds limit: Int32) -> Bool {
-        var pollEntry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        return poll(&pollEntry, 1, limit) > 0
+        !Poll.wait(for: descriptor, until: .now() + .milliseconds(UInt64(limit))).isEmpty
     }
 
     /// Sends as much as the kernel accepts without blocking and returns the number of bytes sent.

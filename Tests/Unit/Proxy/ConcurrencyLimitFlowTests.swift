@@ -1,4 +1,3 @@
-import Glibc
 import Model
 import Posix
 import Proxy
@@ -109,7 +108,7 @@ import Testing
                 while true {
                     _ = try socket.readMessage()
                     meter.enter()
-                    usleep(500)
+                    sleep(for: .microseconds(500))
                     meter.leave()
                     try socket.send(Self.ok)
                 }

@@ -30,8 +30,7 @@ import VirtualIP
         let release = try WakeEvent()
         let backend = try TestBackend { socket, backend in
             backend.record(try socket.readMessage())
-            var pollEntry = pollfd(fd: release.raw, events: Int16(POLLIN), revents: 0)
-            _ = poll(&pollEntry, 1, 20_000)
+            Poll.wait(for: release.raw, until: .now() + .seconds(20))
             try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate")
         }
         let gateway = try TestGateway([backend.address])

@@ -78,8 +78,7 @@ private final class DialogueParty {
     init(_ wire: TestSocket) { self.wire = wire }
 
     init(acceptingFrom listener: Int32) throws {
-        var pollDescriptor = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
-        try #require(poll(&pollDescriptor, 1, 20_000) == 1, "the gateway connects")
+        try #require(!Poll.wait(for: listener, until: .now() + .seconds(20)).isEmpty, "the gateway connects")
         wire = TestSocket(accept(listener, nil, nil))
     }
 

@@ -1,4 +1,3 @@
-import Glibc
 import Model
 import Ports
 import Posix
@@ -116,7 +115,7 @@ import Testing
         let meter = ConcurrencyMeter()
         let backend = try TestBackend(at: address) { _ in
             meter.enter()
-            usleep(500)
+            sleep(for: .microseconds(500))
             meter.leave()
             return "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nback"
         }

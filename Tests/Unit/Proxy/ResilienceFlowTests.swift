@@ -1,4 +1,3 @@
-import Glibc
 import Model
 import Posix
 import Testing
@@ -147,7 +146,7 @@ import Testing
             try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n")
             while true {
                 try socket.send("x")
-                usleep(5_000)
+                sleep(for: .milliseconds(5))
             }
         }
         let timeouts = UpstreamTimeouts(

@@ -140,7 +140,7 @@ import Testing
         case .nothing: return false
         case .refused: try socket.send(response(number, "503 Service Unavailable"))
         case .slow:
-            usleep(8000)
+            sleep(for: .milliseconds(8))
             try socket.send(correct)
         case .long: try socket.send(response(number, bytes: 200_000) + correct)
         case .headWithBody:

@@ -92,7 +92,7 @@ import VirtualIP
                 let count = client.sendSome(pending)
                 pending.removeFirst(count)
                 refusals = count == 0 ? refusals + 1 : 0
-                if count == 0 { _ = poll(nil, 0, 1) }
+                if count == 0 { sleep(for: .milliseconds(1)) }
             }
             gateway.pool.adoptTunnels(try takeTunnel(from: gateway))
             while received.count < sent.count - 100_000 { received += try client.readSome() }

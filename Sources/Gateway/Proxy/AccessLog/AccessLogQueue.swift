@@ -59,11 +59,11 @@ final class AccessLogQueue: @unchecked Sendable {
     }
 }
 
-/// Wakes the access log's writer thread. While lines keep arriving, the writer polls every `batchIntervalMilliseconds`
+/// Wakes the access log's writer thread. While lines keep arriving, the writer polls every `batchInterval`
 /// instead, so that a busy worker does not make a system call per line.
 final class AccessLogWakeup: Sendable {
     /// How long the log writer waits between two batches while lines keep arriving.
-    static let batchIntervalMilliseconds: Int32 = 20
+    static let batchInterval = Nanoseconds.milliseconds(20)
 
     private let isAsleep = Atomic<Bool>(false)
     private let event: WakeEvent

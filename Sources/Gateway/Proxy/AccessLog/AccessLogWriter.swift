@@ -97,15 +97,14 @@ final class AccessLogWriter: Sendable {
     }
 
     private func wait(isIdle: Bool) {
-        var pollEntry = pollfd(fd: wakeup.descriptor, events: Int16(POLLIN), revents: 0)
         if isIdle {
             wakeup.prepareToSleep()
             let hasWork =
                 queues.contains { !$0.isEmpty } || isStopping.load(ordering: .sequentiallyConsistent)
                 || isReopenRequested.load(ordering: .sequentiallyConsistent)
-            if !hasWork { _ = poll(&pollEntry, 1, -1) }
+            if !hasWork { Poll.wait(for: wakeup.descriptor) }
         } else {
-            _ = poll(&pollEntry, 1, AccessLogWakeup.batchIntervalMilliseconds)
+            Poll.wait(for: wakeup.descriptor, until: .now() + AccessLogWakeup.batchInterval)
         }
         wakeup.didWake()
     }
@@ -162,10 +161,9 @@ private struct AccessLogFile {
     }
 
     private func waitForReader(_ shouldAbort: () -> Bool) -> Bool {
-        var pollEntry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
         while true {
-            let count = poll(&pollEntry, 1, 100)
-            if count > 0 { return pollEntry.revents & Int16(POLLOUT) != 0 }
+            let events = Poll.wait(for: descriptor, .write, until: .now() + .milliseconds(100))
+            if !events.isEmpty { return events.contains(.write) }
             if shouldAbort() { return false }
         }
     }

@@ -1,4 +1,3 @@
-import Glibc
 import HTTP
 import Model
 import Posix
@@ -117,8 +116,7 @@ package final class SpanExporter: Sendable {
                 if result == .accepted || !isStopping { continue }
             }
             if isStopping { break }
-            var event = pollfd(fd: shared.wakeup.raw, events: Int16(POLLIN), revents: 0)
-            _ = poll(&event, 1, settings == nil ? -1 : Int32((queue.deadline - .now()).milliseconds.rounded(.up)))
+            Poll.wait(for: shared.wakeup.raw, until: settings == nil ? .distantFuture : queue.deadline)
         }
         stopped.post(true)
     }

@@ -1,4 +1,3 @@
-import Glibc
 import HTTP
 import Model
 import Posix
@@ -149,7 +148,7 @@ import Testing
         let backend = try TestBackend { socket, _ in
             let peer = try HTTP2TestPeer(serving: socket)
             // The late acknowledgement of the gateway's SETTINGS stands for a long round trip.
-            usleep(500_000)
+            sleep(for: .milliseconds(500))
             let request = try peer.readRequest()
             try peer.sendHead(to: request)
             var (window, largest) = (HTTP2TestPeer.streamWindow, 0)

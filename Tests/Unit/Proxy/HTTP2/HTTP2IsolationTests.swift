@@ -1,4 +1,3 @@
-import Glibc
 import Model
 import Posix
 import Proxy
@@ -54,7 +53,7 @@ import Testing
             try peer.send(Frame(.windowUpdate, Frame.number(1 << 30)))
             let head = try peer.next(.headers)
             // The backend computes for many periods of `pingTimeout`, in which TCP has no room for the upload.
-            usleep(2_000_000)
+            sleep(for: .seconds(2))
             while try !peer.next(.data).endsStream {}
             try peer.respond(HTTP2TestPeer.Request(stream: head.stream, fields: try peer.inflate(head)), "done")
             _ = try socket.readToEnd()

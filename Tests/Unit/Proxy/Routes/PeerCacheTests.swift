@@ -24,7 +24,7 @@ import Testing
             acceptor = try Acceptor()
             self.isOpen = Lock(isOpen)
             try acceptor.serve { [self] connection in
-                while !self.isOpen.withLock({ $0 }) { _ = poll(nil, 0, 1) }
+                sleep(until: .distantFuture, checkingEvery: .milliseconds(1)) { self.isOpen.withLock { $0 } }
                 var preamble = [UInt8](repeating: 0, count: NonRaftConnectionPreface.byteCount)
                 _ = recv(connection, &preamble, preamble.count, Int32(MSG_WAITALL))
                 _ = fcntl(connection, F_SETFL, O_NONBLOCK)

@@ -340,3 +340,51 @@ package enum BackendPickFallback: Equatable, Sendable {
     /// Every backend is disabled or unhealthy.
     case noneUsable
 }
+
+extension CompiledUpstream {
+    init(
+        _ upstream: Upstream, index: Int32, backends: [CompiledBackend], runtime: SharedUpstreamState,
+        emptySince: Instant
+    ) {
+        // Round robin and random choose only among usable backends, so that shares stay even when one is down. The
+        // Maglev table includes unusable backends, so that a client returns to its backend when that recovers.
+        let usableWeights = backends.map { $0.isUsable && !$0.isBackup ? Int($0.weight) : 0 }
+        var slots: [UInt16] = []
+        var cumulative: [UInt32] = []
+        switch upstream.algorithm {
+        case .roundRobin, .weighted: slots = SmoothWeightedRoundRobin.period(weights: usableWeights)
+        case .random:
+            var sum: UInt32 = 0
+            for weight in usableWeights {
+                sum += UInt32(weight)
+                cumulative.append(sum)
+            }
+        case .leastConnections, .leastRequestP2C, .peakEWMA, .failover: break
+        case .ipHash:
+            slots = MaglevTable.build(
+                keys: upstream.backends.map(\.address.stableHash),
+                weights: backends.map { $0.isBackup ? 0 : Int($0.weight) })
+        }
+        self.init(
+            index: index, timeouts: upstream.timeouts, proxyProtocol: upstream.proxyProtocol, http2: upstream.http2,
+            sourceAddress: upstream.sourceAddress, isKerberosPerRequest: upstream.isKerberosPerRequest,
+            retries: upstream.retries,
+            retry: upstream.retry,
+            slowStart: upstream.slowStart,
+            sticky: upstream.sticky.flatMap { StickySessionTable($0, upstream: upstream.name, backends: backends) },
+            ejection: upstream.ejection,
+            limits: upstream.limits, maxRequestsPerBackend: upstream.limits.requestsPerBackend ?? .max,
+            gate: runtime.gate,
+            algorithm: upstream.algorithm,
+            backends: allocateCopy(backends), emptySince: emptySince, lookupTable: allocateCopy(slots),
+            cumulativeWeights: allocateCopy(cumulative),
+            cursor: runtime.cursor, counters: runtime.counters)
+    }
+
+    func deallocate() {
+        backends.deallocate()
+        lookupTable.deallocate()
+        cumulativeWeights.deallocate()
+        sticky?.deallocate()
+    }
+}

@@ -30,38 +30,6 @@ struct ClientConnection {
         case clientHello, tcpKeepAlive
     }
 
-    /// Tracks whether the guard process holds a copy of this connection's descriptor, which keeps an idle connection
-    /// alive if the gateway process is killed.
-    struct GuardState {
-        enum Idleness {
-            /// The periodic scan for idle connections has not examined this connection yet, or a request has started
-            /// since it did.
-            case unknown
-            case seenIdleOnce
-            /// The connection is idle, but is not on a virtual address whose connections the guard process keeps alive
-            /// after a crash of the gateway.
-            case ineligible
-            /// The connection is idle and the guard process has its descriptor, so it survives if the gateway process
-            /// is killed.
-            case guarded
-        }
-
-        /// The number that identifies this connection's descriptor in the guard process's `DescriptorStore`, or 0 if
-        /// the descriptor was not passed to that process.
-        var generation: UInt64 = 0
-        /// Identifies the instance of the guard process to which this state applies. The value changes when the guard
-        /// process restarts, so that the connection's descriptor is passed to it again.
-        var guardGeneration: UInt64 = 0
-        var idleness = Idleness.unknown
-
-        func isUpToDate(with guardGeneration: UInt64) -> Bool {
-            switch idleness {
-            case .unknown, .seenIdleOnce: false
-            case .ineligible, .guarded: self.guardGeneration == guardGeneration
-            }
-        }
-    }
-
     /// Actions to perform once the kernel has accepted the pending send.
     struct AfterSend: OptionSet {
         let rawValue: UInt8
@@ -119,7 +87,7 @@ struct ClientConnection {
     var sharedState = PublishedConnectionState()
     /// The number of bytes received from the client that have not been added to a request's traffic statistics yet.
     var receivedBytes: UInt64 = 0
-    var guardState = GuardState()
+    var guardState = StoredConnectionState()
     var lingeredBytes = 0
     /// For the stream of a gRPC call, how long the client may leave its messages unread. Otherwise it is zero.
     var callIdleTimeout = Nanoseconds.zero

@@ -56,13 +56,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var migration = WorkerConnectionMigrationState()
     /// The departing tunnels, by the index of their client's slot.
     var detachingTunnels: [UInt32: DetachingTunnel] = [:]
-    /// The scan that passes the descriptors of idle connections to the guard process, so that they survive if this
-    /// process is killed. Nil if that is disabled.
-    var storeScanner: DescriptorStoreScanner?
-    var storeSchedule: StoreScanSchedule
-    /// The scan that publishes the TCP state of connections to other nodes, so that they can be rebuilt if this machine
-    /// dies. Nil if that is disabled.
-    var publishingScanner: ConnectionPublishingScanner?
+    var storeScanner: DescriptorStoreScanner
+    var publishingScanner: ConnectionPublishingScanner
 
     // MARK: - Requests and their steps
 
@@ -130,13 +125,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         self.admission = admission
         clients = Slab(firstIndex: 0, capacity: clientSlots)
         tcpConnections = TCPConnectionTable(capacity: clientSlots)
-        storeSchedule = StoreScanSchedule(firstScanAt: options.descriptorStore == nil ? .distantFuture : now)
-        if let store = options.descriptorStore {
-            storeScanner = DescriptorStoreScanner(store, worker: handle.index, of: options.workers)
-        }
-        if let sharing = options.connectionPublisher {
-            publishingScanner = ConnectionPublishingScanner(sharing, worker: handle.index, of: options.workers, at: now)
-        }
+        storeScanner = DescriptorStoreScanner(options, worker: handle, at: now)
+        publishingScanner = ConnectionPublishingScanner(options, worker: handle.index, at: now)
 
         requests = Slab(firstIndex: 0, capacity: requestSlots)
         subrequests = WorkerSubrequests(capacity: subrequestSlots)
@@ -206,8 +196,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             expireTimers()
             if subrequests.hasTasks { runSubrequestTasks() }
             if !files.pinnedSends.isEmpty { flushPinnedSends() }
-            if storeScanner != nil { storeIdleConnections() }
-            if publishingScanner != nil { shareConnections() }
+            if storeScanner.isDue(at: now), engine.isDrained { storeIdleConnections() }
+            if now >= publishingScanner.nextScanAt, engine.isDrained { publishConnections() }
         }
         resetTCPConnections()
         assertInvariant(leakedResource == nil, "a drained worker has leaked \(leakedResource ?? "")")
@@ -251,8 +241,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     private var nextDeadline: Instant {
         var deadline = min(timers.nextDeadline(), requestTimers.nextDeadline(), listeners.resumeAt)
         if drain.isActive { deadline = min(deadline, drain.deadline, drain.admissionDeadline) }
-        if let scanAt = publishingScanner?.nextScanAt, clients.count > 0 { deadline = min(deadline, scanAt) }
-        return min(deadline, storeSchedule.nextScanAt)
+        if clients.count > 0 { deadline = min(deadline, publishingScanner.nextScanAt) }
+        return min(deadline, storeScanner.nextScanAt)
     }
 
     @inline(__always)

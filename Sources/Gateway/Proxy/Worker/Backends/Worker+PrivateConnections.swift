@@ -29,7 +29,7 @@ extension Worker where E: ~Copyable {
         if auth == .ntlm {
             // A client that migrated between the steps of the handshake would be told that its password is wrong.
             (client.pointee.isMigratable, client.pointee.isMigratableWithKeys) = (false, false)
-            withdrawFromStore(owner)
+            storeScanner.withdraw(owner, client)
         }
         var next = client.pointee.privateConnection
         while let slot = advance(&next) {

@@ -61,7 +61,7 @@ extension Worker where E: ~Copyable {
         }
         markIfLateArrival(&client, descriptor)
         guard let slot = clients.insert(client) else { preconditionFailure("no slot for an admitted client") }
-        storeSchedule.recordActivity()
+        storeScanner.recordActivity()
         do {
             try engine.adopt(descriptor, as: slot)
         } catch {

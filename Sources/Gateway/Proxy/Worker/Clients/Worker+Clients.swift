@@ -69,7 +69,7 @@ extension Worker where E: ~Copyable {
     /// the response in transit (RFC 9112 section 9.6).
     mutating func closeClientGracefully(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         assertInvariant(client.pointee.request == .none, "the request must end before its connection")
-        withdrawFromStore(slot)
+        storeScanner.withdraw(slot, client)
         if client.pointee.tunnelMobility != .none { Socket.finishOnClose(engine.descriptor(slot)) }
         let isDone =
             client.pointee.isStream || client.pointee.session.isRequestRead && !engine.mayHaveInput(slot)
@@ -146,7 +146,7 @@ extension Worker where E: ~Copyable {
     mutating func closeClient(_ slot: ConnectionSlot, _ mode: CloseMode) {
         let client = clients[slot]
         assertInvariant(client.pointee.request == .none, "the request must end before its connection")
-        withdrawFromStore(slot)
+        storeScanner.withdraw(slot, client)
         client.pointee.state = .closed
         client.pointee.timer = .none
         engine.close(slot, mode)

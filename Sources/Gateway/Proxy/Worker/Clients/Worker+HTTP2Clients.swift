@@ -33,7 +33,7 @@ extension Worker where E: ~Copyable {
         client.pointee.state = .http2
         (client.pointee.isMigratable, client.pointee.isMigratableWithKeys) = (false, false)
         client.pointee.receivedBytes = 0
-        withdrawFromStore(slot)
+        storeScanner.withdraw(slot, client)
         markIfLateArrival(&client.pointee, engine.descriptor(slot))
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
         if migration.isDeparting { limitWaitIfMoving(slot, client) }

@@ -75,7 +75,8 @@ extension Worker where E: ~Copyable {
         let bytes = UnsafeRawBufferPointer(received)
         counters.pointee.requests.increase()
         counters.pointee.activeRequests.change(by: 1)
-        markConnectionBusy(client)
+        storeScanner.recordActivity()
+        storeScanner.markBusy(client)
         client.pointee.lastRequestAt = now
         let request = allocateRequest(Exchange(head.traits), on: slot, client)
         request.pointee.startedAt = now

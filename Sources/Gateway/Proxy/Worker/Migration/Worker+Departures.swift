@@ -79,7 +79,7 @@ extension Worker where E: ~Copyable {
             client.pointee.afterSend = .nextRequest
             return armWriteTimer(slot, client)
         }
-        withdrawFromStore(slot)
+        storeScanner.withdraw(slot, client)
         client.pointee.state = .closed
         client.pointee.timer = .none
         timers.cancel(slot)
@@ -142,7 +142,7 @@ extension Worker where E: ~Copyable {
             if settings.acceptsHTTP2 || tls != nil { clients[slot].pointee.state = .detectingProtocol }
             connection.socket.unread.withUnsafeBytes { engine.unreadFromSocket(slot, $0) }
             // The connection has already lasted, so the other nodes learn of it in the next scan.
-            clients[slot].pointee.sharedState.wasBusy = tls != nil
+            if tls != nil { clients[slot].pointee.sharedState.markLongLived() }
             awaitNextRequest(slot, clients[slot])
         }
     }

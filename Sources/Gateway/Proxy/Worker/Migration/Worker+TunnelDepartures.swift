@@ -48,7 +48,7 @@ extension Worker where E: ~Copyable {
             for end in [client, backend] { try? Socket.dropIncomingPackets(end.socket.descriptor) }
         }
         releaseDepartingTunnel(request)
-        withdrawFromStore(slot)
+        storeScanner.withdraw(slot, clients[slot])
         (clients[slot].pointee.state, clients[slot].pointee.timer) = (.closed, .none)
         let connection = backendConnections[backendSlot]
         (connection.pointee.state, connection.pointee.timer, connection.pointee.request) = (.closed, .none, .none)
@@ -137,7 +137,7 @@ extension Worker where E: ~Copyable {
         if hasLostBackend(request) { return abortTunnel(request, .backendDown) }
         startTCPTunnel(request)
         // The tunnel has already lasted, so the other nodes learn of it in the next scan.
-        clients[slot].pointee.sharedState.wasBusy = true
+        clients[slot].pointee.sharedState.markLongLived()
     }
 
     private func listener(for tunnel: MigratedTunnel) -> (ListenerID, Unmanaged<TCPListenerState>)? {

@@ -39,11 +39,11 @@ extension Worker where E: ~Copyable {
         let (slot, backendSlot) = (request.pointee.client, request.pointee.backendConnection)
         let client = clients[slot]
         if backendConnections[backendSlot].pointee.isFromVirtualAddress {
-            withdrawFromStore(slot)
+            storeScanner.withdraw(slot, client)
             (client.pointee.guardState, client.pointee.sharedState) = (.init(), .init())
             client.pointee.tunnelMobility =
                 hasMovableSockets(request) && !client.pointee.isSecure ? .movable : .resettable
-            storeSchedule.recordActivity()
+            storeScanner.recordActivity()
         }
         if client.pointee.tunnelMobility != .none {
             // If this process is killed before the guard has the sockets, a FIN would pass for the end of the stream.

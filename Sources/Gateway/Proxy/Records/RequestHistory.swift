@@ -123,6 +123,16 @@ struct RequestHistory {
         attempt = AttemptRecord(backend: backend, startedAt: now, number: nextNumber())
     }
 
+    /// Makes the span of an attempt the parent in the request head that is about to be sent to its backend.
+    @inline(never)
+    func setTraceParent(toAttempt number: UInt16, in head: UnsafeMutableRawBufferPointer) {
+        let name: StaticString = "traceparent"
+        HeadLineIterator.forEachValue(of: name.buffer, in: UnsafeRawBufferPointer(head)) { value in
+            TraceSpan.setParent(
+                span.id(ofAttempt: number), in: UnsafeMutableRawBufferPointer(rebasing: head[value.range]))
+        }
+    }
+
     @inline(__always)
     mutating func noteConnection(isReused: Bool, at now: Instant) {
         attempt?.connectedAt = now

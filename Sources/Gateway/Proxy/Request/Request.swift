@@ -147,6 +147,9 @@ struct Request {
     }
 
     @inline(__always)
+    var skipsAccessLog: Bool { plan?.pointee.features.contains(.skipsAccessLog) == true }
+
+    @inline(__always)
     var isTCP: Bool { exchange.isTCP }
 
     /// Whether this is a subrequest that fetches a response from a node's cache, which is the only kind that has no

@@ -82,15 +82,18 @@ extension Worker where E: ~Copyable {
             request.pointee.response.filter = nil
             bodyFilters.release(filter)
         }
-        finishHistory(request)
+        if recorder.needsRecord(of: request, at: now) {
+            recorder.record(request, on: clients[request.pointee.client], at: now)
+        }
+        request.pointee.history.release(to: &buffers)
         if request.pointee.isAddressCounted { admission.release(from: request.pointee.clientAddress) }
         if let table = request.pointee.table {
-            recordRequestStats(request)
+            statistics.count(request, at: now)
             releaseStepState(request)
             if let planTable = request.pointee.planTable, tables.endRequest(planTable) { publishOldestGeneration() }
             if tables.endRequest(table) { publishOldestGeneration() }
         } else {
-            recordUnroutedRequest(request)
+            statistics.countUnrouted(request)
         }
         request.pointee.client = .none
         request.pointee.steps.suspensionID = 0

@@ -70,8 +70,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     let cacheContexts: CacheContexts
     var files: WorkerFiles
     var bodyFilters: BodyFilterPool
-    var accessLog: WorkerAccessLogger
-    let recorder: WorkerRecorder
+    var recorder: WorkerRecorder
+    let statistics: RequestStatistics
     var random: RandomSource
     var traceRandom: TraceIDGenerator
 
@@ -135,8 +135,9 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         cacheContexts = CacheContexts(capacity: requestSlots)
         files = WorkerFiles(options, capacity: requestSlots)
         bodyFilters = BodyFilterPool(limit: options.memory.maxCompressors)
-        self.accessLog = WorkerAccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
-        recorder = WorkerRecorder(records, worker: handle.index, capacity: requestSlots)
+        let logger = WorkerAccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
+        recorder = WorkerRecorder(records, accessLog: logger, worker: handle.index, capacity: requestSlots)
+        statistics = RequestStatistics(handle, servesPeers: servesPeers)
         random = RandomSource(seed: ~seed)
         traceRandom = TraceIDGenerator(highSeed: .random(in: 0 ... .max), lowSeed: .random(in: 0 ... .max))
 
@@ -222,7 +223,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         if !subrequests.isEmpty { return "a subrequest" }
         if bodyBuffers.count > 0 { return "a body buffer" }
         if bodyFilters.allocations.count > 0 { return "a body filter" }
-        if accessLog.allocations.count > 0 { return "an access log entry" }
+        if recorder.hasUnfinishedLogEntries { return "an access log entry" }
         let hasConnections = clients.count + backendConnections.count > 0
         return !hasConnections && engine.store.pointee.hasMemoryInUse ? "HTTP/2 memory" : nil
     }

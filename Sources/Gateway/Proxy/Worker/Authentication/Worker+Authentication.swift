@@ -26,7 +26,7 @@ extension Worker where E: ~Copyable {
         switch identifyConsumer(context, request) {
         case .consumer(let consumer):
             request.pointee.steps.authentication.consumer = consumer
-            if let entry = request.pointee.logEntry { accessLog.recordConsumer(consumer.pointee.name, in: entry) }
+            recorder.noteConsumer(consumer.pointee.name, of: request)
             guard access.pointee.authorizes(consumer) else { return .respond(with: .consumerRefused) }
             access.pointee.dropUnusedCredentials(
                 of: parsed.head, parsed.bytes, fields, among: context.consumers,

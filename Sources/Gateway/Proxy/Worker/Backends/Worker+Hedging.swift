@@ -98,7 +98,8 @@ extension Worker where E: ~Copyable {
         engine.receive(slot, limit: ReceiveBufferLayout.unreadCapacity)
         connection.pointee.sentBytes += UInt64(request.pointee.replayBuffer.count)
         if request.pointee.history.span.isRecorded {
-            setTraceParent(toAttempt: request.pointee.history.hedgeNumber, request)
+            request.pointee.history.setTraceParent(
+                toAttempt: request.pointee.history.hedgeNumber, in: request.pointee.replayBuffer.mutableBytes)
         }
         switch engine.send(slot, request.pointee.replayBuffer.bytes) {
         case .done, .pending: break

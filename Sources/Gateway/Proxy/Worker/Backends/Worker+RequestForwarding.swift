@@ -10,7 +10,8 @@ extension Worker where E: ~Copyable {
         // body can be spliced.
         engine.receive(request.pointee.backendConnection, limit: ReceiveBufferLayout.unreadCapacity)
         if request.pointee.history.span.isRecorded, let attempt = request.pointee.history.attempt {
-            setTraceParent(toAttempt: attempt.number, request)
+            request.pointee.history.setTraceParent(
+                toAttempt: attempt.number, in: request.pointee.replayBuffer.mutableBytes)
         }
         send(request.pointee.replayBuffer.bytes, toBackendOf: request)
         if !request.pointee.body.isRead {

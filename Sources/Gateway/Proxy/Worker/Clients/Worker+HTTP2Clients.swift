@@ -82,14 +82,8 @@ extension Worker where E: ~Copyable {
         counters.pointee.http2Requests.increase()
         counters.pointee.countResponse(status: failure.status)
         counters.pointee.failureReasons[.faultyRequest].pointee.increase()
-        let record = RequestRecord(
-            .init(
-                transport: .http(.http2), client: client, startedAt: now, endedAt: now, status: failure.status,
-                failure: failure))
-        recorder.submit(record)
-        guard accessLog.isEnabled else { return }
         Self.relabelAsHTTP2(in: head)
-        accessLog.finishEntry(accessLog.startMalformedEntry(UnsafeRawBufferPointer(head)), record)
+        recorder.recordStream(UnsafeRawBufferPointer(head), from: client, failure: failure, at: now)
     }
 
     /// Whether a response would open the WebSocket of an HTTP/2 client although the backend has not accepted it. Such a

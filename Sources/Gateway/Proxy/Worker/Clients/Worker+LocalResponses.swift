@@ -11,7 +11,7 @@ extension Worker where E: ~Copyable {
         counters.pointee.countResponse(status: localResponse.status)
         request.pointee.response.status = localResponse.status
         request.pointee.response.isEnded = true
-        logLocalResponse(request)
+        recorder.noteLocalResponse(to: request)
         if case .malformedRequest(.ntlmOverHTTP2) = localResponse { return engine.requireHTTP1(request.pointee.client) }
         // If the client has not even read an earlier 1xx response, there is no point in sending it the gateway's own
         // response.
@@ -135,18 +135,6 @@ extension Worker where E: ~Copyable {
                 requestID: request.pointee.history.requestID
             ).write(as: format, to: &output)
         }
-    }
-
-    /// Records a gateway-generated response in the request's access log entry. Creates the entry if the request head
-    /// never completed.
-    private mutating func logLocalResponse(_ request: UnsafeMutablePointer<Request>) {
-        guard accessLog.isEnabled, request.pointee.plan?.pointee.features.contains(.skipsAccessLog) != true else {
-            return
-        }
-        let emptyHead = UnsafeRawBufferPointer(start: nil, count: 0)
-        let entry = request.pointee.logEntry ?? accessLog.startMalformedEntry(emptyHead)
-        entry.pointee.isComplete = true
-        request.pointee.logEntry = entry
     }
 
     /// Returns the detail text of an error response. It names the upstream if that caused the error, and is empty

@@ -60,8 +60,7 @@ extension Worker where E: ~Copyable {
     ) {
         counters.pointee.requests.increase()
         let request = allocateRequest(.forUnparsedHead, on: slot, clients[slot])
-        if accessLog.isEnabled { request.pointee.logEntry = accessLog.startMalformedEntry(bytes) }
-        request.pointee.history.captureMalformed(bytes, in: recorder.textBuffer(of: request.pointee.slot))
+        recorder.startMalformed(request, head: bytes)
         let isGRPC = clients[slot].pointee.isStream && LocalResponseFormat.negotiate(inHead: bytes) == .grpc
         request.pointee.response.errorFormat = isGRPC ? .grpc : .text
         handleEvent(.invalidRequest(error), request)
@@ -95,9 +94,13 @@ extension Worker where E: ~Copyable {
         } else {
             rejection = matchRoute(head, request, bytes, headers: nil)
         }
-        startSpan(of: &trace, in: bytes, isTrusted: trustedField != nil, request)
+        if trace.hasContext {
+            request.pointee.history.span = trace.startSpan(
+                in: bytes, tables.current.pointee.tracing, isTrusted: trustedField != nil,
+                isExcluded: request.pointee.skipsAccessLog, &traceRandom)
+        }
         let parsed = ParsedRequest(head: head, bytes: bytes, trustedField: trustedField, trace: trace)
-        startHistory(parsed, request)
+        recorder.startHistory(of: request, parsed, tables.current, scratch: scratch.lines, &buffers)
         // `plan` is nil for a plain route that only names an upstream, so that such requests skip all route policies.
         let plan = request.pointee.plan.flatMap { $0.pointee.features.isEmpty ? nil : $0 }
         if let plan, !prepareSteps(parsed, request, plan) { rejection = .invalidRequest(.headTooLarge) }
@@ -111,13 +114,7 @@ extension Worker where E: ~Copyable {
         detectGRPCAndArmTimeout(head, request, bytes)
         let rest = UnsafeMutableRawBufferPointer(rebasing: received[head.byteCount...])
         if request.pointee.body.isRead { engine.unread(slot, UnsafeRawBufferPointer(rest)) }
-        if accessLog.isEnabled, plan?.pointee.features.contains(.skipsAccessLog) != true {
-            let entry = accessLog.startEntry(head, of: bytes, fields, trace)
-            request.pointee.logEntry = entry
-            if let embedded = plan?.pointee.access?.pointee.embeddedCredentials, embedded.usesQuery {
-                embedded.redact(requestLine: entry.pointee.text(entry.pointee.requestLine))
-            }
-        }
+        recorder.startLogEntry(of: request, parsed, fields)
         if let rejection { return respondWithoutBackend(rejection, parsed, request) }
         processRequest(parsed, request, plan, rest: rest)
     }

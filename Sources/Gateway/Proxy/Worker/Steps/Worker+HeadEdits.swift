@@ -59,6 +59,31 @@ extension Worker where E: ~Copyable {
         return output.count.map { UnsafeRawBufferPointer(rebasing: scratch.lines[..<$0]) }
     }
 
+    /// Returns the line that tells the client the request ID, unless the route or the backend decides about that field.
+    @inline(__always)
+    func requestIDLine(
+        for head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
+    ) -> UnsafeRawBufferPointer {
+        guard request.pointee.history.returnsID else { return .empty }
+        let name = request.pointee.history.requestIDName
+        if let plan = request.pointee.plan, plan.pointee.features.contains(.responseHeaders),
+            plan.pointee.responseHeaders?.pointee.variant(for: head.traits.status, from: .content).pointee.edits
+                .affects(name) == true
+        {
+            return .empty
+        }
+        for index in 0..<head.fieldCount where fields[index].name.count == name.count {
+            // Content-Type is as long as X-Request-Id, and the first letter tells them apart without a call.
+            guard (source[fields[index].name.range.lowerBound] ^ name[0]) & ~0x20 == 0, fields[index].known != .dropped,
+                source.equalsIgnoringCase(fields[index].name, name)
+            else { continue }
+            // A cached response has the ID of the request that fetched it.
+            guard request.pointee.cacheStatus == .hit else { return .empty }
+            fields.drop(index)
+        }
+        return request.pointee.history.requestIDLine
+    }
+
     private func reverseRewrite(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>,
         _ plan: UnsafePointer<RoutePlan>, into output: inout HeadWriter

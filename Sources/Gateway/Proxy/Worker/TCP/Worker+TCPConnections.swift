@@ -52,7 +52,7 @@ extension Worker where E: ~Copyable {
             case .complete(let count):
                 let name = UnsafeRawBufferPointer(rebasing: scratch.head[..<count])
                 target = names.value(for: name)
-                if accessLog.isEnabled || target == nil || recorder.hasFollowers(at: now) {
+                if target == nil || recorder.reportsAllConnections(at: now) {
                     tcpConnections.keepServerName(name, of: slot)
                 }
             }
@@ -95,7 +95,7 @@ extension Worker where E: ~Copyable {
     /// reported like one that fails requests.
     private func countInUpstream(_ request: UnsafeMutablePointer<Request>, status: UInt16) {
         request.pointee.response.status = status
-        recordRequestStats(request)
+        statistics.count(request, at: now)
     }
 
     // MARK: - Ending
@@ -136,15 +136,8 @@ extension Worker where E: ~Copyable {
     ) {
         let connection = tcpConnections[slot].pointee
         connection.counters.countEnded(reason)
-        if accessLog.isEnabled {
-            let entry = TCPLogEntry(
-                client: clients[slot].pointee.peer.ip, listener: connection.listener.takeUnretainedValue().name,
-                serverName: connection.serverName, reason: reason, duration: now - connection.startedAt,
-                backend: request?.pointee.backend?.pointee.address, bytesReceived: request?.pointee.receivedBytes ?? 0,
-                bytesSent: request?.pointee.sentBytes ?? 0)
-            accessLog.write(entry, now: now)
-        }
-        finishHistory(ofTCPConnection: slot, reason, request)
+        recorder.record(connection, from: clients[slot].pointee.peer.ip, reason, request, at: now)
+        request?.pointee.history.release(to: &buffers)
         tcpConnections.remove(slot)
         clients[slot].pointee.isTCP = false
     }

@@ -2,16 +2,24 @@ import HTTP
 import Model
 import Posix
 
-/// Counts finished requests for their route, upstream and consumer.
-extension Worker where E: ~Copyable {
+/// Counts one worker's finished requests for their route, upstream and consumer.
+struct RequestStatistics {
+    private let counters: UnsafeMutablePointer<WorkerCounters>
+    private let worker: Int
+    private let servesPeers: Bool
+
+    init(_ handle: WorkerHandle, servesPeers: Bool) {
+        (counters, worker, self.servesPeers) = (handle.counters, handle.index, servesPeers)
+    }
+
     @inline(__always)
-    func recordRequestStats(_ request: UnsafeMutablePointer<Request>) {
+    func count(_ request: UnsafeMutablePointer<Request>, at now: Instant) {
         let (status, duration) = (request.pointee.response.status, now - request.pointee.startedAt)
         let reason = request.pointee.exchange.failure?.failureReason
-        let route = request.pointee.plan.map { RouteCounters($0.pointee.counters, worker: index) }
+        let route = request.pointee.plan.map { RouteCounters($0.pointee.counters, worker: worker) }
         route?.recordRequest(status: status, duration: duration)
         let isForwarded = request.pointee.attempts.count > 0 || reason?.kind == .upstream
-        let upstream = request.pointee.upstream.map { UpstreamCounters($0.pointee.counters, worker: index) }
+        let upstream = request.pointee.upstream.map { UpstreamCounters($0.pointee.counters, worker: worker) }
         if let upstream, request.pointee.cacheStatus != .hit || request.pointee.attempts.count > 0 {
             if let status = request.pointee.grpcStatus { upstream.countCall(status) }
             upstream.count(
@@ -28,14 +36,16 @@ extension Worker where E: ~Copyable {
         }
         let client = ClientFingerprint(request.pointee.clientAddress, consumerHash: consumer?.pointee.hash)
         let isPlainSuccess = reason == nil && 100..<400 ~= status && !request.pointee.isGRPC
-        guard isPlainSuccess || recordOutcome(request, of: client, isForwarded: isForwarded) == .served else { return }
+        guard isPlainSuccess || countOutcome(request, of: client, isForwarded: isForwarded, at: now) == .served else {
+            return
+        }
         route?.served.record(client, at: now)
         if isForwarded { upstream?.served.record(client, at: now) }
     }
 
     /// Counts a request whose head could not be parsed.
     @inline(never)
-    func recordUnroutedRequest(_ request: UnsafeMutablePointer<Request>) {
+    func countUnrouted(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.client != .none, let reason = request.pointee.exchange.failure?.failureReason else {
             return
         }
@@ -43,8 +53,8 @@ extension Worker where E: ~Copyable {
     }
 
     @inline(never)
-    private func recordOutcome(
-        _ request: UnsafeMutablePointer<Request>, of client: ClientFingerprint, isForwarded: Bool
+    private func countOutcome(
+        _ request: UnsafeMutablePointer<Request>, of client: ClientFingerprint, isForwarded: Bool, at now: Instant
     ) -> RequestOutcome {
         let (status, localResponse) = (request.pointee.response.status, request.pointee.exchange.failure)
         let (reason, route) = (localResponse?.failureReason, CountersID(request.pointee.plan?.pointee.counters))

@@ -9,7 +9,7 @@ struct AttemptScheduler {
     /// The index of the worker that owns this scheduler.
     private let worker: Int
     /// The handles of all workers, because a queued request may belong to any of them.
-    let allWorkers: [WorkerHandle]
+    private let allWorkers: [WorkerHandle]
     private let counters: UnsafeMutablePointer<WorkerCounters>
     /// How long the load balancer steers requests away from a backend that could not be reached.
     private let avoidance: Nanoseconds

@@ -67,7 +67,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var authenticators: Authenticators
     /// The rate limit buckets of `options.limiter`, which all workers share.
     let rateLimitStore: RateLimitStore
-    let cacheContexts: CacheContexts
+    let cache: WorkerCache
     var files: WorkerFiles
     var bodyFilters: BodyFilterPool
     var recorder: WorkerRecorder
@@ -132,7 +132,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         subrequests = WorkerSubrequests(capacity: subrequestSlots)
         authenticators = Authenticators(passwords: passwords, tokenKeys: tokenKeys, signIn: signIn)
         rateLimitStore = options.limiter.store
-        cacheContexts = CacheContexts(capacity: requestSlots)
+        cache = WorkerCache(options.cache, worker: handle, allWorkers: allWorkers, capacity: requestSlots)
         files = WorkerFiles(options, capacity: requestSlots)
         bodyFilters = BodyFilterPool(limit: options.memory.maxCompressors)
         let logger = WorkerAccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
@@ -171,7 +171,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             request.pointee.history.deallocate()
             if request.pointee.steps.hasFileContext { files.releaseContext(of: request) }
             if let filter = request.pointee.response.filter { BodyFilterPool.free(filter) }
-            if request.pointee.cacheStatus.hasContext { cacheContexts[request].pointee.release() }
+            if request.pointee.cacheStatus.hasContext { cache[request].pointee.release() }
         }
         for slot in backendConnections.liveSlots {
             backendConnections[slot].pointee.longHead.base?.deallocate()

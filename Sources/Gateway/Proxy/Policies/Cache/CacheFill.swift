@@ -22,6 +22,14 @@ package final class CacheFill: @unchecked Sendable {
             case _: .uncacheable(replacingWith: status)
             }
         }
+
+        /// The outcome of a fill whose exchange has ended before its response was stored or refused.
+        ///
+        /// - Parameter status: The status of the backend's response, or 0 if there was none.
+        static func unfinished(_ failure: LocalResponse?, status: UInt16) -> Outcome {
+            if case .errorPage = failure { return .refused(status: status) }
+            return failure?.isBackendFailure == true || failure == .responseCutShort ? .backendFailed : .abandoned
+        }
     }
 
     /// A fill advances only as fast as its client reads, so no further request waits for one that is idle this long.

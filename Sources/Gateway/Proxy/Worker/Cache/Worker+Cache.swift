@@ -17,9 +17,7 @@ extension Worker where E: ~Copyable {
             let method = parsed.head.traits.method
             if method == .get || method == .head { result = try consultCache(rules, parsed, request) }
         } catch {
-            cacheContexts[request].initialize(to: CacheContext(refusal: error))
-            request.pointee.cacheStatus = .pass
-            counters.pointee.cachePasses.increase()
+            cache.startPass(request, because: error)
         }
         return servesPeers ? acknowledgePeerRequest(request, after: result) : result
     }
@@ -84,13 +82,13 @@ extension Worker where E: ~Copyable {
             result = options.cache.lookUp(lookup, &headers, fields, at: now)
         }
         switch result {
-        case .hit(let response): try startCacheHit(response, parsed, request)
+        case .hit(let response): try cache.startHit(response, parsed, fields, request)
         case .refresh(let fill, let stale) where startBackgroundFill(fill, revalidating: stale, for: request):
-            try startCacheHit(stale, parsed, request)
+            try cache.startHit(stale, parsed, fields, request)
             request.pointee.history.cache = .stale
-        case .refresh(let fill, let stale): startCacheMiss(fill, stale, traits, parsed, request)
+        case .refresh(let fill, let stale): cache.startMiss(fill, stale, traits, parsed, fields, request)
         case .fetchFromBackend(let fill, let stale), .fetchFromPeer(let fill, let stale, _):
-            startCacheMiss(fill, stale, traits, parsed, request)
+            cache.startMiss(fill, stale, traits, parsed, fields, request)
         case .locked, .waiting:
             guard let suspension = lookup.waiter else { throw .request }
             setTimer(.cacheLock, request, waitDeadline - now)
@@ -98,44 +96,6 @@ extension Worker where E: ~Copyable {
         case .pass(let refusal): throw refusal
         }
         return .next
-    }
-
-    private func startCacheHit(
-        _ response: CachedResponse, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
-    ) throws(CacheRefusal) {
-        let part = response.part(for: parsed.head, parsed.bytes, fields)
-        if response.bodyRange(of: part).count > Self.firstSendBodyBytes, parsed.head.traits.method == .get,
-            !response.body.canPin
-        {
-            throw .memory
-        }
-        cacheContexts[request].initialize(to: CacheContext(response: .passRetained(response), part: part))
-        request.pointee.cacheStatus = .hit
-        counters.pointee.cacheHits.increase()
-    }
-
-    private func startCacheMiss(
-        _ fill: CacheFill, _ stale: CachedResponse?, _ traits: CacheRequestTraits, _ parsed: ParsedRequest,
-        _ request: UnsafeMutablePointer<Request>
-    ) {
-        let context = cacheContexts[request]
-        context.initialize(to: CacheContext(fill: .passRetained(fill)))
-        request.pointee.cacheStatus = stale == nil ? .miss : .stale
-        if fill.isUnshared, stale == nil {
-            counters.pointee.cachePasses.increase()
-        } else {
-            counters.pointee.cacheMisses.increase()
-        }
-        guard let stale else { return }
-        context.pointee.response = .passRetained(stale)
-        context.pointee.part = stale.part(for: parsed.head, parsed.bytes, fields)
-        // A client that has another version keeps its own conditions, which only the backend can evaluate.
-        guard stale.hasValidators, !traits.isRevalidation || context.pointee.part == .notModified else { return }
-        context.pointee.isRevalidating = true
-        for index in 0..<parsed.head.fieldCount
-        where ConditionalField(fields[index].name, of: parsed.bytes)?.revalidates == true {
-            fields.drop(index)
-        }
     }
 
     /// Resumes a request that has waited too long for another request's cache fill. It goes to the backend itself.
@@ -147,24 +107,6 @@ extension Worker where E: ~Copyable {
             .cacheFill)
     }
 
-    /// Writes the conditional fields that the backend gets instead of the client's: the validators of a stale response,
-    /// and the backend's own tags for those of compressed bodies.
-    func writeConditions(
-        _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>,
-        to output: inout HeadWriter
-    ) {
-        if request.pointee.cacheStatus == .stale, cacheContexts[request].pointee.isRevalidating {
-            cacheContexts[request].pointee.response?.takeUnretainedValue().writeValidators(to: &output)
-        }
-        guard plan.pointee.compression != nil else { return }
-        let coding = request.pointee.response.coding
-        if EntityTag.restoreBackendTags(in: parsed.head, of: parsed.bytes, fields, coding: coding, into: &output),
-            let coding
-        {
-            request.pointee.response.compression = .validates(coding)
-        }
-    }
-
     /// Tells the cache about a backend's response before anything replaces or forwards it. Returns true if the client
     /// gets the cached response instead.
     @inline(never)
@@ -173,50 +115,29 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
         if head.traits.isInterim { return false }
-        cacheContexts[request].pointee.backendStatus = head.traits.status
-        switch request.pointee.cacheStatus {
-        case .stale: return handleRevalidation(response: head, slot, backendConnections[slot], source, request)
-        case .unsafe: invalidateAfterUnsafeRequest(request, head, source)
-        case .none, .hit, .miss, .pass: break
-        }
-        return false
+        cache.noteResponse(head, source, fields, request, at: now)
+        return request.pointee.cacheStatus == .stale
+            && handleRevalidation(response: head, slot, backendConnections[slot], source, request)
     }
 
-    /// Writes the Cache-Status field (RFC 9211) of a backend's response, which states why the request was forwarded and
-    /// whether the response is stored.
-    func writeCacheStatus(_ request: UnsafeMutablePointer<Request>, to output: inout HeadWriter) {
-        switch request.pointee.cacheStatus {
-        case .hit: return
-        case .none, .unsafe: return output.write("Cache-Status: gwnode; fwd=method\r\n")
-        case .pass: output.write("Cache-Status: gwnode; fwd=bypass")
-        case .miss: output.write("Cache-Status: gwnode; fwd=uri-miss")
-        case .stale: output.write("Cache-Status: gwnode; fwd=stale")
-        }
-        if let refusal = cacheContexts[request].pointee.refusal {
-            output.write("; detail=")
-            output.write(refusal.detail)
-        }
-        output.write(request.pointee.response.filter?.pointee.fillsCache == true ? "; stored\r\n" : "\r\n")
-    }
-
-    /// Releases the cache state of a request that has ended, and ends its cache fill if that is unfinished.
-    mutating func endCacheContext(_ request: UnsafeMutablePointer<Request>) {
-        let context = cacheContexts[request]
-        if request.pointee.cacheStatus == .unsafe { endCacheInvalidation(request) }
-        if context.pointee.fill != nil {
-            endCacheFill(request, .unfinished(request.pointee.exchange.failure, status: context.pointee.backendStatus))
-        }
-        context.pointee.releaseResponse()
-        request.pointee.cacheStatus = .none
-    }
-}
-
-extension CacheFill.Outcome {
-    /// The outcome of a fill whose exchange has ended before its response was stored or refused.
+    /// Starts storing the response if it is cacheable. If the client has asked for only a part of it, the whole is
+    /// fetched in the background.
     ///
-    /// - Parameter status: The status of the backend's response, or 0 if there was none.
-    static func unfinished(_ failure: LocalResponse?, status: UInt16) -> CacheFill.Outcome {
-        if case .errorPage = failure { return .refused(status: status) }
-        return failure?.isBackendFailure == true || failure == .responseCutShort ? .backendFailed : .abandoned
+    /// - Parameter head: The head as the backend sent it, before any change for compression.
+    @inline(never)
+    mutating func startCacheFill(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
+    ) {
+        switch cache.startFill(head, source, fields, request, at: now) {
+        case .skip: break
+        case .store:
+            if request.pointee.response.filter == nil {
+                request.pointee.response.filter = bodyFilters.acquire(nil, level: 0, length: nil)
+            }
+            request.pointee.response.filter?.pointee.fillsCache = true
+        case .fetchInBackground(let fill, let stale):
+            let hasStarted = startBackgroundFill(fill, revalidating: stale, for: request)
+            if hasStarted { cache.handOverFill(of: request) } else { cache.endFill(of: request, .abandoned, at: now) }
+        }
     }
 }

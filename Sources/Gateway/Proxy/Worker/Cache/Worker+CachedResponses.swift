@@ -4,9 +4,6 @@ import Posix
 
 /// Sending cached responses to clients, including revalidated and stale ones.
 extension Worker where E: ~Copyable {
-    /// The maximum number of body bytes that are sent together with the head of a cached response.
-    static var firstSendBodyBytes: Int { 96 << 10 }
-
     mutating func respondFromCache(_ request: UnsafeMutablePointer<Request>) {
         _ = request.pointee.exchange.handle(.servedFromCache)
         sendCachedResponse(request, from: .hit)
@@ -16,7 +13,7 @@ extension Worker where E: ~Copyable {
     private mutating func sendCachedResponse(
         _ request: UnsafeMutablePointer<Request>, from origin: CachedResponseOrigin
     ) {
-        let context = cacheContexts[request]
+        let context = cache[request]
         guard let response = context.pointee.response?.takeUnretainedValue() else {
             return handleEvent(.clientLost, request)
         }
@@ -54,7 +51,7 @@ extension Worker where E: ~Copyable {
         // the head here. With TLS, two sends would become two records.
         let isCoalesced =
             !client.pointee.isSecure && !servesPeers && written.count + content.count <= SendBatch.maxSendBytes
-        let first = hasBody && !isCoalesced ? min(content.count, Self.firstSendBodyBytes) : 0
+        let first = hasBody && !isCoalesced ? min(content.count, WorkerCache.firstSendBodyBytes) : 0
         if first > 0, let start = response.body.bytes.baseAddress {
             // Copy the start of the cached body directly behind the client's response head. This may overwrite the
             // cached head from which that was written, which is no longer needed.
@@ -69,7 +66,7 @@ extension Worker where E: ~Copyable {
     mutating func continueCachedResponse(_ request: UnsafeMutablePointer<Request>) { sendCachedBody(request, .done) }
 
     private mutating func sendCachedBody(_ request: UnsafeMutablePointer<Request>, _ outcome: SendOutcome) {
-        let context = cacheContexts[request]
+        let context = cache[request]
         var outcome = outcome
         while case .done = outcome, !context.pointee.unsentRange.isEmpty,
             let response = context.pointee.response?.takeUnretainedValue()
@@ -82,8 +79,7 @@ extension Worker where E: ~Copyable {
         }
         if case .failed = outcome { return handleEvent(.clientLost, request) }
         if !context.pointee.unsentRange.isEmpty {
-            if !context.pointee.isPinned { context.pointee.response?.takeUnretainedValue().body.pin() }
-            context.pointee.isPinned = true
+            context.pointee.pinResponse()
             let client = clients[request.pointee.client]
             client.pointee.afterSend.insert(.resumeResponse)
             return armWriteTimer(request.pointee.client, client)
@@ -100,13 +96,14 @@ extension Worker where E: ~Copyable {
         response head: ResponseHead, _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        let context = cacheContexts[request]
+        let context = cache[request]
         if head.traits.status >= 500, allowsStaleIfError(request) {
             cancelHedgeOnResponse(request)
             handleEvent(.respondedLocally(.backendRefused(head.traits.status)), request)
             return true
         }
-        guard head.traits.status == 304, context.pointee.isRevalidating, let admission = cacheAdmission(of: request),
+        guard head.traits.status == 304, context.pointee.isRevalidating,
+            let admission = cache.admission(of: request, at: now),
             let stale = context.pointee.response?.takeUnretainedValue()
         else { return false }
         cancelHedgeOnResponse(request)
@@ -120,9 +117,8 @@ extension Worker where E: ~Copyable {
             head.byteCount == source.count && !connection.pointee.isSendBroken
             && engine.unsentBytes(slot) == 0
         let (response, outcome) = admission.freshen(stale, by: head, source, fields, using: scratch.response)
-        endCacheFill(request, outcome)
-        context.pointee.releaseResponse()
-        context.pointee.response = .passRetained(response)
+        cache.endFill(of: request, outcome, at: now)
+        context.pointee.replaceResponse(by: response)
         counters.pointee.cacheRevalidations.increase()
         request.pointee.history.cache = .revalidated
         sendCachedResponse(request, from: .forwarded(status: 304))
@@ -135,19 +131,19 @@ extension Worker where E: ~Copyable {
         guard request.pointee.cacheStatus == .stale, request.pointee.exchange.localResponse.isBackendFailure,
             allowsStaleIfError(request)
         else { return false }
-        endCacheFill(request, .backendFailed)
+        cache.endFill(of: request, .backendFailed, at: now)
         scheduler.cancelWaiting(&request.pointee.attempts)
         request.pointee.timer = .none
         request.pointee.exchange.serveCachedInstead()
         request.pointee.history.cache = .stale
         counters.pointee.cacheHits.increase()
-        sendCachedResponse(request, from: .forwarded(status: cacheContexts[request].pointee.backendStatus))
+        sendCachedResponse(request, from: .forwarded(status: cache[request].pointee.backendStatus))
         return true
     }
 
     /// Another node's request never gets a stale response, because that node has its own.
     private func allowsStaleIfError(_ request: UnsafeMutablePointer<Request>) -> Bool {
-        guard !servesPeers, let response = cacheContexts[request].pointee.response?.takeUnretainedValue(),
+        guard !servesPeers, let response = cache[request].pointee.response?.takeUnretainedValue(),
             let window = request.pointee.plan?.pointee.cache?.pointee.freshnessRules.staleIfError
         else { return false }
         return response.canServeOnError(default: window, at: now)

@@ -59,7 +59,7 @@ extension Worker where E: ~Copyable {
         let data = UnsafeRawBufferPointer(rebasing: bytes[progress.data])
         let isChunked = request.pointee.response.framing == .chunked
         guard filter.pointee.encoder != nil else {
-            appendToCacheFill(data, isComplete: progress.isComplete, request)
+            cache.appendToFill(of: request, data, isComplete: progress.isComplete, at: now)
             request.pointee.logEntry?.pointee.bodyBytes += UInt64(data.count)
             let body = InPlaceChunkFraming.frame(bytes, progress, isChunked: isChunked)
             return head.map { Self.prepend($0, to: body) } ?? body
@@ -84,7 +84,7 @@ extension Worker where E: ~Copyable {
         guard let encoder = filter.pointee.encoder, encoder.encode(data, step, into: &filterOutput) else {
             return false
         }
-        appendToCacheFill(filterOutput.bytes, isComplete: step == .finish, request)
+        cache.appendToFill(of: request, filterOutput.bytes, isComplete: step == .finish, at: now)
         counters.pointee.compressionInputBytes.increase(by: UInt64(data.count))
         counters.pointee.compressionOutputBytes.increase(by: UInt64(filterOutput.data.count))
         request.pointee.logEntry?.pointee.bodyBytes += UInt64(filterOutput.data.count)
@@ -115,9 +115,9 @@ extension Worker where E: ~Copyable {
     mutating func finishFilteredBody(
         of request: UnsafeMutablePointer<Request>, _ filter: UnsafeMutablePointer<BodyFilter>
     ) -> Bool {
-        abandonCacheFillIfCutShort(request)
+        cache.abandonFillIfCutShort(request, at: now)
         guard filter.pointee.encoder != nil else {
-            appendToCacheFill(.empty, isComplete: true, request)
+            cache.appendToFill(of: request, .empty, isComplete: true, at: now)
             return false
         }
         filterOutput.reset(headroom: 0)

@@ -18,7 +18,7 @@ extension Worker where E: ~Copyable {
         }
         guard !plan.pointee.features.isDisjoint(with: .affectingBodies) else { return true }
         var output = HeadWriter(freeSpace)
-        writeConditions(parsed, request, plan, to: &output)
+        cache.writeConditions(parsed, fields, request, plan, to: &output)
         guard let count = output.count else { return false }
         edits.lines.add(UnsafeRawBufferPointer(rebasing: freeSpace[..<count]))
         return true
@@ -43,7 +43,9 @@ extension Worker where E: ~Copyable {
         } else {
             request.pointee.response.compression.apply(to: fields, count: count, of: source, into: &output)
         }
-        if plan.pointee.cache != nil, !replacedFields.contains(.cacheStatus) { writeCacheStatus(request, to: &output) }
+        if plan.pointee.cache != nil, !replacedFields.contains(.cacheStatus) {
+            cache.writeStatus(of: request, to: &output)
+        }
         reverseRewrite(head, source, request, plan, into: &output)
         writeRateLimitFields(request, to: &output)
         output.write(request.pointee.steps.authentication.responseLines.bytes)

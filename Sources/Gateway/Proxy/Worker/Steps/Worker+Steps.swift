@@ -31,7 +31,9 @@ extension Worker where E: ~Copyable {
             }
             if result.isNext, let cache = plan.pointee.cache { result = lookUpCache(cache.pointee, parsed, request) }
         }
-        if result.isNext, tables.current.pointee.usesCache { prepareCacheInvalidation(parsed, request) }
+        if result.isNext, tables.current.pointee.usesCache, CacheInvalidation.isNeeded(for: parsed.head) {
+            cache.startInvalidation(by: request, parsed, fields, scratch: scratch.response, &buffers)
+        }
         if result.isNext { result = limitRequestsPerAddress(request) }
         if result.isNext, request.pointee.cacheStatus == .hit { result = .respond(.servedFromCache) }
         return result
@@ -81,7 +83,7 @@ extension Worker where E: ~Copyable {
         buffers.release(&request.pointee.steps.variablesBuffer)
         request.pointee.steps.authentication.token.take()?.release()
         buffers.release(&request.pointee.steps.authentication.responseLines)
-        if request.pointee.cacheStatus != .none { endCacheContext(request) }
+        if request.pointee.cacheStatus != .none { cache.end(request, &buffers, at: now) }
         if request.pointee.steps.hasFileContext { files.end(request) }
         let key = request.pointee.steps.rateLimits.concurrencyKey
         if key != 0 { rateLimitStore.releaseConcurrent(key) }

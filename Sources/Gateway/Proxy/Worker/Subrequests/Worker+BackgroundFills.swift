@@ -71,7 +71,7 @@ extension Worker where E: ~Copyable {
                 startCompression(by: rules.pointee, &compressed, source, firstBodyPart, request)
             }
             background.endsAtClose = head.traits.framing == .untilClose
-            if (try? accept(head, source, by: admission, request)) != nil { return true }
+            if (try? cache.accept(head, source, fields, by: admission, request, at: now)) != nil { return true }
         }
         endBackgroundFill(request, outcome)
         return false
@@ -89,7 +89,8 @@ extension Worker where E: ~Copyable {
             data = filterOutput.bytes
         }
         let limit = background.plan.pointee.cache?.pointee.maxObjectBytes ?? 0
-        guard let outcome = append(data, isComplete: isComplete, to: background.fill, limit: limit) else { return true }
+        guard let outcome = cache.append(data, isComplete: isComplete, to: background.fill, limit: limit, at: now)
+        else { return true }
         endBackgroundFill(request, outcome)
         return isComplete
     }
@@ -108,6 +109,6 @@ extension Worker where E: ~Copyable {
             case .backgroundFill(let reference) = subrequest.pointee.purpose
         else { return }
         subrequests.markFinished(subrequest)
-        finish(reference.takeRetainedValue().fill, outcome)
+        cache.finish(reference.takeRetainedValue().fill, outcome, at: now)
     }
 }

@@ -136,7 +136,8 @@ extension Worker where E: ~Copyable {
             let admission = CacheAdmission(fetch.fill, fetch.plan, backend: nil, at: now)
         else { return false }
         request.pointee.response.compression = compression
-        guard (try? accept(head, source, by: admission, request)) != nil, let freshness = fetch.fill.accepted?.freshness
+        guard (try? cache.accept(head, source, fields, by: admission, request, at: now)) != nil,
+            let freshness = fetch.fill.accepted?.freshness
         else { return false }
         fetch.fill.accepted?.isFromPeer = true
         return freshness.isFreshOnArrival && freshness.initialAge <= fetch.stale?.age(at: now) ?? .max
@@ -150,7 +151,7 @@ extension Worker where E: ~Copyable {
         guard let fetch = peerFetch(of: request), let limit = fetch.plan.pointee.cache?.pointee.maxObjectBytes else {
             return false
         }
-        switch append(data, isComplete: isComplete, to: fetch.fill, limit: limit) {
+        switch cache.append(data, isComplete: isComplete, to: fetch.fill, limit: limit, at: now) {
         case nil: extendPeerFetch(request)
         case .response(let response): endPeerFetch(request, .complete(response))
         case .uncacheable, .backendFailed, .abandoned: return false
@@ -205,11 +206,12 @@ extension Worker where E: ~Copyable {
         switch outcome {
         case .complete(let response):
             counters.pointee.peerFetchesSucceeded.increase()
-            return finish(fetch.fill, .response(response), skipPeersDuration: Self.localFetchAfterResponse)
+            return cache.finish(
+                fetch.fill, .response(response), skipPeersDuration: Self.localFetchAfterResponse, at: now)
         case .refused: break
         case .unavailable: fetch.node.backend.counters.pointee.avoid(until: now + Self.peerAvoidance)
         }
         counters.pointee.peerFetchesFailed.increase()
-        finish(fetch.fill, .abandoned, skipPeersDuration: Self.localFetchAfterRefusal)
+        cache.finish(fetch.fill, .abandoned, skipPeersDuration: Self.localFetchAfterRefusal, at: now)
     }
 }

@@ -23,7 +23,7 @@ public struct ForwardingContext: @unchecked Sendable {
     /// True if another cluster node is fetching the response through this node's cache. That node has already written
     /// X-Forwarded-For and the related fields.
     public var isFromCachePeer = false
-    /// The networks of trusted proxies, set only if they use the Forwarded field. They determine which element of that
+    /// The networks of trusted proxies, set only if the peer is one. They determine which element of the Forwarded
     /// field holds the client's scheme.
     public var trustedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
 

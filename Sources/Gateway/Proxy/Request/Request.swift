@@ -179,6 +179,8 @@ struct Request {
         return response.grpcStatus ?? GRPCStatus(httpStatus: response.status)
     }
 
+    var errorFormat: LocalResponseFormat { response.errorFormat ?? .negotiate(inHead: replayBuffer.bytes) }
+
     /// The request's values for the variables in the route's templates, or nil if the route does not need them.
     var variables: RequestVariables? {
         if steps.variablesBuffer.base == nil { return nil }

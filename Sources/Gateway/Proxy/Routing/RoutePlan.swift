@@ -214,7 +214,7 @@ struct RoutePlan {
         guard behavior != .none else { return nil }
         return arena.copy(
             RoutePlan(
-                Route(paths: ["/"], action: .split([]), behavior: behavior), path: "/",
+                .unmatched(behavior), path: "/",
                 targets: RouteUpstreamIndexMap.RouteTargets(upstreams: [], mirror: -1), clients: clients,
                 runtime: counters, limits: [:], providers: providers, issuers: [:], in: arena))
     }
@@ -242,6 +242,13 @@ struct RoutePlan {
             (plan.responseSource, plan.target, plan.errorPages) = (Self.peerRefusal, -1, nil)
         }
         return plan
+    }
+}
+
+extension Route {
+    /// The stand-in for the route of a request that has none.
+    static func unmatched(_ behavior: RouteBehavior) -> Route {
+        Route(paths: ["/"], action: .split([]), behavior: behavior)
     }
 }
 

@@ -14,7 +14,7 @@ import VirtualIP
 /// 1. `dispatch` → `handleAccepted` (Clients/Worker+Accept.swift) admits the connection.
 /// 2. `dispatch` → `handleClientData` → `readRequestHead` → `startRequest` (Clients/Worker+Requests.swift) parses and
 ///    routes the request.
-/// 3. `processRequest` → `runSteps` (Steps/Worker+Steps.swift) applies the route's policies, which may respond or
+/// 3. `processRequest` → `runSteps` (Steps/RequestStep.swift) applies the route's policies, which may respond or
 ///    suspend the request.
 /// 4. `sendToUpstream` → `perform(.connect)` → `connectToBackend` (Backends/Worker+Attempts.swift) picks a backend, and
 ///    `startAttempt` (Backends/Worker+Connecting.swift) takes a pooled connection or opens a new one.
@@ -65,8 +65,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var subrequests: WorkerSubrequests
     var lastSuspensionID: UInt64 = 0
     var authenticators: Authenticators
-    /// The rate limit buckets of `options.limiter`, which all workers share.
-    let rateLimitStore: RateLimitStore
+    var rateLimiter: RequestRateLimiter
     let cache: WorkerCache
     var files: WorkerFiles
     var bodyFilters: BodyFilterPool
@@ -131,7 +130,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         requests = Slab(firstIndex: 0, capacity: requestSlots)
         subrequests = WorkerSubrequests(capacity: subrequestSlots)
         authenticators = Authenticators(passwords: passwords, tokenKeys: tokenKeys, signIn: signIn)
-        rateLimitStore = options.limiter.store
+        rateLimiter = RequestRateLimiter(options.limiter, seed: mix(~seed))
         cache = WorkerCache(options.cache, worker: handle, allWorkers: allWorkers, capacity: requestSlots)
         files = WorkerFiles(options, capacity: requestSlots)
         bodyFilters = BodyFilterPool(limit: options.memory.maxCompressors)

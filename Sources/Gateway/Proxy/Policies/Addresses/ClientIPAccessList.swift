@@ -24,4 +24,7 @@ struct ClientIPAccessList {
     func allows(_ client: IPAddress) -> Bool {
         rules.first { $0.network.contains(client) }?.isAllowed ?? allowsByDefault
     }
+
+    @inline(never)
+    func check(_ client: IPAddress) -> StepResult { allows(client) ? .next : .respond(with: .addressRefused) }
 }

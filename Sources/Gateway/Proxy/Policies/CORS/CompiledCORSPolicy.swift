@@ -65,7 +65,7 @@ struct CompiledCORSPolicy {
             ], in: arena)
     }
 
-    func allows(_ origin: UnsafeRawBufferPointer) -> Bool {
+    private func allows(_ origin: UnsafeRawBufferPointer) -> Bool {
         guard let origins else { return true }
         return origins.contains { $0.matches(origin) }
     }
@@ -82,13 +82,18 @@ struct CompiledCORSPolicy {
         replacedFields.drop(from: fields, count: count, of: source)
     }
 
-    /// Writes the fields of a preflight response for an allowed origin. If the policy lists no methods or no headers,
-    /// the requested ones are allowed.
-    func writePreflight(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        method: HeadByteRange,
-        to output: inout HeadWriter
-    ) {
+    /// Returns the response to a preflight, or `next` for any other request. If the policy lists no methods or no
+    /// headers, the requested ones are allowed.
+    @inline(never)
+    func respondToPreflight(
+        _ parsed: ParsedRequest, _ fields: borrowing HeaderFieldTable, lines: HeadWriter
+    ) -> StepResult {
+        let (head, source) = (parsed.head, parsed.bytes)
+        guard let method = CORSRequestFields.preflightMethod(head, of: source, fields) else { return .next }
+        guard allows(source.bytes(in: CORSRequestFields.origin(head, of: source, fields))) else {
+            return .respond(with: .originRefused)
+        }
+        var output = lines
         output.write("Access-Control-Allow-Methods: ")
         if let methods { output.write(methods) } else { output.write(method, of: source) }
         output.write("\r\n")
@@ -102,6 +107,7 @@ struct CompiledCORSPolicy {
         if methods == nil || headers == nil {
             output.write("Vary: Access-Control-Request-Method, Access-Control-Request-Headers\r\n")
         }
+        return .respond(with: .preflight, adding: output)
     }
 
     /// Writes `Access-Control-Allow-Origin`. Unless its value is `*` for everyone, this adds `Vary: Origin` so that

@@ -22,4 +22,14 @@ enum ResponseSource {
         }
     }
 
+    /// Decides the response. Only that of a file route depends on more than the request, and is left to `findFile`.
+    @inline(__always)
+    func respond(_ variables: RequestVariables?, lines: HeadWriter, findFile: (FileSource) -> StepResult) -> StepResult
+    {
+        switch self {
+        case .redirect(let status, let location): .redirect(to: location, status: status, variables, lines: lines)
+        case .fixed(let status, _): .respond(with: .directResponse(status))
+        case .files(let source): source._withUnsafeGuaranteedRef(findFile)
+        }
+    }
 }

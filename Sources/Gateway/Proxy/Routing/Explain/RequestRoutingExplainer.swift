@@ -4,14 +4,28 @@ import Posix
 
 /// Runs a request through the steps of its route, using the workers' own code, and records each decision for `gwnode
 /// explain`.
-struct RequestRoutingExplainer {
+struct RequestRoutingExplainer: RequestStepRunner {
+    /// A request with the route whose steps it passes through.
+    struct Subject {
+        let request: SyntheticRequest
+        let route: Route
+        let plan: UnsafePointer<RoutePlan>
+        let redirectPort: UInt16
+    }
+
     private(set) var document = ExplanationDocument()
     private let configuration: GatewayConfiguration
     private let headers: BackendRequestHeaders
     private let consumers: APIConsumerDirectory
+    private var variables: RequestVariables?
+    private var consumer: UnsafePointer<CompiledAPIConsumer>?
+    private var explainedLimits = 0
+    private var cacheDecisions: [String] = []
     private var forwardedToken = UnsafeRawBufferPointer.empty
     private var protectedPath: (_ file: [UInt8], _ segments: Int) -> String? = { _, _ in nil }
     private let arena = MemoryArena()
+    /// Scratch space for one step at a time.
+    private let buffer: UnsafeMutableRawBufferPointer
 
     /// Prepares to trace how the gateway would handle `request`, for `gwnode explain`.
     ///
@@ -27,8 +41,22 @@ struct RequestRoutingExplainer {
         defer { tracing.deallocate() }
         headers = request.headers(from: peer, configuration.clients, tracing: tracing)
         self.consumers = consumers
+        buffer = .allocate(byteCount: Self.bufferSize, alignment: 16)
+        defer { buffer.deallocate() }
         guard let listener = listener(for: request) else { return }
+        var redirected = document
+        explainRoute(request, on: listener, usableBackends: usableBackends)
+        guard listener.redirectTo != nil, document.status == Int(LocalResponse.httpsRedirect.status) else { return }
+        // The route has no say in a listener's redirect, and would only distract.
+        redirected.status = document.status
+        document = redirected
+    }
+
+    private mutating func explainRoute(
+        _ request: SyntheticRequest, on listener: Listener, usableBackends: (String) -> [String]
+    ) {
         if let endpoint = configuration.signInEndpoint(of: request) {
+            guard passesSteps(subject(request, .unmatched(.none), path: "/", listener)) else { return }
             record("authentication", "\(endpoint), to which the gateway responds itself")
             document.status = 302
             return
@@ -44,7 +72,8 @@ struct RequestRoutingExplainer {
                 ?? RouteNearMiss.description(
                     of: request, headers, listener: listener.name, among: configuration.routes)
             if let nearest { record("nearest", nearest) }
-            document.status = 404
+            let subject = subject(request, .unmatched(configuration.unmatchedBehavior), path: "/", listener)
+            if passesSteps(subject) { document.status = Int(LocalResponse.noRoute.status) }
             return
         }
         let route = configuration.routes[match.route]
@@ -60,16 +89,15 @@ struct RequestRoutingExplainer {
         protectedPath = { [headers] in
             finder.protectedPath(ofFile: $0, after: $1, on: match, request, headers, listener: listener.name)
         }
-        explainSteps(request, route, path: route.paths[match.path], usableBackends: usableBackends)
+        let subject = subject(request, route, path: route.paths[match.path], listener)
+        if passesSteps(subject) { explainForwarding(subject, usableBackends: usableBackends) }
     }
 
     private var client: IPAddress { headers.context.client }
 
-    private func isHTTPS(_ request: SyntheticRequest) -> Bool {
-        guard !request.isSecure, let field = headers.context.trustedField else { return request.isSecure }
-        return ClientAddressResolver.isHTTPS(
-            request.bytes, request.fields, count: request.head.fieldCount, in: field,
-            trusted: headers.context.trustedProxies)
+    private var parsed: ParsedRequest {
+        ParsedRequest(
+            head: headers.head, bytes: headers.source, trustedField: headers.context.trustedField, trace: headers.trace)
     }
 
     private mutating func recordReplacedHeaders(of request: SyntheticRequest) {
@@ -89,8 +117,7 @@ struct RequestRoutingExplainer {
 
     private mutating func record(_ step: String, _ decision: String) { document.record(step, decision) }
 
-    /// Returns the listener on the request's port, or else the first one for its scheme. Returns nil if there is none
-    /// or it only redirects.
+    /// Returns the listener on the request's port, or else the first one for its scheme. Returns nil if there is none.
     private mutating func listener(for request: SyntheticRequest) -> Listener? {
         let (port, isSecure) = (request.port, request.isSecure)
         let candidates = configuration.httpListeners.filter { ($0.tls != nil) == isSecure }
@@ -98,13 +125,9 @@ struct RequestRoutingExplainer {
             record("listener", "no listener for \(isSecure ? "https" : "http")")
             return nil
         }
-        guard let target = listener.redirectTo else {
-            record("listener", "\(listener.name), port \(listener.port)")
-            return listener
-        }
-        record("listener", "\(listener.name), port \(listener.port): redirects all requests to \(target)")
-        document.status = 308
-        return nil
+        let redirect = listener.redirectTo.map { ": redirects all requests to \($0)" } ?? ""
+        record("listener", "\(listener.name), port \(listener.port)\(redirect)")
+        return listener
     }
 
     /// Names the route that would match if its part had no grant.
@@ -123,90 +146,85 @@ struct RequestRoutingExplainer {
         return "\(priority)\(host), \(route.pathType == .exact ? "exact path" : "longest prefix") \(path)\(conditions)"
     }
 
-    private mutating func explainSteps(
-        _ request: SyntheticRequest, _ route: Route, path: String, usableBackends: (String) -> [String]
-    ) {
+    // MARK: - Steps
+
+    private func subject(_ request: SyntheticRequest, _ route: Route, path: String, _ listener: Listener) -> Subject {
         let clients = CompiledClientPolicy(configuration.clients)
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 2 * Self.bufferSize, alignment: 16)
-        defer {
-            clients.deallocate()
-            buffer.deallocate()
-        }
+        defer { clients.deallocate() }
+        // Nothing is counted, so the counters need not outlive this call.
+        let limits = configuration.rateLimits.map { ($0.name, RateLimitWithStats(limit: $0, stats: RateLimitStats())) }
         let plan = RoutePlan(
             route, path: path,
             targets: RouteUpstreamIndexMap.RouteTargets(upstreams: Array(0..<Int32(route.upstreams.count)), mirror: -1),
-            clients: clients, runtime: RouteCountersOwner(workers: 1), limits: [:],
+            clients: clients, runtime: RouteCountersOwner(workers: 1), limits: Dictionary(limits) { first, _ in first },
             providers: configuration.authProviders, issuers: [:], in: arena)
-        let variablesBuffer = UnsafeMutableRawBufferPointer(rebasing: buffer[..<Self.bufferSize])
+        let redirectPort = configuration.listeners.first { $0.name == listener.redirectTo }?.port ?? 0
+        return Subject(request: request, route: route, plan: arena.copy(plan), redirectPort: redirectPort)
+    }
+
+    /// Returns false if the gateway responds itself.
+    private mutating func passesSteps(_ subject: Subject) -> Bool {
+        let request = subject.request
+        let copy = UnsafeRawBufferPointer(arena.copy([UInt64](repeating: 0, count: Self.bufferSize / 8)))
         let count = RequestVariables.write(
-            request.head, of: request.bytes, request.fields, headers.trace, for: arena.copy(plan), client: client,
-            isSecure: isHTTPS(request), headers: headers, into: variablesBuffer)
-        guard let count else { return document.status = 431 }
-        var variables = RequestVariables(UnsafeRawBufferPointer(rebasing: variablesBuffer[..<count]))
-        if let addresses = plan.addresses {
-            let isAllowed = addresses.pointee.allows(client)
-            record("addresses", "\(client) \(isAllowed ? "is allowed" : "is denied")")
-            if !isAllowed { return document.status = 403 }
-        }
-        let limits = configuration.rateLimits.filter { route.behavior.rateLimits.contains($0.name) }
-        for limit in limits where limit.keySource == .address { record(limit) }
-        if let cors = plan.cors, respondsToPreflight(request, cors.pointee) { return }
-        var consumer: UnsafePointer<CompiledAPIConsumer>?
-        if let access = plan.access?.pointee {
-            consumer = authenticate(request, access, route)
-            guard let consumer else { return }
-            variables.consumer = consumer.pointee.name
-            access.dropUnusedCredentials(
-                of: request.head, request.bytes, request.fields, among: consumers.index, keeping: forwardedToken,
-                using: UnsafeMutableRawBufferPointer(rebasing: buffer[Self.bufferSize...]))
-        }
-        for limit in limits where limit.keySource != .address { record(limit) }
-        if let response = plan.responseSource { return record(response.pointee, request, plan, variables) }
-        let upstream = plan.split.map { explainSplit($0.pointee, request, route) } ?? route.upstreams[0]
-        if let mirror = route.behavior.mirror {
-            record("mirror", "\(mirror.percent) % of the requests are copied to \(mirror.upstream)")
-        }
-        if let compression = plan.compression?.pointee {
-            let coding = compression.coding(for: request.head, of: request.bytes, request.fields)
-            let decision = coding.map { "\($0.rawValue), if the response is suitable" }
-            record("compression", decision ?? "the client accepts none of the encodings")
-        }
-        if plan.cache != nil {
-            let edits = RouteRequestHeadEdits(
-                plan: arena.copy(plan), variables: variables, consumer: consumer,
-                linesBuffer: UnsafeMutableRawBufferPointer(rebasing: buffer[Self.bufferSize...]))
-            for decision in CacheExplanation.decisions(for: request, headers, on: route, edits) {
-                record("cache", decision)
+            request.head, of: request.bytes, request.fields, headers.trace, for: subject.plan, client: client,
+            isSecure: headers.context.isHTTPS(parsed, request.fields), headers: headers,
+            into: UnsafeMutableRawBufferPointer(mutating: copy))
+        variables = count.map { RequestVariables(UnsafeRawBufferPointer(rebasing: copy[..<$0])) }
+        let result = count == nil ? .respond(.invalidRequest(.headTooLarge)) : runSteps(parsed, subject, subject.plan)
+        if let response = result.localResponse { document.status = Int(response.status) }
+        return result.isNext
+    }
+
+    mutating func run(_ step: RequestStep, _ parsed: ParsedRequest, _ subject: Subject) -> StepResult {
+        let (request, plan) = (subject.request, subject.plan)
+        let lines = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: buffer[..<BufferPool.smallCapacity]))
+        switch step {
+        case .checks:
+            let checks = RequestChecks(
+                plan, gatewayBodyLimit: configuration.clients.limits.bodyBytes, redirectPort: subject.redirectPort)
+            let result = checks.check(parsed, isMisdirected: false, lines: lines)
+            if result.localResponse == .malformedRequest(.bodyTooLarge) {
+                recordBodyLimit(plan.pointee.maxBodyBytes)
+            } else if let response = result.localResponse {
+                record("checks", "\(response.reason)")
             }
+            return result
+        case .addresses(let rules):
+            let result = rules.pointee.check(client)
+            record("addresses", "\(client) \(result.isNext ? "is allowed" : "is denied")")
+            return result
+        case .rateLimits(let limits, let end):
+            let names = limits.pointee.rules[explainedLimits..<end].map { String(decoding: $0.name, as: UTF8.self) }
+            for limit in configuration.rateLimits where names.contains(limit.name) { record(limit) }
+            explainedLimits = end
+            return .next
+        case .preflight(let cors):
+            let result = cors.pointee.respondToPreflight(parsed, request.fields, lines: lines)
+            if result.isNext { return result }
+            let origin = String(decoding: variables?.origin ?? .empty, as: UTF8.self)
+            record("preflight", "\(origin) \(result.localResponse == .originRefused ? "is denied" : "is allowed")")
+            return result
+        case .authentication(let access): return authenticate(request, access.pointee, subject.route)
+        case .responseSource(let source): return respond(from: source.pointee, subject, lines: lines)
+        case .cacheLookup:
+            let edits = RouteRequestHeadEdits(plan: plan, variables: variables, consumer: consumer, linesBuffer: buffer)
+            cacheDecisions = CacheExplanation.decisions(for: request, headers, on: subject.route, edits)
+            return .next
+        // These steps concern only the state of a running node.
+        case .cacheInvalidation, .connectionLimit: return .next
         }
-        recordBuffering(by: plan)
-        let backends = usableBackends(upstream)
-        document.upstream = upstream
-        document.head = head(
-            request, plan, variables, consumer, backend: backends.first,
-            UnsafeMutableRawBufferPointer(rebasing: buffer[Self.bufferSize...]))
-        document.recordBackends(backends, of: upstream, in: configuration)
     }
 
-    /// Returns the upstream to which a split assigns the request.
-    private mutating func explainSplit(_ split: WeightedSplit, _ request: SyntheticRequest, _ route: Route) -> String {
-        let id = split.clientID(client, request.head, of: request.bytes, request.fields)
-        let upstream = route.upstreams[Int(split.target(for: id ?? 0))]
-        let subject = route.splitCookie.map { "the cookie \($0)" } ?? "\(client)"
-        record(
-            "split",
-            id == nil
-                ? "\(subject) is missing, so the upstream is random; assuming \(upstream)"
-                : "\(subject) is assigned to \(upstream)")
-        return upstream
+    private mutating func recordBodyLimit(_ limit: UInt64) {
+        record("body size", "Content-Length exceeds the limit of \(limit) bytes")
     }
 
-    /// Returns the consumer as which `gwnode explain` authenticates the request, or nil if the request is refused.
     /// Passwords and JWT signatures are assumed to be valid, because hashing a password is slow and the issuers' keys
     /// are available only to the workers.
     private mutating func authenticate(
         _ request: SyntheticRequest, _ access: RouteAuthRules, _ route: Route
-    ) -> UnsafePointer<CompiledAPIConsumer>? {
+    ) -> StepResult {
         let (head, source) = (request.head, request.bytes)
         let providers = configuration.authProviders.filter { route.behavior.auth.contains(.provider($0.name)) }
         let issuers = providers.compactMap { if case .jwt(let settings) = $0.kind { ($0.name, settings) } else { nil } }
@@ -230,7 +248,7 @@ struct RequestRoutingExplainer {
                     request.fields.drop(bearer.field)
                 }
                 record("authentication", "the token of \(identity.name), if its signature is valid")
-                return authorize(arena.copy(CompiledAPIConsumer(identity, in: arena)), access)
+                return authorize(arena.copy(CompiledAPIConsumer(identity, in: arena)), access, request)
             } catch {
                 record("authentication", "the token is not valid for \(name): \(error)")
                 lacksScope = lacksScope || error.isAboutScope
@@ -240,8 +258,6 @@ struct RequestRoutingExplainer {
             access.consumeAPIKey(of: head, source, request.fields, among: consumers.index), "the API key of"
         )
         if consumer == nil, access.acceptsPasswords {
-            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
-            defer { buffer.deallocate() }
             if let presented = BasicCredentials(in: head, source, request.fields, decodedInto: buffer) {
                 consumer = consumers.index.consumer(named: presented.name)
                 if consumer?.pointee.passwordHash.isEmpty != false { consumer = nil }
@@ -251,42 +267,48 @@ struct RequestRoutingExplainer {
         }
         if consumer == nil, let forward = access.forwardAuth {
             record("authentication", "the forward-auth server decides; assuming that it allows the request")
-            return arena.copy(CompiledAPIConsumer(forward.pointee.placeholderIdentity, in: arena))
+            return admit(
+                arena.copy(CompiledAPIConsumer(forward.pointee.placeholderIdentity, in: arena)), access, request)
         }
         if consumer == nil, let signIn = access.signIn?.pointee {
             let name = String(decoding: signIn.name, as: UTF8.self)
-            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.bufferSize, alignment: 1)
-            defer { buffer.deallocate() }
-            if signIn.sealedSession(in: head, source, request.fields, isSecure: isHTTPS(request), using: buffer) != nil
-            {
+            let isSecure = headers.context.isHTTPS(parsed, request.fields)
+            if signIn.sealedSession(in: head, source, request.fields, isSecure: isSecure, using: buffer) != nil {
                 record("authentication", "a session of \(name); assuming that it is valid and may use this route")
                 let identity = AuthenticatedIdentity(name: name, groups: [], headerLines: "", expiresAt: 0)
-                return arena.copy(CompiledAPIConsumer(identity, in: arena))
+                return admit(arena.copy(CompiledAPIConsumer(identity, in: arena)), access, request)
             }
             if CompiledSignIn.isNavigation(head, source, request.fields) {
                 record("authentication", "there is no session, so the browser is sent to the issuer of \(name)")
-                document.status = 302
-                return nil
+                return .respond(with: .redirected(302))
             }
         }
         guard let consumer else {
             record("authentication", "there are no valid credentials")
-            document.status = lacksScope ? 403 : 401
-            return nil
+            return .respond(with: lacksScope ? .consumerRefused : .unauthenticated)
         }
         let name = String(decoding: consumer.pointee.name, as: UTF8.self)
         record("authentication", "\(credential) \(name)")
-        return authorize(consumer, access)
+        return authorize(consumer, access, request)
     }
 
     private mutating func authorize(
-        _ consumer: UnsafePointer<CompiledAPIConsumer>, _ access: RouteAuthRules
-    ) -> UnsafePointer<CompiledAPIConsumer>? {
-        if access.authorizes(consumer) { return consumer }
-        let name = String(decoding: consumer.pointee.name, as: UTF8.self)
-        record("consumers", "\(name) may not use this route")
-        document.status = 403
-        return nil
+        _ consumer: UnsafePointer<CompiledAPIConsumer>, _ access: RouteAuthRules, _ request: SyntheticRequest
+    ) -> StepResult {
+        if access.authorizes(consumer) { return admit(consumer, access, request) }
+        record("consumers", "\(String(decoding: consumer.pointee.name, as: UTF8.self)) may not use this route")
+        return .respond(with: .consumerRefused)
+    }
+
+    private mutating func admit(
+        _ consumer: UnsafePointer<CompiledAPIConsumer>, _ access: RouteAuthRules, _ request: SyntheticRequest
+    ) -> StepResult {
+        self.consumer = consumer
+        variables?.consumer = consumer.pointee.name
+        access.dropUnusedCredentials(
+            of: request.head, request.bytes, request.fields, among: consumers.index, keeping: forwardedToken,
+            using: buffer)
+        return .next
     }
 
     private mutating func record(_ limit: RateLimit) {
@@ -299,66 +321,74 @@ struct RequestRoutingExplainer {
         record("rate limit", "\(limit.name): \(settings), by \(limit.keySource)\(limit.isDryRun ? " (dry run)" : "")")
     }
 
-    private mutating func respondsToPreflight(_ request: SyntheticRequest, _ cors: CompiledCORSPolicy) -> Bool {
-        let (head, source) = (request.head, request.bytes)
-        guard CORSRequestFields.preflightMethod(head, of: source, request.fields) != nil else { return false }
-        let origin = UnsafeRawBufferPointer(
-            rebasing: source[CORSRequestFields.origin(head, of: source, request.fields).range])
-        let isAllowed = cors.allows(origin)
-        record("preflight", "\(String(decoding: origin, as: UTF8.self)) \(isAllowed ? "is allowed" : "is denied")")
-        document.status = isAllowed ? 204 : 403
-        return true
-    }
-
-    private mutating func record(
-        _ response: ResponseSource, _ request: SyntheticRequest, _ plan: RoutePlan, _ variables: RequestVariables
-    ) {
-        switch response {
-        case .files(let source):
-            let (decision, status) = source.takeUnretainedValue().explain(request, after: plan.segmentCount) {
-                protectedPath($0, plan.segmentCount)
-            }
+    private mutating func respond(from source: ResponseSource, _ subject: Subject, lines: HeadWriter) -> StepResult {
+        switch source {
+        case .fixed(let status, _): record("respond", "the gateway responds with \(status)")
+        case .redirect(let status, let location):
+            var output = HeadWriter(buffer)
+            if let variables { location.writeURL(variables, to: &output) }
+            record("redirect", "\(status) to \(String(decoding: buffer[..<(output.count ?? 0)], as: UTF8.self))")
+        case .files: break
+        }
+        let segments = subject.plan.pointee.segmentCount
+        return source.respond(variables, lines: lines) { files in
+            let (decision, status) = files.explain(subject.request, after: segments) { protectedPath($0, segments) }
             record("files", decision)
             document.status = status
-        case .fixed(let status, _):
-            record("respond", "the gateway responds with \(status)")
-            document.status = Int(status)
-        case .redirect(let status, let location):
-            let address = Self.text { location.writeURL(variables, to: &$0) }
-            record("redirect", "\(status) to \(address)")
-            document.status = Int(status)
+            return .sendFile
         }
     }
 
-    private mutating func recordBuffering(by plan: RoutePlan) {
+    // MARK: - The way to a backend
+
+    private mutating func explainForwarding(_ subject: Subject, usableBackends: (String) -> [String]) {
+        let (request, route, plan) = (subject.request, subject.route, subject.plan.pointee)
+        let upstream = plan.split.map { explainSplit($0.pointee, request, route) } ?? route.upstreams[0]
+        if let mirror = route.behavior.mirror {
+            record("mirror", "\(mirror.percent) % of the requests are copied to \(mirror.upstream)")
+        }
+        if let compression = plan.compression?.pointee {
+            let coding = compression.coding(for: request.head, of: request.bytes, request.fields)
+            let decision = coding.map { "\($0.rawValue), if the response is suitable" }
+            record("compression", decision ?? "the client accepts none of the encodings")
+        }
+        for decision in cacheDecisions { record("cache", decision) }
         if plan.features.contains(.bufferedRequests) {
+            if case .length(let count) = request.head.traits.framing, count > plan.maxBufferedBodyBytes {
+                recordBodyLimit(plan.maxBufferedBodyBytes)
+                return document.status = Int(HTTPError.bodyTooLarge.status)
+            }
             record("buffering", "a request body of up to \(plan.maxBufferedBodyBytes) bytes is read completely first")
         }
         if plan.features.contains(.bufferedResponses) {
             record("buffering", "the response is stored if the client is slower than the backend")
         }
+        let backends = usableBackends(upstream)
+        document.upstream = upstream
+        document.head = head(request, subject.plan, backend: backends.first)
+        document.recordBackends(backends, of: upstream, in: configuration)
+    }
+
+    /// Returns the upstream to which a split assigns the request.
+    private mutating func explainSplit(_ split: WeightedSplit, _ request: SyntheticRequest, _ route: Route) -> String {
+        let id = split.clientID(client, request.head, of: request.bytes, request.fields)
+        let upstream = route.upstreams[Int(split.target(for: id ?? 0))]
+        let subject = route.splitCookie.map { "the cookie \($0)" } ?? "\(client)"
+        record(
+            "split",
+            id == nil
+                ? "\(subject) is missing, so the upstream is random; assuming \(upstream)"
+                : "\(subject) is assigned to \(upstream)")
+        return upstream
     }
 
     private static let bufferSize = 64 << 10
 
-    private static func text(_ write: (inout HeadWriter) -> Void) -> String {
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: bufferSize, alignment: 1)
-        defer { buffer.deallocate() }
-        var output = HeadWriter(buffer)
-        write(&output)
-        return String(decoding: buffer[..<(output.count ?? 0)], as: UTF8.self)
-    }
-
     /// Returns the lines of the request head that the backend would receive.
-    private func head(
-        _ request: SyntheticRequest, _ plan: RoutePlan, _ variables: RequestVariables,
-        _ consumer: UnsafePointer<CompiledAPIConsumer>?, backend: String?,
-        _ buffer: UnsafeMutableRawBufferPointer
-    ) -> [String]? {
+    private func head(_ request: SyntheticRequest, _ plan: UnsafePointer<RoutePlan>, backend: String?) -> [String]? {
         guard let backend = backend.flatMap({ BackendAddress($0) }) else { return nil }
         let route = RouteRequestHeadEdits(
-            plan: arena.copy(plan), variables: variables, consumer: consumer, linesBuffer: buffer,
-            forwardedToken: forwardedToken)
+            plan: plan, variables: variables, consumer: consumer, linesBuffer: buffer, forwardedToken: forwardedToken)
         var (context, trace) = (self.headers.context, self.headers.trace)
         context.backend = backend.socketAddress
         // Generated IDs are left out, because they differ for each request.
@@ -371,6 +401,16 @@ struct RequestRoutingExplainer {
         guard let head = headers.completeHead(request.fields) else { return nil }
         return String(decoding: head, as: UTF8.self).split(whereSeparator: \.isNewline).map(String.init)
             .filter { line in generatedID.map { !line.hasPrefix($0) } ?? true }
+    }
+}
+
+extension StepResult {
+    fileprivate var localResponse: LocalResponse? {
+        switch self {
+        case .respond(.invalidRequest(let error)): .malformedRequest(error)
+        case .respond(.respondedLocally(let response)), .respondWithLines(let response, _): response
+        case .respond, .next, .suspend, .sendFile: nil
+        }
     }
 }
 

@@ -14,7 +14,8 @@ extension Worker where E: ~Copyable {
         let context = AuthenticationContext(
             parsed: parsed, access: access, consumers: (request.pointee.table ?? tables.current).pointee.consumers,
             clientAddress: request.pointee.clientAddress,
-            usesSecureCookies: access.pointee.signIn != nil && isHTTPS(parsed, request), now: now,
+            usesSecureCookies: access.pointee.signIn != nil && forwarded(parsed, request).isHTTPS(parsed, fields),
+            now: now,
             suspension: makeSuspension(of: request),
             scratch: scratch.lines)
         if let signIn = access.pointee.signIn {
@@ -65,11 +66,11 @@ extension Worker where E: ~Copyable {
             {
                 return runSignIn(signIn, at: nil, context, request)
             }
-            if case .invalidToken = failure {
-                return sendChallenge(context.access.pointee.invalidTokenChallenge, request)
+            if case .invalidToken = failure { return sendChallenge(context.access.pointee.invalidTokenChallenge) }
+            if let page = signInPage(for: context) {
+                return .redirect(to: page, status: 302, request.pointee.variables, lines: scratch.responseLines)
             }
-            if let page = signInPage(for: context) { return redirect(to: page, status: 302, request) }
-            return sendChallenge(context.access.pointee.challenge, request)
+            return sendChallenge(context.access.pointee.challenge)
         case .insufficientScope(let provider):
             addResponseLines(context.access.pointee.tokens.providers[Int(provider)].scopeChallenge, to: request)
             return .respond(with: .consumerRefused)
@@ -110,11 +111,9 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    private mutating func sendChallenge(_ challenge: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>)
-        -> StepResult
-    {
-        var output = localResponseFields
+    private func sendChallenge(_ challenge: UnsafeRawBufferPointer) -> StepResult {
+        var output = scratch.responseLines
         output.write(challenge)
-        return respond(with: .unauthenticated, adding: output, request)
+        return .respond(with: .unauthenticated, adding: output)
     }
 }

@@ -18,8 +18,8 @@ extension Worker where E: ~Copyable {
         // The subrequest states the request's target three times.
         let targetBytes = variables.path.count + variables.query.count
         if targetBytes > 1024 { scratch.growHead(for: context.parsed.head.byteCount + 2 * targetBytes) }
-        let count = forward.writeSubrequest(
-            uneditedHeaders(context.parsed, request), fields, variables, backend: server, into: scratch.head)
+        let headers = forwarded(context.parsed, request).uneditedHeaders(context.parsed, scratch)
+        let count = forward.writeSubrequest(headers, fields, variables, backend: server, into: scratch.head)
         guard let count,
             startSubrequest(
                 .forwardAuth(context.suspension), UnsafeRawBufferPointer(rebasing: scratch.head[..<count]),
@@ -37,7 +37,7 @@ extension Worker where E: ~Copyable {
         else { return }
         let method = request.pointee.exchange.request.method
         let client: CompiledForwardAuth.Client =
-            errorFormat(of: request) != .html ? .program : method == .get || method == .head ? .page : .form
+            request.pointee.errorFormat != .html ? .program : method == .get || method == .head ? .page : .form
         var lines = HeadWriter(
             UnsafeMutableRawBufferPointer(rebasing: scratch.lines[..<CompiledForwardAuth.maxClientBytes]))
         let verdict = forward.pointee.verdict(of: head, source, fields, for: client, writingClientLinesTo: &lines)

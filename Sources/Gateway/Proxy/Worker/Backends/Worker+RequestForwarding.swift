@@ -138,7 +138,7 @@ extension Worker where E: ~Copyable {
 
     /// The request body limit of the request's route, or the global limit if it has no route.
     @inline(__always)
-    func maxBodyBytes(_ request: UnsafeMutablePointer<Request>) -> UInt64 {
+    private func maxBodyBytes(_ request: UnsafeMutablePointer<Request>) -> UInt64 {
         request.pointee.plan?.pointee.maxBodyBytes ?? tables.current.pointee.clients.maxBodyBytes
     }
 

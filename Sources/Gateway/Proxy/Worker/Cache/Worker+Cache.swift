@@ -32,7 +32,7 @@ extension Worker where E: ~Copyable {
         else { throw .request }
         guard request.pointee.sharing == .shared else { throw .credentials }
         let consumer = request.pointee.steps.authentication.consumer
-        var headers = backendHeaders(parsed, request)
+        var headers = forwarded(parsed, request).backendHeaders(parsed, scratch)
         let traits = rules.traits(of: headers, fields, hasConsumer: consumer != nil)
         if traits.hasPrecondition { throw .precondition }
         if traits.overridesMethod { throw .request }
@@ -72,7 +72,7 @@ extension Worker where E: ~Copyable {
         {
             // Writing the request to the peer's cache has overwritten the scratch buffer that `headers` refers to, so
             // build it again.
-            headers = backendHeaders(parsed, request)
+            headers = forwarded(parsed, request).backendHeaders(parsed, scratch)
             // Repeat the cache lookup, so that this request waits for the fetch from the peer's cache that it has just
             // started, or gets the stale response meanwhile.
             result = options.cache.lookUp(lookup, &headers, fields, at: now)

@@ -88,8 +88,8 @@ extension Worker where E: ~Copyable {
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: trustedField != nil, &traceRandom)
         var rejection: ExchangeEvent?
         if tables.current.pointee.routesByHeaders {
-            var headers = uneditedHeaders(
-                ParsedRequest(head: head, bytes: bytes, trustedField: trustedField, trace: trace), request)
+            let unrouted = ParsedRequest(head: head, bytes: bytes, trustedField: trustedField, trace: trace)
+            var headers = forwarded(unrouted, request).uneditedHeaders(unrouted, scratch)
             rejection = matchRoute(head, request, bytes, headers: &headers)
         } else {
             rejection = matchRoute(head, request, bytes, headers: nil)
@@ -130,11 +130,15 @@ extension Worker where E: ~Copyable {
         rest: UnsafeMutableRawBufferPointer
     ) {
         switch runSteps(parsed, request, plan) {
+        case .next where request.pointee.cacheStatus == .hit: respondFromCache(request)
         case .next: sendToUpstream(parsed, request, plan, rest: rest)
         case .suspend(let suspension): suspend(request, as: suspension, parsed, rest: UnsafeRawBufferPointer(rest))
         case .sendFile: sendFile(request)
-        case .respond(.servedFromCache): respondFromCache(request)
         case .respond(let event): respondWithoutBackend(event, parsed, request)
+        case .respondWithLines(let response, let count):
+            request.pointee.replayBuffer = buffers.acquire(
+                copying: UnsafeRawBufferPointer(rebasing: scratch.head[..<count]))
+            respondWithoutBackend(.respondedLocally(response), parsed, request)
         }
     }
 
@@ -241,25 +245,11 @@ extension Worker where E: ~Copyable {
         // backend yet, a request with a Host can still be written and wait for one. A request without a Host is not
         // written, and fails when its attempt finds no backend.
         if parsed.head.authority.isEmpty, upstream.pointee.backends.isEmpty { return true }
-        let backend = upstream.pointee.backends.first?.address.socketAddress
-        let context = forwardingContext(request, parsed.trustedField, backend: backend)
-        var edits = RequestHeadEdits()
-        if let plan, !plan.pointee.features.isDisjoint(with: .affectingRequests) {
-            guard applyRequestEdits(parsed, request, plan, into: &edits) else { return false }
-            // Credentials that the route adds must not authenticate the client's requests on other routes.
-            if upstream.pointee.needsPrivateConnection(for: edits.lines.connectionAuth),
-                parsed.head.traits.connectionAuth != .ntlm
-            {
-                request.pointee.sharing = .never
-            }
+        guard let head = forwarded(parsed, request).writeHead(parsed, plan, for: upstream, fields, cache, scratch)
+        else {
+            return false
         }
-        guard
-            let count = RequestHeadWriter.write(
-                parsed.head, of: parsed.bytes, fields: fields, context: context, trace: parsed.trace, edits: edits,
-                into: scratch.head)
-        else { return false }
-        request.pointee.replayBuffer = buffers.acquire(
-            copying: UnsafeRawBufferPointer(rebasing: scratch.head[..<count]))
+        request.pointee.replayBuffer = buffers.acquire(copying: head)
         return true
     }
 

@@ -80,6 +80,7 @@ extension Worker where E: ~Copyable {
         _ head: ResponseHead, of source: UnsafeRawBufferPointer, _ responseFraming: HTTP1Session.ResponseFraming,
         _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeMutableRawBufferPointer? {
+        let editor = ResponseHeadEditor(request, tables.current, isForPeer: servesPeers)
         var edits = AddedHeaderLines()
         edits.add(stickyCookieField(request))
         var replacedFields: ResponseHeaderEdits.GatewayFields = []
@@ -87,14 +88,15 @@ extension Worker where E: ~Copyable {
         if let plan = request.pointee.plan, !plan.pointee.features.isDisjoint(with: .affectingResponses),
             !head.traits.isInterim
         {
-            guard let lines = applyResponseEdits(head, request, source, plan, replacedFields: &replacedFields) else {
-                return nil
-            }
+            guard
+                let lines = editor.apply(
+                    plan, to: head, source, fields, cache, into: scratch.lines, replacedFields: &replacedFields)
+            else { return nil }
             edits.add(lines)
             headroom += lines.count
         }
         if !replacedFields.contains(.strictTransport) { edits.add(listenerFields(request)) }
-        edits.add(requestIDLine(for: head, source, request))
+        edits.add(editor.requestIDLine(for: head, source, fields))
         let start = UnsafeMutableRawPointer(mutating: source.baseAddress! - headroom)
         let target = UnsafeMutableRawBufferPointer(start: start, count: headroom)
         var settings = ResponseHeadWriteOptions(

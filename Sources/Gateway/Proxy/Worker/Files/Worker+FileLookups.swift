@@ -9,9 +9,9 @@ extension Worker where E: ~Copyable {
     {
         let method = parsed.head.traits.method
         guard method == .get || method == .head else {
-            var output = localResponseFields
+            var output = scratch.responseLines
             output.write("Allow: GET, HEAD\r\n")
-            return respond(with: .file(.methodNotAllowed), adding: output, request)
+            return .respond(with: .file(.methodNotAllowed), adding: output)
         }
         let normalized = parsed.head.normalizedPath(of: parsed.bytes, fields)
         let segments = request.pointee.plan?.pointee.segmentCount ?? 0
@@ -20,7 +20,7 @@ extension Worker where E: ~Copyable {
         case .noFile where files[request].pointee.usesFallback:
             return findFile(at: normalized, in: source, parsed, request)
         case .noFile: return fallBack(from: normalized, in: source, parsed, request)
-        case .root: return redirectToDirectory(parsed, request)
+        case .root: return redirectToDirectory(parsed)
         case .path(let path): return findFile(at: path, in: source, parsed, request)
         }
     }
@@ -41,12 +41,12 @@ extension Worker where E: ~Copyable {
             if usesFallback || lookup.name.count != path.count, !source.isExact,
                 let ownPath = protectedPath(of: lookup, parsed, request)
             {
-                return redirect(to: ownPath, suffix: "", status: 302, parsed, request)
+                return redirect(to: ownPath, suffix: "", status: 302, parsed)
             }
             context.pointee.lookup = lookup
             return selectResponse(from: lookup, parsed, request) ?? startLookup(of: path, in: source, request)
         case .forbidden: return .respond(with: .file(.forbidden))
-        case .directory where !usesFallback: return redirectToDirectory(parsed, request)
+        case .directory where !usesFallback: return redirectToDirectory(parsed)
         case .directory, .missing: return fallBack(from: requested, in: source, parsed, request)
         }
     }
@@ -60,7 +60,7 @@ extension Worker where E: ~Copyable {
         return table.pointee.router.protectedPath(
             ofFile: file.name, after: plan.pointee.segmentCount, on: Int32(plan - table.pointee.plans.baseAddress!),
             parsed.head, of: parsed.bytes, fields, listener: clients[request.pointee.client].pointee.listenerNameHash,
-            headers: uneditedHeaders(parsed, request))
+            headers: forwarded(parsed, request).uneditedHeaders(parsed, scratch))
     }
 
     private mutating func fallBack(
@@ -99,9 +99,9 @@ extension Worker where E: ~Copyable {
         case .notModified: break
         case .full, .range: if variant.content == nil, !isOpen, head.traits.method == .get { return nil }
         case .unsatisfiableRange:
-            var output = localResponseFields
+            var output = scratch.responseLines
             _ = part.writeContentRange(ofLength: variant.size, to: &output)
-            return respond(with: .file(.rangeNotSatisfiable), adding: output, request)
+            return .respond(with: .file(.rangeNotSatisfiable), adding: output)
         }
         (context.pointee.variant, context.pointee.part) = (index, part)
         // The other variants would count against the limit on open files for as long as the download takes.
@@ -112,18 +112,15 @@ extension Worker where E: ~Copyable {
 
     /// Adds the final slash, without which the relative links in the directory's index would miss. The normalized path
     /// never starts with two slashes, which would name another host.
-    private mutating func redirectToDirectory(_ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>)
-        -> StepResult
-    {
+    private func redirectToDirectory(_ parsed: ParsedRequest) -> StepResult {
         let path = parsed.head.normalizedPath(of: parsed.bytes, fields)
-        return redirect(to: path, suffix: "/", status: FileTarget.redirectStatus, parsed, request)
+        return redirect(to: path, suffix: "/", status: FileTarget.redirectStatus, parsed)
     }
 
-    private mutating func redirect(
-        to path: UnsafeRawBufferPointer, suffix: StaticString, status: UInt16, _ parsed: ParsedRequest,
-        _ request: UnsafeMutablePointer<Request>
+    private func redirect(
+        to path: UnsafeRawBufferPointer, suffix: StaticString, status: UInt16, _ parsed: ParsedRequest
     ) -> StepResult {
-        var output = localResponseFields
+        var output = scratch.responseLines
         output.write("Location: ")
         output.write(path)
         output.write(suffix)
@@ -132,7 +129,7 @@ extension Worker where E: ~Copyable {
             output.write(parsed.head.query, of: parsed.bytes)
         }
         output.write("\r\n")
-        return respond(with: .redirected(status), adding: output, request)
+        return .respond(with: .redirected(status), adding: output)
     }
 
     @inline(never)

@@ -19,6 +19,11 @@ struct HeadScratchBuffers: ~Copyable {
         lines.deallocate()
     }
 
+    /// A writer for the extra header lines of a local response, which writes to the start of `head`.
+    var responseLines: HeadWriter {
+        HeadWriter(UnsafeMutableRawBufferPointer(rebasing: head[..<BufferPool.smallCapacity]))
+    }
+
     /// Enlarges `head` to hold a request head of `count` bytes plus the fields that the gateway adds.
     @inline(never)
     mutating func growHead(for count: Int) {

@@ -10,6 +10,8 @@ enum StepResult {
     case suspend(SuspendedRequestHandle)
     /// The gateway responds itself instead of forwarding the request. The event determines the response.
     case respond(ExchangeEvent)
+    /// The gateway responds itself, with extra header lines that fill this many bytes of the step's `HeadWriter`.
+    case respondWithLines(LocalResponse, byteCount: Int)
     /// The client gets the file that the request's `FileContext` describes.
     case sendFile
 
@@ -20,6 +22,21 @@ enum StepResult {
 
     @inline(__always)
     static func respond(with response: LocalResponse) -> StepResult { .respond(.respondedLocally(response)) }
+
+    /// - Parameter lines: A writer from `HeadScratchBuffers.responseLines`.
+    static func respond(with response: LocalResponse, adding lines: HeadWriter) -> StepResult {
+        lines.count.map { .respondWithLines(response, byteCount: $0) } ?? .respond(.invalidRequest(.targetTooLong))
+    }
+
+    static func redirect(
+        to location: CompiledTemplate, status: UInt16, _ variables: RequestVariables?, lines: HeadWriter
+    ) -> StepResult {
+        var output = lines
+        output.write("Location: ")
+        if let variables { location.writeURL(variables, to: &output) }
+        output.write("\r\n")
+        return .respond(with: .redirected(status), adding: output)
+    }
 }
 
 /// A parsed request head, as the route's policy steps get it. Its header fields are in the worker's `HeaderFieldTable`.
@@ -36,23 +53,6 @@ struct ParsedRequest {
 /// The per-request state of the route's policy steps, such as authentication and rate limits, so that those which have
 /// already decided are skipped when a suspended request resumes.
 struct StepState {
-    struct RateLimits {
-        /// How many requests a limit admits in the given time, for the `RateLimit` field of the response.
-        struct Remainder {
-            var time: Nanoseconds
-            var requests: UInt32
-            /// The index of the limit among those of the route.
-            var rule: UInt8
-        }
-        /// The number of the route's rate limits that have admitted the request.
-        var passed: UInt8 = 0
-        /// The decision of the next rate limit, if the request was suspended to wait for it.
-        var decision = RateLimitDecision.unknown
-        /// The key under which a concurrency limit counts this request until it ends, or 0 for none.
-        var concurrencyKey: UInt64 = 0
-        var remainder: Remainder?
-    }
-
     /// The ID of the current suspension (see `SuspendedRequestHandle`), or 0 if the request is not suspended.
     var suspensionID: UInt64 = 0
     /// The encoded `RequestVariables` that the route's templates use.
@@ -60,6 +60,6 @@ struct StepState {
     /// The ID that a split has given to a client without its cookie, which the response must set.
     var newSplitID: UInt64?
     var authentication = AuthenticationState()
-    var rateLimits = RateLimits()
+    var rateLimits = RateLimitProgress()
     var hasFileContext = false
 }

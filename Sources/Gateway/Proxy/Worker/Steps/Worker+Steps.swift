@@ -2,41 +2,72 @@ import HTTP
 import Model
 import Posix
 
-/// The sequence of policy steps, such as authentication, rate limits and the cache, that decide whether a request goes
-/// to a backend.
-extension Worker where E: ~Copyable {
-    /// Runs the route's policy steps in order, until one of them responds or suspends the request. For security, the
-    /// order is the same for all routes: no content is served, whether fixed, cached or from a backend, before access
-    /// has been granted.
-    ///
-    /// - Parameter plan: The route's compiled policies, or nil if the route only names an upstream.
+/// Carries out the steps that decide whether a request goes to a backend. `runSteps` has their order.
+extension Worker: RequestStepRunner where E: ~Copyable {
     @inline(__always)
-    mutating func runSteps(
-        _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>?
+    mutating func run(_ step: RequestStep, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>)
+        -> StepResult
+    {
+        switch step {
+        case .checks:
+            let client = clients[request.pointee.client]
+            let checks = RequestChecks(
+                request.pointee.plan, gatewayBodyLimit: tables.current.pointee.clients.maxBodyBytes,
+                redirectPort: client.pointee.redirectPort)
+            let isMisdirected = client.pointee.isStream && isMisdirected(parsed.head, client, parsed.bytes)
+            return checks.check(parsed, isMisdirected: isMisdirected, lines: scratch.responseLines)
+        case .addresses(let rules): return rules.pointee.check(request.pointee.clientAddress)
+        case .rateLimits(let limits, let end): return applyRateLimits(limits, upTo: end, parsed, request)
+        case .preflight(let cors): return cors.pointee.respondToPreflight(parsed, fields, lines: scratch.responseLines)
+        case .authentication(let access): return authenticate(access, parsed, request)
+        case .responseSource(let source): return respond(from: source, parsed, request)
+        case .cacheLookup(let rules): return lookUpCache(rules.pointee, parsed, request)
+        case .cacheInvalidation:
+            if tables.current.pointee.usesCache, CacheInvalidation.isNeeded(for: parsed.head) {
+                cache.startInvalidation(by: request, parsed, fields, scratch: scratch.response, &buffers)
+            }
+            return .next
+        case .connectionLimit: return limitRequestsPerAddress(request)
+        }
+    }
+
+    @inline(never)
+    private mutating func applyRateLimits(
+        _ limits: UnsafePointer<CompiledRateLimits>, upTo end: Int, _ parsed: ParsedRequest,
+        _ request: UnsafeMutablePointer<Request>
     ) -> StepResult {
-        var result = checkRequest(parsed, request, plan)
-        if let plan {
-            if result.isNext, let rules = plan.pointee.addresses { result = checkClientAddress(rules, request) }
-            // Limits by address come before authentication, so that they also slow down guessing. The others follow it.
-            if result.isNext, let limits = plan.pointee.limits {
-                result = applyRateLimits(limits.pointee, upTo: limits.pointee.addressRuleCount, parsed, request)
-            }
-            if result.isNext, let cors = plan.pointee.cors { result = respondToPreflight(cors, parsed, request) }
-            if result.isNext, let access = plan.pointee.access { result = authenticate(access, parsed, request) }
-            if result.isNext, let limits = plan.pointee.limits {
-                result = applyRateLimits(limits.pointee, upTo: limits.pointee.rules.count, parsed, request)
-            }
-            if result.isNext, let source = plan.pointee.responseSource {
-                result = respond(from: source, parsed, request)
-            }
-            if result.isNext, let cache = plan.pointee.cache { result = lookUpCache(cache.pointee, parsed, request) }
+        guard request.pointee.steps.rateLimits.hasUndecidedLimit(below: end) else { return .next }
+        let suspension = makeSuspension(of: request)
+        return rateLimiter.apply(
+            limits.pointee, upTo: end, to: forwarded(parsed, request), parsed, fields, scratch, suspension, at: now)
+    }
+
+    @inline(never)
+    private mutating func respond(
+        from source: UnsafePointer<ResponseSource>, _ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>
+    ) -> StepResult {
+        source.pointee.respond(request.pointee.variables, lines: scratch.responseLines) {
+            findFile(in: $0, parsed, request)
         }
-        if result.isNext, tables.current.pointee.usesCache, CacheInvalidation.isNeeded(for: parsed.head) {
-            cache.startInvalidation(by: request, parsed, fields, scratch: scratch.response, &buffers)
-        }
-        if result.isNext { result = limitRequestsPerAddress(request) }
-        if result.isNext, request.pointee.cacheStatus == .hit { result = .respond(.servedFromCache) }
-        return result
+    }
+
+    /// Counts a request from a trusted proxy against the connection limit of its own client's address. Other
+    /// connections were counted when they were accepted.
+    @inline(__always)
+    func limitRequestsPerAddress(_ request: UnsafeMutablePointer<Request>) -> StepResult {
+        if clients[request.pointee.client].pointee.isPeerCounted { return .next }
+        let limit = tables.current.pointee.clients.maxConnectionsPerAddress
+        request.pointee.isAddressCounted = admission.tryAcquire(from: request.pointee.clientAddress, limit: limit)
+        return request.pointee.isAddressCounted ? .next : .respond(with: .tooManyConnections)
+    }
+
+    @inline(__always)
+    func forwarded(_ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>) -> ForwardedRequest {
+        let client = clients[request.pointee.client]
+        return ForwardedRequest(
+            request, on: client, trustedField: parsed.trustedField, tables.current,
+            certificateSubject: client.pointee.isSecure ? engine.subject(request.pointee.client) : .empty,
+            isFromCachePeer: servesPeers)
     }
 
     /// Chooses the upstream of a traffic split, negotiates compression, and saves the variables that the route's
@@ -65,14 +96,8 @@ extension Worker where E: ~Copyable {
 
     /// Copies the request's variables out of its head. Returns false if they do not fit.
     mutating func saveVariables(_ parsed: ParsedRequest, _ request: UnsafeMutablePointer<Request>) -> Bool {
-        let headers = request.pointee.plan?.pointee.captures == nil ? nil : uneditedHeaders(parsed, request)
-        let count = RequestVariables.write(
-            parsed.head, of: parsed.bytes, fields, parsed.trace, for: request.pointee.plan,
-            client: request.pointee.clientAddress, isSecure: isHTTPS(parsed, request), headers: headers,
-            into: scratch.head)
-        guard let count else { return false }
-        request.pointee.steps.variablesBuffer = buffers.acquire(
-            copying: UnsafeRawBufferPointer(rebasing: scratch.head[..<count]))
+        guard let variables = forwarded(parsed, request).writeVariables(parsed, fields, scratch) else { return false }
+        request.pointee.steps.variablesBuffer = buffers.acquire(copying: variables)
         return true
     }
 
@@ -85,7 +110,6 @@ extension Worker where E: ~Copyable {
         buffers.release(&request.pointee.steps.authentication.responseLines)
         if request.pointee.cacheStatus != .none { cache.end(request, &buffers, at: now) }
         if request.pointee.steps.hasFileContext { files.end(request) }
-        let key = request.pointee.steps.rateLimits.concurrencyKey
-        if key != 0 { rateLimitStore.releaseConcurrent(key) }
+        rateLimiter.end(request)
     }
 }

@@ -58,7 +58,7 @@ extension Worker where E: ~Copyable {
         guard let request = request(waitingAs: suspension) else { return }
         request.pointee.steps.suspensionID = 0
         switch result {
-        case .rateLimit(let decision): request.pointee.steps.rateLimits.decision = decision
+        case .rateLimit(let decision): request.pointee.steps.rateLimits.record(decision)
         case .credential(let verdict): request.pointee.steps.authentication.record(verdict)
         case .forwardAuth(let verdict): request.pointee.steps.authentication.forwardAuthVerdict = verdict
         case .signIn(let response): record(response, for: request)

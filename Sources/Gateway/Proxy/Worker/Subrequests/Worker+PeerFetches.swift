@@ -66,8 +66,8 @@ extension Worker where E: ~Copyable {
         var trace = RequestTraceContext.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: false, &traceRandom)
         if tables.current.pointee.tracing.recordsSpans { trace.context = parsed.trace.context }
-        var sent = backendHeaders(
-            ParsedRequest(head: head, bytes: bytes, trustedField: parsed.trustedField, trace: trace), request)
+        let traced = ParsedRequest(head: head, bytes: bytes, trustedField: parsed.trustedField, trace: trace)
+        var sent = self.forwarded(traced, request).backendHeaders(traced, scratch)
         guard let forwarded = sent.completeHead(fields).map({ Array($0) }),
             let count = RequestHeadWriter.write(
                 head, of: bytes, fields: fields, context: context, trace: trace, edits: edits, into: scratch.head)

@@ -1,0 +1,181 @@
+import HTTP
+import Posix
+
+/// Writes the response that the gateway generates itself for one request, with the route's headers and error pages. A
+/// result is valid until the worker next writes to `HeadScratchBuffers.response`.
+struct LocalResponseComposer {
+    private let request: UnsafeMutablePointer<Request>
+    private let buffer: UnsafeMutableRawBufferPointer
+    private let linesBuffer: UnsafeMutableRawBufferPointer
+
+    init(_ request: UnsafeMutablePointer<Request>, _ scratch: borrowing HeadScratchBuffers) {
+        self.request = request
+        buffer = scratch.response
+        linesBuffer = scratch.lines
+    }
+
+    /// Returns the complete message.
+    func write(
+        _ localResponse: LocalResponse, _ settings: ResponseHeadWriteOptions, listenerFields: UnsafeRawBufferPointer,
+        _ fields: borrowing HeaderFieldTable
+    ) -> UnsafeRawBufferPointer {
+        var settings = settings
+        let origin: ResponseHeaderEdits.Origin = if case .directResponse = localResponse { .content } else { .gateway }
+        let variant = request.pointee.plan?.pointee.responseHeaders?.pointee.variant(
+            for: localResponse.status, from: origin)
+        let (edits, replacedFields) = (variant?.pointee.edits, variant?.pointee.replacedFields ?? [])
+        if !replacedFields.contains(.strictTransport) { settings.edits.add(listenerFields) }
+        if localResponse.hasExtraFields {
+            let own = request.pointee.replayBuffer.mutableBytes
+            let kept = edits?.droppedNames.drop(fromLines: own.indices, of: own) ?? own.indices
+            settings.edits.add(UnsafeRawBufferPointer(rebasing: own[kept]))
+        }
+        settings.edits.add(addedLines(status: localResponse.status, edits, fields))
+        if localResponse.status >= 400, request.pointee.errorFormat == .grpc {
+            // A gRPC client expects HTTP status 200 with `grpc-status` in the response head.
+            var output = HeadWriter(bodyBuffer)
+            writeGRPCStatus(of: localResponse, to: &output)
+            settings.edits.add(UnsafeRawBufferPointer(rebasing: bodyBuffer[..<(output.count ?? 0)]))
+            return LocalResponseWriter.write(
+                status: 200, contentType: DefaultErrorBody.contentType(.grpc).buffer, body: .empty, isHead: false,
+                settings: settings, into: buffer)
+        }
+        let (type, count) = writeBody(of: localResponse, as: variant?.pointee.bodyEscaping)
+        let isHead = request.pointee.exchange.request.method == .head
+        if !isHead { request.pointee.logEntry?.pointee.bodyBytes += UInt64(count) }
+        return LocalResponseWriter.write(
+            status: localResponse.status, contentType: replacedFields.contains(.contentType) ? .empty : type,
+            body: UnsafeRawBufferPointer(rebasing: bodyBuffer[..<count]), isHead: isHead, settings: settings,
+            retryAfterSeconds: replacedFields.contains(.retryAfter) ? nil : localResponse.retryAfterSeconds,
+            into: buffer)
+    }
+
+    /// Returns the end of a chunked body with a `grpc-status` trailer, or nil if that does not fit.
+    func writeGRPCTrailer(of failure: LocalResponse) -> UnsafeRawBufferPointer? {
+        var output = HeadWriter(bodyBuffer)
+        output.write(ChunkFraming.lastChunk)
+        writeGRPCStatus(of: failure, to: &output)
+        output.write("\r\n")
+        return output.count.map { UnsafeRawBufferPointer(rebasing: bodyBuffer[..<$0]) }
+    }
+
+    /// Returns the request ID and the route's header lines for a response that the gateway generates itself. They are
+    /// omitted if they do not fit.
+    private func addedLines(
+        status: UInt16, _ edits: CompiledHeaderEdits?, _ fields: borrowing HeaderFieldTable
+    ) -> UnsafeRawBufferPointer {
+        var output = HeadWriter(linesBuffer)
+        if status >= 400 || request.pointee.history.returnsID,
+            edits?.affects(request.pointee.history.requestIDName) != true
+        {
+            output.write(request.pointee.history.requestIDLine)
+        }
+        request.pointee.steps.rateLimits.writeFields(of: request.pointee.plan, to: &output)
+        output.write(request.pointee.steps.authentication.responseLines.bytes)
+        let idEnd = edits?.droppedNames.drop(fromLines: 0..<output.end, of: linesBuffer).upperBound ?? output.end
+        output = HeadWriter(UnsafeMutableRawBufferPointer(rebasing: linesBuffer[idEnd...]))
+        let (plan, variables) = (request.pointee.plan, request.pointee.variables)
+        edits?.write(variables, to: &output)
+        plan?.pointee.securityHeaders?.pointee.write(excluding: fields, count: 0, of: .empty, and: edits, to: &output)
+        if let variables { plan?.pointee.cors?.pointee.writeResponseFields(for: variables.origin, &output) }
+        return UnsafeRawBufferPointer(rebasing: linesBuffer[..<(idEnd + (output.count ?? 0))])
+    }
+
+    private func writeGRPCStatus(of localResponse: LocalResponse, to output: inout HeadWriter) {
+        output.write("grpc-status: ")
+        output.write(decimal: UInt64(GRPCStatus(localResponse).rawValue))
+        output.write("\r\ngrpc-message: ")
+        writeErrorText(of: localResponse, as: .grpc, to: &output)
+        output.write("\r\n")
+    }
+
+    private var bodyBuffer: UnsafeMutableRawBufferPointer {
+        UnsafeMutableRawBufferPointer(rebasing: buffer[LocalResponseWriter.headCapacity...])
+    }
+
+    /// Writes the body of a response that the gateway generates itself: the route's custom text if it has one, or else
+    /// the default text in a format that the client accepts.
+    private func writeBody(of localResponse: LocalResponse, as escaping: EscapingContext?) -> (
+        type: UnsafeRawBufferPointer, count: Int
+    ) {
+        if let text = request.pointee.plan?.pointee.customBody(for: localResponse) {
+            var output = HeadWriter(bodyBuffer)
+            text.write(request.pointee.variables, as: escaping, to: &output)
+            if let count = output.count { return (text.contentType, count) }
+        }
+        if localResponse.isBodiless { return (.empty, 0) }
+        let format = request.pointee.errorFormat
+        var output = HeadWriter(bodyBuffer)
+        writeErrorText(of: localResponse, as: format, to: &output)
+        return (DefaultErrorBody.contentType(format).buffer, output.count ?? 0)
+    }
+
+    private func writeErrorText(
+        of localResponse: LocalResponse, as format: LocalResponseFormat,
+        to output: inout HeadWriter
+    ) {
+        var detail = errorDetail(localResponse)
+        detail.withUTF8 {
+            DefaultErrorBody(
+                status: localResponse.status, reason: localResponse.reason, detail: UnsafeRawBufferPointer($0),
+                requestID: request.pointee.history.requestID
+            ).write(as: format, to: &output)
+        }
+    }
+
+    /// Returns the detail text of an error response. It names the upstream if that caused the error, and is empty
+    /// otherwise. An upstream that a route gives by its address has no name that clients may see.
+    private func errorDetail(_ localResponse: LocalResponse) -> String {
+        guard let upstream = request.pointee.upstream else { return "" }
+        let name = request.pointee.attempts.upstreamName
+        if name.utf8.contains(.colon) { return "" }
+        switch localResponse {
+        case .file, .addressMoved, .signIn: return ""
+        case .noBackend:
+            let (total, usable) = (upstream.pointee.backends.count, upstream.pointee.backends.count(where: \.isUsable))
+            let failing = usable - upstream.pointee.usableCount
+            return failing > 0
+                ? "upstream \(name): \(failing) of \(total) backends failed their last requests"
+                : "upstream \(name): \(total - usable) of \(total) backends down or disabled"
+        case .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .streamReset, .malformedResponse,
+            .backendRefused,
+            .connectTimeout, .responseTimeout,
+            .totalTimeout:
+            return "upstream \(name)"
+        case .malformedRequest, .incompleteRequest, .requestTimeout, .noRoute, .maxForwardsReached, .tooManyConnections,
+            .httpsRedirect, .redirected, .directResponse, .preflight, .errorPage, .addressRefused, .originRefused,
+            .rateLimited, .unauthenticated, .authUnavailable, .consumerRefused, .ambiguousRequest, .responseCutShort,
+            .clientGone, .bufferUnavailable,
+            .clientTooSlow:
+            return ""
+        }
+    }
+}
+
+extension LocalResponse {
+    /// Whether this gateway-generated response has extra header lines, which are then stored in the request's
+    /// `replayBuffer` in place of the request head.
+    fileprivate var hasExtraFields: Bool {
+        switch self {
+        case .httpsRedirect, .redirected, .preflight, .rateLimited, .unauthenticated, .errorPage: true
+        case .file(.methodNotAllowed), .file(.rangeNotSatisfiable): true
+        default: false
+        }
+    }
+
+    fileprivate var isBodiless: Bool {
+        switch self {
+        case .preflight: true
+        case .directResponse(let status): status < 400
+        default: false
+        }
+    }
+}
+
+extension RoutePlan {
+    /// The body that the operator has configured for this local response, or nil to use the default.
+    fileprivate func customBody(for localResponse: LocalResponse) -> ResponseBodyTemplate? {
+        if case .directResponse = localResponse, case .fixed(_, let text?) = responseSource?.pointee { return text }
+        return localResponse.status >= 400 ? errorPages?.pointee.page(for: localResponse.status) : nil
+    }
+}

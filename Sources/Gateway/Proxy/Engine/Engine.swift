@@ -167,9 +167,6 @@ package protocol Engine: ~Copyable {
     mutating func trim()
     /// Ends all kernel operations of the engine. This must be the last call, made on the thread that called `wait`.
     mutating func stop()
-    func localAddress(_ slot: ConnectionSlot) -> SocketAddress?
-    /// The number of sent bytes that the peer's TCP stack has acknowledged since the connection was opened.
-    func acknowledgedBytes(_ slot: ConnectionSlot) -> UInt64
 }
 
 package enum CloseMode {

@@ -353,14 +353,6 @@ package struct EpollEngine: ~Copyable, Engine {
 
     package var isDrained: Bool { true }
 
-    package func localAddress(_ slot: ConnectionSlot) -> SocketAddress? {
-        Socket.localAddress(of: channels[Int(slot.index)].descriptor)
-    }
-
-    package func acknowledgedBytes(_ slot: ConnectionSlot) -> UInt64 {
-        clinux_acknowledged_bytes(channels[Int(slot.index)].descriptor)
-    }
-
     // MARK: - Sending
 
     package mutating func send(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {

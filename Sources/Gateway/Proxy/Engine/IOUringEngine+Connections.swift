@@ -121,14 +121,6 @@ extension IOUringEngine {
 
     package func descriptor(_ slot: ConnectionSlot) -> Int32 { channels[Int(slot.index)].descriptor }
 
-    package func localAddress(_ slot: ConnectionSlot) -> SocketAddress? {
-        Socket.localAddress(of: channels[Int(slot.index)].descriptor)
-    }
-
-    package func acknowledgedBytes(_ slot: ConnectionSlot) -> UInt64 {
-        clinux_acknowledged_bytes(channels[Int(slot.index)].descriptor)
-    }
-
     package mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
         flushSends(target)
         let (from, to) = (channels + Int(source.index), channels + Int(target.index))

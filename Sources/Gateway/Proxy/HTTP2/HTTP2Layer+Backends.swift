@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 import HTTP
 import Model
@@ -174,7 +175,7 @@ extension HTTP2Layer where Base: ~Copyable {
     /// Returns how many sent bytes the backend has acknowledged. For a stream this is 0 if the request is known to be
     /// unprocessed, and otherwise `.max`, because TCP acknowledgements cannot be attributed to streams.
     func acknowledgedBytes(_ slot: ConnectionSlot) -> UInt64 {
-        guard let stream = findStream(slot) else { return base.acknowledgedBytes(slot) }
+        guard let stream = findStream(slot) else { return clinux_acknowledged_bytes(descriptor(slot)) }
         return stream.pointee.flags.contains(.unprocessed) ? 0 : .max
     }
 

@@ -4,7 +4,7 @@ import TLS
 import VirtualIP
 
 /// The I/O operations that a worker can call for any connection or stream. HTTP/2 streams are handled here, and
-/// everything else is passed to the TLS layer below.
+/// everything else is passed to the TLS layer below, or to its engine if it concerns only the socket.
 extension HTTP2Layer where Base: ~Copyable {
     @inline(__always)
     mutating func receive(_ slot: ConnectionSlot, limit: Int) {
@@ -46,10 +46,10 @@ extension HTTP2Layer where Base: ~Copyable {
 
     @inline(__always)
     func unsplicedBytes(_ source: ConnectionSlot) -> UInt64 {
-        findStream(source) == nil ? base.unsplicedBytes(source) : 0
+        findStream(source) == nil ? base.base.unsplicedBytes(source) : 0
     }
 
-    func isSpliceBlockedOnTarget(_ source: ConnectionSlot) -> Bool { base.isSpliceBlockedOnTarget(source) }
+    func isSpliceBlockedOnTarget(_ source: ConnectionSlot) -> Bool { base.base.isSpliceBlockedOnTarget(source) }
 
     @inline(__always)
     mutating func flushSends(_ slot: ConnectionSlot) {
@@ -100,31 +100,31 @@ extension HTTP2Layer where Base: ~Copyable {
         findStream(slot)?.pointee.connection.pointee.slot ?? slot
     }
 
-    func localAddress(_ slot: ConnectionSlot) -> SocketAddress? { base.localAddress(connectionSlot(slot)) }
+    func localAddress(_ slot: ConnectionSlot) -> SocketAddress? { Socket.localAddress(of: descriptor(slot)) }
     func subject(_ slot: ConnectionSlot) -> UnsafeRawBufferPointer { base.subject(connectionSlot(slot)) }
-    func descriptor(_ slot: ConnectionSlot) -> Int32 { base.descriptor(connectionSlot(slot)) }
+    func descriptor(_ slot: ConnectionSlot) -> Int32 { base.base.descriptor(connectionSlot(slot)) }
 
     // MARK: Operations that never apply to streams
 
     mutating func accept(on listener: ListenerID, descriptor: Int32) throws(SystemError) {
-        try base.accept(on: listener, descriptor: descriptor)
+        try base.base.accept(on: listener, descriptor: descriptor)
     }
 
-    mutating func pauseAccepting(on listener: ListenerID) { base.pauseAccepting(on: listener) }
-    mutating func resumeAccepting(on listener: ListenerID) { base.resumeAccepting(on: listener) }
-    mutating func finishAccepting(on listener: ListenerID) { base.finishAccepting(on: listener) }
-    mutating func removeListener(_ listener: ListenerID) { base.removeListener(listener) }
+    mutating func pauseAccepting(on listener: ListenerID) { base.base.pauseAccepting(on: listener) }
+    mutating func resumeAccepting(on listener: ListenerID) { base.base.resumeAccepting(on: listener) }
+    mutating func finishAccepting(on listener: ListenerID) { base.base.finishAccepting(on: listener) }
+    mutating func removeListener(_ listener: ListenerID) { base.base.removeListener(listener) }
     mutating func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws(SystemError) {
-        try base.adopt(descriptor, as: slot)
+        try base.base.adopt(descriptor, as: slot)
     }
     mutating func relay(_ source: ConnectionSlot, to target: ConnectionSlot) { base.relay(source, to: target) }
     mutating func detach(_ slot: ConnectionSlot) { base.detach(slot) }
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { base.takeDetached(slot) }
-    func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket? { base.bufferedSocket(slot) }
+    func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket? { base.base.bufferedSocket(slot) }
     mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot) { base.flushSendsBeforeFIN(slot) }
-    mutating func markShared(_ slot: ConnectionSlot) { base.markShared(slot) }
-    var isDrained: Bool { base.isDrained }
-    mutating func stop() { base.stop() }
+    mutating func markShared(_ slot: ConnectionSlot) { base.base.markShared(slot) }
+    var isDrained: Bool { base.base.isDrained }
+    mutating func stop() { base.base.stop() }
 
     mutating func startTLS(_ slot: ConnectionSlot, with server: TLSServerContext, peer: SocketAddress) {
         base.startTLS(slot, with: server, peer: peer)
@@ -154,7 +154,7 @@ extension HTTP2Layer where Base: ~Copyable {
     mutating func connect(_ slot: ConnectionSlot, to address: CompiledBackendAddress, from source: IPAddress?)
         throws(SystemError)
     {
-        try base.connect(slot, to: address, from: source)
+        try base.base.connect(slot, to: address, from: source)
     }
 
     mutating func startTLS(

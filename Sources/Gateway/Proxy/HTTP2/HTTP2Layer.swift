@@ -183,7 +183,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     private mutating func reportFlood(_ floodKind: HTTP2FloodKind, _ slot: ConnectionSlot) {
         counters.pointee.floods[floodKind].pointee.increase()
         guard let suppressed = logThrottle.next(at: store.pointee.now) else { return }
-        let peer = Socket.peerAddress(of: base.descriptor(slot)).map { " from \($0)" } ?? ""
+        let peer = Socket.peerAddress(of: base.base.descriptor(slot)).map { " from \($0)" } ?? ""
         Log.info("proxy: closed an HTTP/2 connection\(peer): too many \(floodKind.explanation)\(suppressed)")
     }
 

@@ -3,6 +3,7 @@ import HTTP
 import Model
 import Posix
 import TLS
+import VirtualIP
 
 /// The layer of a worker's I/O stack that adds TLS on top of an engine, for the connections that use it.
 ///
@@ -508,4 +509,398 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         sendCloseNotify(slot)
         base.closeWhenSent(slot)
     }
+
+    // MARK: - Handshake
+
+    enum HandshakeStep {
+        case done, needsInput, failed
+    }
+
+    /// Buffers a client's first bytes and queues its TLS handshake for the end of an event loop iteration, so that
+    /// handshakes do not starve established connections.
+    mutating func queueClientHello(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
+    ) {
+        channel.pointee.preamble = pool.acquire(copying: bytes)
+        handshakeQueue.append(slot)
+    }
+
+    /// Starts as many queued TLS handshakes with clients as the budget of this event loop iteration allows.
+    mutating func startQueuedHandshakes() -> IOCompletion? {
+        while let slot = handshakeQueue.next() {
+            // The client may have disconnected while its TLS handshake was queued, and its connection slot may have
+            // been reused.
+            guard let channel = channels[Int(slot.index)], channel.pointee.state == .initial,
+                !channel.pointee.preamble.isEmpty
+            else { continue }
+            var clientHello = channel.pointee.preamble
+            channel.pointee.preamble = .none
+            defer { pool.release(&clientHello) }
+            if let completion = decrypt(slot, channel, clientHello.bytes) { return completion }
+        }
+        return nil
+    }
+
+    /// Advances a client's handshake with received bytes. A failed handshake looks like a client EOF to the worker, and
+    /// any pending output, usually an alert, has already been sent.
+    mutating func continueClientHandshake(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
+    ) -> HandshakeStep {
+        if channel.pointee.state == .initial {
+            if let error = Self.errorFromFirstByte(bytes) { return failHandshake(error, slot, channel) }
+            guard case .server(let server) = channel.pointee.role,
+                let link = SSLHandle(serving: server.takeUnretainedValue(), on: wire)
+            else { return failHandshake(.malformed, slot, channel) }
+            channel.pointee.link = link
+            if server.takeUnretainedValue().recordLayer == .gwnode {
+                channel.pointee.keyCapture = TLSKeyCapture(watching: link)
+            }
+            channel.pointee.state = .handshake
+        }
+        guard channel.pointee.state == .handshake, let link = channel.pointee.link else { return .failed }
+        let progress = link.continueHandshake()
+        channel.pointee.keyCapture?.observe(output: wire.output)
+        let isSent = wire.output.isEmpty || sendControlRecords(slot, channel)
+        switch progress {
+        case .failed(let error):
+            // A send that is batched with the close is held back for the FIN, and lost if unread input causes a reset.
+            base.flushSends(slot)
+            return failHandshake(error, slot, channel)
+        case .wantRead, .done:
+            guard isSent else { return failHandshake(.aborted, slot, channel) }
+            guard case .done = progress else { return .needsInput }
+            if case .server(let server) = channel.pointee.role,
+                server.takeUnretainedValue().presentedChallenge(on: link)
+            {
+                // An ACME tls-alpn-01 handshake is open to anyone, so no application data may follow it (RFC 8737
+                // section 3).
+                channel.pointee.state = .failed
+                channel.pointee.wantsReceive = false
+                return .failed
+            }
+            channel.pointee.state = .open
+            handshakes.recordClientHandshake(isResumed: link.isResumed)
+            storeSubject(channel, link)
+            channel.pointee.applicationProtocol = link.applicationProtocol
+            takeOverRecords(slot, channel)
+            return .done
+        }
+    }
+
+    /// Detects input that is not TLS from its first byte. A handshake record has type 22 (RFC 8446 section 5.1),
+    /// whereas an HTTP method starts with an uppercase letter.
+    private static func errorFromFirstByte(_ bytes: UnsafeRawBufferPointer) -> InboundTLSFailure? {
+        guard let first = bytes.first, first != 22 else { return nil }
+        return UInt8(ascii: "A")...UInt8(ascii: "Z") ~= first ? .plainHTTP : .malformed
+    }
+
+    private mutating func failHandshake(
+        _ error: InboundTLSFailure, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>
+    ) -> HandshakeStep {
+        handshakes.recordFailure(error, from: channel.pointee.peer, channel.pointee.link?.explain(error))
+        channel.pointee.state = .failed
+        channel.pointee.wantsReceive = false
+        if error == .plainHTTP {
+            let text = Self.plainHTTPResponse
+            _ = base.send(slot, UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+        }
+        return .failed
+    }
+
+    private static var plainHTTPResponse: StaticString {
+        """
+        HTTP/1.1 400 Bad Request\r
+        Content-Type: text/plain; charset=utf-8\r
+        Connection: close\r
+        Content-Length: 74\r
+        \r
+        400 Bad Request: this port speaks HTTPS; use https:// instead of http://.
+
+        """
+    }
+
+    private mutating func storeSubject(_ channel: UnsafeMutablePointer<TLSConnectionState>, _ link: SSLHandle) {
+        withUnsafeTemporaryAllocation(byteCount: SSLHandle.maxSubjectBytes, alignment: 1) { buffer in
+            let count = link.peerSubject(into: buffer)
+            if count > 0 {
+                channel.pointee.subject = pool.acquire(copying: UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+            }
+        }
+    }
+
+    /// Returns the subject of the client's verified certificate, or an empty buffer if there is none.
+    func subject(_ slot: ConnectionSlot) -> UnsafeRawBufferPointer {
+        guard let channel = findChannel(slot) else { return UnsafeRawBufferPointer(start: nil, count: 0) }
+        return channel.pointee.subject.bytes
+    }
+
+    /// Returns the protocol that ALPN negotiated, if any.
+    func applicationProtocol(_ slot: ConnectionSlot) -> ApplicationProtocol? {
+        findChannel(slot)?.pointee.applicationProtocol
+    }
+
+    // MARK: - Connections to backends, where the gateway is the TLS client
+
+    /// Sets up TLS on a backend connection whose connect has just started. `preamble` is sent in cleartext before the
+    /// handshake. `connected` is reported after the handshake. If the handshake fails, `connectFailed` is reported and
+    /// `backendTLSError` gives the reason.
+    mutating func startTLS(
+        _ slot: ConnectionSlot, asClient client: TLSClientContext, at address: CompiledBackendAddress,
+        after preamble: UnsafeRawBufferPointer,
+        resuming session: TLSClientSession?, offering protocols: ApplicationProtocol.Offer = .none
+    ) {
+        // The client for a Unix socket always has a server name, so it needs no IP address to verify.
+        let peer = address.socketAddress ?? SocketAddress(ip: IPAddress(v4: 0), port: 0)
+        let link = SSLHandle(connectingTo: peer.ip.description, as: client, on: wire, offering: protocols)
+        if let session { link?.resume(session) }
+        var channel = TLSConnectionState(asClient: client, peer: peer, link: link)
+        if !preamble.isEmpty { channel.preamble = pool.acquire(copying: preamble) }
+        insert(channel, slot)
+    }
+
+    /// Sends any cleartext preamble, such as a PROXY header, and then the ClientHello, once the TCP connection to the
+    /// backend is established.
+    mutating func sendClientHello(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+        -> IOCompletion?
+    {
+        guard let link = channel.pointee.link else { return .connectFailed(slot, code: ENOMEM) }
+        channel.pointee.state = .handshake
+        guard sendPreamble(slot, channel) else { return failConnect(.closed, slot, channel) }
+        wire.clearOutput()
+        wire.setInput(UnsafeRawBufferPointer(start: nil, count: 0))
+        guard case .wantRead = link.continueHandshake() else { return failConnect(link.outboundFailure, slot, channel) }
+        guard sendControlRecords(slot, channel) else { return failConnect(.closed, slot, channel) }
+        channel.pointee.receiveLimit = ReceiveBufferLayout.headCapacity
+        receiveCiphertext(slot, channel)
+        return nil
+    }
+
+    private mutating func sendPreamble(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+        -> Bool
+    {
+        if channel.pointee.preamble.isEmpty { return true }
+        defer { pool.release(&channel.pointee.preamble) }
+        channel.pointee.ciphertextBytesSent += UInt64(channel.pointee.preamble.count)
+        switch base.send(slot, channel.pointee.preamble.bytes) {
+        case .done, .pending: return true
+        case .failed: return false
+        }
+    }
+
+    /// Advances the TLS handshake with a backend, using the received bytes that the caller has just passed to OpenSSL's
+    /// BIO (`wire`).
+    mutating func continueBackendHandshake(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+        -> IOCompletion?
+    {
+        guard channel.pointee.state == .handshake, let link = channel.pointee.link else { return nil }
+        let progress = link.continueHandshake()
+        switch progress {
+        case .failed:
+            let error = link.outboundFailure
+            // Send the pending alert, which tells the backend why the handshake failed.
+            if !wire.output.isEmpty { _ = sendControlRecords(slot, channel) }
+            return failConnect(error, slot, channel)
+        case .wantRead, .done:
+            guard wire.output.isEmpty || sendControlRecords(slot, channel) else {
+                return failConnect(.closed, slot, channel)
+            }
+            guard case .done = progress else {
+                receiveCiphertext(slot, channel)
+                return nil
+            }
+            channel.pointee.state = .open
+            channel.pointee.wantsReceive = false
+            channel.pointee.applicationProtocol = link.applicationProtocol
+            handshakes.recordBackendHandshake(isResumed: link.isResumed)
+            bufferEarlyPlaintext(slot, channel, link)
+            return .connected(slot)
+        }
+    }
+
+    /// Decrypts any application data that arrived together with the end of the handshake and buffers it for the first
+    /// receive.
+    private mutating func bufferEarlyPlaintext(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ link: SSLHandle
+    ) {
+        let count = readPlaintext(channel, link)
+        if count > 0 {
+            channel.pointee.unread = pool.acquire(
+                copying: UnsafeRawBufferPointer(start: plaintextBuffer + ReceiveBufferLayout.headroom, count: count))
+        }
+        if !wire.output.isEmpty, !sendControlRecords(slot, channel) { channel.pointee.state = .failed }
+    }
+
+    /// Records why the handshake with a backend failed and returns the `connectFailed` completion.
+    mutating func failConnect(
+        _ error: OutboundTLSFailure, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>
+    ) -> IOCompletion? {
+        channel.pointee.backendError = error
+        channel.pointee.state = .failed
+        channel.pointee.wantsReceive = false
+        return .connectFailed(slot, code: EPROTO)
+    }
+
+    func isHandshaking(_ slot: ConnectionSlot) -> Bool { findChannel(slot)?.pointee.state == .handshake }
+
+    /// Returns the reason why TLS with a backend failed, or nil if TLS did not cause the failure.
+    func backendTLSError(_ slot: ConnectionSlot) -> OutboundTLSFailure? { findChannel(slot)?.pointee.backendError }
+
+    /// Returns whether the connection ended without close_notify, so that an attacker may have truncated the data (RFC
+    /// 9112 section 9.8).
+    func wasTruncated(_ slot: ConnectionSlot) -> Bool { findChannel(slot)?.pointee.wasTruncated ?? false }
+
+    /// Lets the backend receive more data after it has half-closed without close_notify.
+    func markTunnel(_ slot: ConnectionSlot) { findChannel(slot)?.pointee.isTunnel = true }
+
+    /// Returns a TLS session that a later connection to the same backend can resume, or nil if there is none yet.
+    func takeSession(_ slot: ConnectionSlot) -> TLSClientSession? {
+        guard let channel = findChannel(slot) else { return nil }
+        switch channel.pointee.state {
+        case .open, .peerClosed: return channel.pointee.link?.takeSession()
+        case .initial, .handshake, .failed: return nil
+        }
+    }
+
+    /// Returns the total number of bytes sent on the socket, given that `plaintextBytes` is the total that the worker
+    /// has sent. The two differ only with TLS.
+    @inline(__always)
+    func wireBytes(_ slot: ConnectionSlot, of plaintextBytes: UInt64) -> UInt64 {
+        findChannel(slot)?.pointee.ciphertextBytesSent ?? plaintextBytes
+    }
+
+    // MARK: - Export and import of a client's TLS state
+
+    // None of this seals a record.
+
+    /// Returns whether the connection is established without libssl, and has not failed.
+    func canExportTLS(_ slot: ConnectionSlot) -> Bool {
+        guard let channel = findChannel(slot) else { return false }
+        return channel.pointee.records.hasKeys
+            && (channel.pointee.state == .open || channel.pointee.state == .peerClosed)
+    }
+
+    /// Returns the only copy of the state, and discards TLS on the slot. No receive may be in flight. Input that the
+    /// engine holds is ciphertext that follows `partialRecord`.
+    mutating func exportTLS(_ slot: ConnectionSlot) -> ExportedTLSConnection? {
+        guard canExportTLS(slot), let channel = findChannel(slot) else { return nil }
+        defer { remove(slot, channel) }
+        return ExportedTLSConnection(
+            records: channel.pointee.records, partialRecord: Array(channel.pointee.partialRecord.bytes),
+            unread: Array(channel.pointee.unread.bytes), subject: Array(channel.pointee.subject.bytes),
+            applicationProtocol: channel.pointee.applicationProtocol,
+            isPeerClosed: channel.pointee.state == .peerClosed, hasSentCloseNotify: channel.pointee.hasSentCloseNotify)
+    }
+
+    /// Continues an exported connection on a slot that was just adopted, in place of `startTLS`. The caller then wipes
+    /// its copy. Returns false if this machine leaves records to libssl, or if no export can have produced the value.
+    mutating func adoptTLS(
+        _ slot: ConnectionSlot, _ connection: ExportedTLSConnection, with server: TLSServerContext, peer: SocketAddress
+    ) -> Bool {
+        guard server.recordLayer == .gwnode, connection.records.hasKeys,
+            connection.partialRecord.withUnsafeBytes(connection.records.isPartialRecord),
+            connection.unread.count <= Self.plaintextCapacity, connection.subject.count <= SSLHandle.maxSubjectBytes
+        else { return false }
+        startTLS(slot, with: server, peer: peer)
+        let channel = channels[Int(slot.index)]!
+        channel.pointee.state = connection.isPeerClosed ? .peerClosed : .open
+        channel.pointee.hasSentCloseNotify = connection.hasSentCloseNotify
+        channel.pointee.reportsHandshake = false
+        channel.pointee.records = connection.records
+        channel.pointee.applicationProtocol = connection.applicationProtocol
+        connection.partialRecord.withUnsafeBytes { pool.append($0, to: &channel.pointee.partialRecord) }
+        connection.unread.withUnsafeBytes { pool.append($0, to: &channel.pointee.unread) }
+        connection.subject.withUnsafeBytes { pool.append($0, to: &channel.pointee.subject) }
+        return true
+    }
+
+    /// Erases the keys without an alert. The slot is then a plain one, on which nothing may be sent.
+    mutating func discardTLS(_ slot: ConnectionSlot) {
+        if let channel = findChannel(slot) { remove(slot, channel) }
+    }
+
+    // MARK: - Detaching and continuing connections
+
+    /// Returns whether the connection can be detached. One that was admitted under other rules for client certificates
+    /// than those of `server` cannot, so that draining a node ends it.
+    func canMigrateTLS(_ slot: ConnectionSlot, to server: TLSServerContext) -> Bool {
+        guard canExportTLS(slot), case .server(let original)? = findChannel(slot)?.pointee.role else { return false }
+        return original.takeUnretainedValue().admissionDigest == server.admissionDigest
+    }
+
+    func isAwaitingHandshake(_ slot: ConnectionSlot) -> Bool {
+        guard let state = findChannel(slot)?.pointee.state else { return false }
+        return state == .initial || state == .handshake
+    }
+
+    /// Completes the pending receive at the end of the handshake, even if no data comes with it.
+    func reportHandshake(_ slot: ConnectionSlot) { findChannel(slot)?.pointee.reportsHandshake = true }
+
+    /// Detaches the socket from the engine. With TLS, `canMigrateTLS` must hold.
+    mutating func detach(_ slot: ConnectionSlot) {
+        findChannel(slot)?.pointee.wantsReceive = false
+        base.detach(slot)
+    }
+
+    mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket {
+        var socket = base.takeDetached(slot)
+        guard findChannel(slot) != nil else { return socket }
+        var connection = exportTLS(slot)
+        discardTLS(slot)
+        socket.tls = connection?.takeSession(unsent: socket.unsent)
+        socket.unsent = []
+        if socket.tls == nil { socket.hasFailed = true }
+        return socket
+    }
+
+    /// Continues a session on a slot that was just adopted. If this fails, the slot must be reset.
+    mutating func continueTLS(
+        _ slot: ConnectionSlot, _ session: MigratedTLSSession, with server: TLSServerContext, peer: SocketAddress
+    ) -> Bool {
+        guard var connection = ExportedTLSConnection(taking: session) else { return false }
+        defer { connection.records.wipe() }
+        guard adoptTLS(slot, connection, with: server, peer: peer) else { return false }
+        if session.unsent.isEmpty { return true }
+        switch session.unsent.withUnsafeBytes({ base.send(slot, $0) }) {
+        case .done, .pending: return true
+        case .failed: return false
+        }
+    }
+
+    // MARK: - Operations with little or no TLS handling
+
+    /// Starts a splice, or returns false if either connection uses TLS, whose data must pass through user space.
+    @inline(__always)
+    mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
+        guard findChannel(source) == nil, findChannel(target) == nil else { return false }
+        return base.splice(source, to: target, count: count)
+    }
+
+    mutating func relay(_ source: ConnectionSlot, to target: ConnectionSlot) {
+        guard findChannel(source) == nil, findChannel(target) == nil else {
+            return receive(source, limit: ReceiveBufferLayout.capacity)
+        }
+        base.relay(source, to: target)
+    }
+
+    @inline(__always)
+    mutating func flushSends(_ slot: ConnectionSlot) { base.flushSends(slot) }
+
+    mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot) { base.flushSendsBeforeFIN(slot) }
+
+    @inline(__always)
+    func unsentBytes(_ slot: ConnectionSlot) -> Int { base.unsentBytes(slot) }
+
+    @inline(__always)
+    func mayHaveInput(_ slot: ConnectionSlot) -> Bool {
+        guard let channel = findChannel(slot) else { return base.mayHaveInput(slot) }
+        return !channel.pointee.unread.isEmpty || !channel.pointee.preamble.isEmpty || base.mayHaveInput(slot)
+    }
+
+    @inline(__always)
+    mutating func markReused(_ slot: ConnectionSlot) { base.markReused(slot) }
+
+    func isTainted(_ slot: ConnectionSlot) -> Bool { base.isTainted(slot) }
+
+    @inline(__always)
+    mutating func watchForPeerClose(_ slot: ConnectionSlot) { base.watchForPeerClose(slot) }
 }

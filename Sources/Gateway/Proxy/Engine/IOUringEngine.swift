@@ -24,23 +24,23 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// Disables incremental buffers, so that the code path for kernels before 6.12 can be tested on a newer kernel.
     private static let forcesWholeBuffers = getenv("GWNODE_WHOLE_BUFFERS") != nil
 
-    let ring: UnsafeMutablePointer<clinux_ring>
-    let channels: UnsafeMutablePointer<EngineSocketState>
+    private let ring: UnsafeMutablePointer<clinux_ring>
+    private let channels: UnsafeMutablePointer<EngineSocketState>
     private let capacity: Int
     private var listeners = ListenerTable()
     /// Incremented each time a listener starts being polled, so that completions of older polls can be ignored.
     private var listenerGenerations = [UInt32](repeating: 0, count: ListenerID.maximum)
     private var ready = ReadySocketQueue()
-    var splices = SpliceTable()
-    var buffers: EngineBuffers
-    var batch: SendBatch
+    private var splices = SpliceTable()
+    private var buffers: EngineBuffers
+    private var batch: SendBatch
     private let wake: Int32
     private var isWakeWatched = false
     /// The next io_uring completion queue entry to process. Entries before `scannedTail` have already been checked for
     /// batched sends that the kernel accepted only in part.
     private var completionHead: UInt32 = 0
     private var scannedTail: UInt32 = 0
-    var budget = EventLoopTurnBudget()
+    private var budget = EventLoopTurnBudget()
 
     /// Probes for io_uring support. Returns the error that prevents this process from using it, or nil if it is
     /// available.
@@ -227,7 +227,9 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// Consumes the next completion queue entry if it carries more data of the same multishot receive. The kernel often
     /// fills several buffers in a row.
     @inline(__always)
-    mutating func takeNextReceiveCompletion(_ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    private mutating func takeNextReceiveCompletion(
+        _ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>
+    )
         -> clinux_completion?
     {
         guard completionHead != scannedTail else { return nil }
@@ -240,7 +242,7 @@ package struct IOUringEngine: ~Copyable, Engine {
 
     /// Marks reused backend connections as unusable if the completion queue holds unprocessed input for them, which
     /// could be mistaken for the response to the next request.
-    func taintReusedWithPendingInput() {
+    private func taintReusedWithPendingInput() {
         let tail = clinux_ring_tail(ring)
         var cursor = completionHead
         while cursor != tail {
@@ -254,20 +256,22 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     @inline(__always)
-    func isCurrent(_ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>) -> Bool {
+    private func isCurrent(_ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>) -> Bool {
         channel.pointee.generation & IOUringTag.generationMask == tag.generation
             && channel.pointee.flags.contains(.open)
     }
 
     @inline(__always)
-    func tag(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    private func tag(
+        _ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>
+    )
         -> UInt64
     {
         IOUringTag(operation, index, channel.pointee.generation).raw
     }
 
     @inline(__always)
-    mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.queued) { return }
         channel.pointee.flags.insert(.queued)
         ready.append(index, channels)
@@ -276,14 +280,14 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// Ensures that the io_uring submission queue has space for `count` entries, in addition to each batched send and
     /// the close that may be linked to it.
     @inline(__always)
-    mutating func reserveEntries(_ count: UInt32) {
+    private mutating func reserveEntries(_ count: UInt32) {
         if !clinux_ring_has_capacity(ring, count + (1 + IOUringEngine.maxEntriesPerClose) * UInt32(batch.count)) {
             submit()
         }
     }
 
     /// Submits all queued entries to the kernel immediately.
-    mutating func submit() {
+    private mutating func submit() {
         writeBatch()
         clinux_ring_advance(ring, completionHead)
         repeat {
@@ -402,12 +406,12 @@ package struct IOUringEngine: ~Copyable, Engine {
 
     /// The maximum number of io_uring submission queue entries that are needed to cancel a socket's operations and
     /// close it.
-    static var maxEntriesPerClose: UInt32 { 5 }
+    private static var maxEntriesPerClose: UInt32 { 5 }
 
     /// Cancels all in-flight operations of a socket that is about to be closed. Each one is canceled by its tag, which
     /// the kernel finds directly; canceling by descriptor would scan all operations of the ring.
     @inline(__always)
-    func cancelAll(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private func cancelAll(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         let flags = channel.pointee.flags
         if flags.contains(.armed) && !flags.contains(.disarming) { cancel(.receive, index, channel) }
         if flags.contains(.pollsInput) { cancel(.pollInput, index, channel) }
@@ -417,14 +421,15 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     @inline(__always)
-    func cancel(_ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>)
-    {
+    private func cancel(
+        _ operation: IOUringTag.Operation, _ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>
+    ) {
         clinux_ring_cancel(ring, tag(operation, index, channel), IOUringTag.none.raw)
     }
 
     /// Frees the slot and reports `closed`, once no send is in flight and the kernel no longer reads the slot's
     /// buffers.
-    mutating func finishClosing(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    private mutating func finishClosing(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
         -> IOCompletion?
     {
         if channel.pointee.flags.contains(.sending) { return nil }
@@ -487,7 +492,7 @@ package struct IOUringEngine: ~Copyable, Engine {
         splices.isBlockedOnTarget(channels[Int(source.index)])
     }
 
-    mutating func advanceSplice(_ id: Int) -> IOCompletion? {
+    private mutating func advanceSplice(_ id: Int) -> IOCompletion? {
         let (source, target) = (splices[id].source, splices[id].target)
         switch splices.advance(id, channels) {
         case .ended(let completion): return completion
@@ -500,7 +505,7 @@ package struct IOUringEngine: ~Copyable, Engine {
         return nil
     }
 
-    mutating func pollInput(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private mutating func pollInput(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.pollsInput) { return }
         channel.pointee.flags.insert(.pollsInput)
         reserveEntries(1)
@@ -509,7 +514,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     /// Polls for the peer's FIN (EPOLLRDHUP), regardless of any unread data that precedes it.
-    mutating func pollPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private mutating func pollPeerClose(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.pollsPeerClose) { return }
         channel.pointee.flags.insert(.pollsPeerClose)
         reserveEntries(1)
@@ -518,7 +523,7 @@ package struct IOUringEngine: ~Copyable, Engine {
 
     /// Handles the completion of `pollPeerClose`. If a receive is pending by now, that receive reports the EOF or the
     /// error instead.
-    mutating func handlePeerClosePoll(
+    private mutating func handlePeerClosePoll(
         _ events: Int32, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>
     ) -> IOCompletion? {
         channel.pointee.flags.remove(.pollsPeerClose)
@@ -529,7 +534,9 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     /// Records that the peer has closed its side, and reports it immediately unless a receive is pending.
-    func handlePeerClose(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>) -> IOCompletion? {
+    private func handlePeerClose(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+        -> IOCompletion?
+    {
         channel.pointee.flags.insert(.peerClosed)
         if channel.pointee.hasUnreportedReset {
             channel.pointee.flags.formUnion([.errorReported, .peerCloseReported])
@@ -540,7 +547,7 @@ package struct IOUringEngine: ~Copyable, Engine {
         return .peerClosed(slot)
     }
 
-    mutating func pollOutput(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private mutating func pollOutput(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.flags.contains(.pollsOutput) { return }
         channel.pointee.flags.insert(.pollsOutput)
         reserveEntries(1)
@@ -613,7 +620,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     /// Cancels the multishot receive and switches the socket to direct reads.
-    mutating func disarm(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private mutating func disarm(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         channel.pointee.flags.insert(.bulkMode)
         if channel.pointee.flags.contains(.disarming) { return }
         channel.pointee.flags.insert(.disarming)
@@ -624,7 +631,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     /// Handles a completion of the multishot receive: the kernel has filled a provided buffer, or has ended the
     /// operation.
     @inline(__always)
-    mutating func handleReceiveCompletion(
+    private mutating func handleReceiveCompletion(
         _ entry: clinux_completion, _ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>
     ) -> IOCompletion? {
         var entry = entry
@@ -736,7 +743,7 @@ package struct IOUringEngine: ~Copyable, Engine {
 
     /// Completes a pending receive from the connection's buffered input or the socket. If neither has input, asks the
     /// kernel for a notification.
-    mutating func performReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
+    private mutating func performReceive(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<EngineSocketState>)
         -> IOCompletion?
     {
         if channel.pointee.flags.contains(.reused) {
@@ -875,7 +882,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     /// Writes the batched sends into the io_uring submission queue, in which space for them is already reserved.
-    mutating func writeBatch() {
+    private mutating func writeBatch() {
         if batch.isWritten || batch.count == 0 { return }
         if batch.reusedCount > 0 {
             taintReusedWithPendingInput()
@@ -935,7 +942,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     /// Handles a batched send that failed or that the kernel accepted only in part.
-    mutating func handleShortBatchedSend(_ tag: IOUringTag, _ result: Int32) {
+    private mutating func handleShortBatchedSend(_ tag: IOUringTag, _ result: Int32) {
         let channel = channels + Int(tag.index)
         guard channel.pointee.batchNumber & IOUringTag.generationMask == tag.generation,
             channel.pointee.flags.contains(.open)
@@ -957,7 +964,7 @@ package struct IOUringEngine: ~Copyable, Engine {
 
     /// Submits an io_uring send of the connection's buffered output, unless there is none or a send is already in
     /// flight.
-    mutating func startSending(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+    private mutating func startSending(_ index: UInt32, _ channel: UnsafeMutablePointer<EngineSocketState>) {
         if channel.pointee.outbox.isEmpty || channel.pointee.flags.contains(.sending) { return }
         channel.pointee.flags.insert(.sending)
         reserveEntries(1)
@@ -968,7 +975,7 @@ package struct IOUringEngine: ~Copyable, Engine {
 
     /// Handles the completion of an io_uring send, after which the kernel no longer reads the connection's output
     /// buffer.
-    mutating func handleSendCompletion(
+    private mutating func handleSendCompletion(
         _ entry: clinux_completion, _ tag: IOUringTag, _ channel: UnsafeMutablePointer<EngineSocketState>
     ) -> IOCompletion? {
         channel.pointee.flags.remove(.sending)

@@ -16,7 +16,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     /// The most plaintext that one receive on a TLS connection can yield. It allows for the requested ciphertext, any
     /// extra that the I/O engine had buffered or read ahead, a partial record, and plaintext that the
     /// worker put back.
-    static var plaintextCapacity: Int { ReceiveBufferLayout.capacity + (96 << 10) }
+    private static var plaintextCapacity: Int { ReceiveBufferLayout.capacity + (96 << 10) }
     private static var plaintextBufferSize: Int {
         ReceiveBufferLayout.headroom + plaintextCapacity + ReceiveBufferLayout.tailroom
     }
@@ -27,17 +27,17 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     var base: Base
     /// The TLS channels, indexed by slot. The entry is nil for a plain connection.
-    let channels: UnsafeMutablePointer<UnsafeMutablePointer<TLSConnectionState>?>
+    private let channels: UnsafeMutablePointer<UnsafeMutablePointer<TLSConnectionState>?>
     private let capacity: Int
     private var channelCount = 0
-    let wire: SharedBIO
+    private let wire: SharedBIO
     private let recordCrypto = TLSRecordCryptoCache(capacity: 1024)
-    var pool: BufferPool
+    private var pool: BufferPool
     /// The buffer that receives decrypted data. The data starts after `ReceiveBufferLayout.headroom`.
-    let plaintextBuffer: UnsafeMutableRawPointer
+    private let plaintextBuffer: UnsafeMutableRawPointer
     /// The TLS connections that can complete a receive without an I/O event.
     private var ready: [ConnectionSlot] = []
-    var handshakeQueue = TLSHandshakeQueue()
+    private var handshakeQueue = TLSHandshakeQueue()
     var handshakes: TLSHandshakeReporter
 
     init(
@@ -85,14 +85,14 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         insert(TLSConnectionState(asServer: server, peer: peer), slot)
     }
 
-    mutating func insert(_ newChannel: TLSConnectionState, _ slot: ConnectionSlot) {
+    private mutating func insert(_ newChannel: TLSConnectionState, _ slot: ConnectionSlot) {
         let channel = UnsafeMutablePointer<TLSConnectionState>.allocate(capacity: 1)
         channel.initialize(to: newChannel)
         channels[Int(slot.index)] = channel
         channelCount += 1
     }
 
-    mutating func remove(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
+    private mutating func remove(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
         pool.release(&channel.pointee.unread)
         pool.release(&channel.pointee.subject)
         pool.release(&channel.pointee.preamble)
@@ -238,12 +238,13 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         ready.append(slot)
     }
 
-    mutating func receiveCiphertext(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
+    private mutating func receiveCiphertext(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+    {
         channel.pointee.wantsReceive = true
         base.receive(slot, limit: min(channel.pointee.receiveLimit, Self.maxCiphertextRead))
     }
 
-    mutating func decrypt(
+    private mutating func decrypt(
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
     ) -> IOCompletion? {
         if channel.pointee.state == .open, channel.pointee.link == nil {
@@ -273,7 +274,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Decrypts the received bytes that were passed to OpenSSL's BIO (`wire`) into `plaintextBuffer`, and returns the
     /// plaintext length.
-    mutating func readPlaintext(_ channel: UnsafeMutablePointer<TLSConnectionState>, _ link: SSLHandle) -> Int {
+    private mutating func readPlaintext(_ channel: UnsafeMutablePointer<TLSConnectionState>, _ link: SSLHandle) -> Int {
         let data = plaintextBuffer + ReceiveBufferLayout.headroom
         var total = 0
         reading: while total < Self.plaintextCapacity {
@@ -334,7 +335,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     // MARK: - Records of clients, which `TLSRecordState` protects in place of libssl
 
     /// Frees the OpenSSL connection of a client whose handshake is complete, if its keys are known.
-    func takeOverRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
+    private func takeOverRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>) {
         guard let capture = channel.pointee.keyCapture else { return }
         let hasKeys = capture.takeOver(into: &channel.pointee.records, using: recordCrypto[Int(slot.index)])
         capture.free()
@@ -387,7 +388,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         return .receiveFailed(slot, code: EPROTO)
     }
 
-    func seal(_ alert: TLSAlert, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+    private func seal(_ alert: TLSAlert, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
         -> UnsafeRawBufferPointer?
     {
         let space = wire.outputSpace
@@ -446,14 +447,16 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Sends the records that OpenSSL generated itself, such as handshake messages and alerts. Returns false if the
     /// send fails or the peer has not read the earlier output.
-    mutating func sendControlRecords(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+    private mutating func sendControlRecords(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>
+    )
         -> Bool
     {
         defer { wire.clearOutput() }
         return sendControlRecords(wire.output, slot, channel)
     }
 
-    mutating func sendControlRecords(
+    private mutating func sendControlRecords(
         _ records: UnsafeRawBufferPointer, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>
     ) -> Bool {
         base.flushSends(slot)
@@ -518,7 +521,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Buffers a client's first bytes and queues its TLS handshake for the end of an event loop iteration, so that
     /// handshakes do not starve established connections.
-    mutating func queueClientHello(
+    private mutating func queueClientHello(
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
     ) {
         channel.pointee.preamble = pool.acquire(copying: bytes)
@@ -526,7 +529,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     /// Starts as many queued TLS handshakes with clients as the budget of this event loop iteration allows.
-    mutating func startQueuedHandshakes() -> IOCompletion? {
+    private mutating func startQueuedHandshakes() -> IOCompletion? {
         while let slot = handshakeQueue.next() {
             // The client may have disconnected while its TLS handshake was queued, and its connection slot may have
             // been reused.
@@ -543,7 +546,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Advances a client's handshake with received bytes. A failed handshake looks like a client EOF to the worker, and
     /// any pending output, usually an alert, has already been sent.
-    mutating func continueClientHandshake(
+    private mutating func continueClientHandshake(
         _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>, _ bytes: UnsafeRawBufferPointer
     ) -> HandshakeStep {
         if channel.pointee.state == .initial {
@@ -660,7 +663,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Sends any cleartext preamble, such as a PROXY header, and then the ClientHello, once the TCP connection to the
     /// backend is established.
-    mutating func sendClientHello(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+    private mutating func sendClientHello(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
         -> IOCompletion?
     {
         guard let link = channel.pointee.link else { return .connectFailed(slot, code: ENOMEM) }
@@ -689,7 +692,9 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Advances the TLS handshake with a backend, using the received bytes that the caller has just passed to OpenSSL's
     /// BIO (`wire`).
-    mutating func continueBackendHandshake(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>)
+    private mutating func continueBackendHandshake(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>
+    )
         -> IOCompletion?
     {
         guard channel.pointee.state == .handshake, let link = channel.pointee.link else { return nil }
@@ -731,7 +736,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     /// Records why the handshake with a backend failed and returns the `connectFailed` completion.
-    mutating func failConnect(
+    private mutating func failConnect(
         _ error: OutboundTLSFailure, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSConnectionState>
     ) -> IOCompletion? {
         channel.pointee.backendError = error
@@ -773,7 +778,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     // None of this seals a record.
 
     /// Returns whether the connection is established without libssl, and has not failed.
-    func canExportTLS(_ slot: ConnectionSlot) -> Bool {
+    private func canExportTLS(_ slot: ConnectionSlot) -> Bool {
         guard let channel = findChannel(slot) else { return false }
         return channel.pointee.records.hasKeys
             && (channel.pointee.state == .open || channel.pointee.state == .peerClosed)
@@ -781,7 +786,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Returns the only copy of the state, and discards TLS on the slot. No receive may be in flight. Input that the
     /// engine holds is ciphertext that follows `partialRecord`.
-    mutating func exportTLS(_ slot: ConnectionSlot) -> ExportedTLSConnection? {
+    private mutating func exportTLS(_ slot: ConnectionSlot) -> ExportedTLSConnection? {
         guard canExportTLS(slot), let channel = findChannel(slot) else { return nil }
         defer { remove(slot, channel) }
         return ExportedTLSConnection(
@@ -793,7 +798,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
 
     /// Continues an exported connection on a slot that was just adopted, in place of `startTLS`. The caller then wipes
     /// its copy. Returns false if this machine leaves records to libssl, or if no export can have produced the value.
-    mutating func adoptTLS(
+    private mutating func adoptTLS(
         _ slot: ConnectionSlot, _ connection: ExportedTLSConnection, with server: TLSServerContext, peer: SocketAddress
     ) -> Bool {
         guard server.recordLayer == .gwnode, connection.records.hasKeys,
@@ -814,7 +819,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     /// Erases the keys without an alert. The slot is then a plain one, on which nothing may be sent.
-    mutating func discardTLS(_ slot: ConnectionSlot) {
+    private mutating func discardTLS(_ slot: ConnectionSlot) {
         if let channel = findChannel(slot) { remove(slot, channel) }
     }
 

@@ -48,7 +48,7 @@ struct HTTP2Endpoint: ~Copyable {
         piece: UnsafeRawBufferPointer, _ onReady: (UnsafeMutablePointer<HTTP2Stream>) -> Void
     ) {
         guard connection.pointee.isActive else { return }
-        do throws(HTTP2ErrorCode) { try HTTP2FrameReader.read(piece, connection) } catch {
+        do throws(HTTP2ErrorCode) { try HTTP2FrameReader(connection).read(piece) } catch {
             HTTP2FrameWriter.sendGoAway(connection.pointee.lastAcceptedStreamID, error, to: connection)
         }
         while let stream = store.pointee.popReady() { onReady(stream) }

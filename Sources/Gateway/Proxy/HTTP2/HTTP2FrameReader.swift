@@ -4,35 +4,35 @@ import Posix
 
 /// Parses the incoming frames of an HTTP/2 connection (RFC 9113 section 4) and records their effects on its streams.
 /// `HTTP2Layer` then reports those effects to the worker. Connection errors are thrown.
-package enum HTTP2FrameReader {
+package struct HTTP2FrameReader {
     private typealias Bytes = UnsafeRawBufferPointer
 
-    package static func read(_ bytes: UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>)
-        throws(HTTP2ErrorCode)
-    {
+    private let connection: UnsafeMutablePointer<HTTP2Connection>
+
+    package init(_ connection: UnsafeMutablePointer<HTTP2Connection>) { self.connection = connection }
+
+    package func read(_ bytes: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         var input = bytes
-        if connection.pointee.prefaceBytesRemaining > 0 { try readPreface(&input, connection) }
+        if connection.pointee.prefaceBytesRemaining > 0 { try readPreface(&input) }
         while !input.isEmpty {
             if connection.pointee.incomingData.remaining + connection.pointee.incomingData.padding > 0 {
-                try readDataPayload(&input, connection)
+                try readDataPayload(&input)
             } else if connection.pointee.partialFrame.isEmpty {
                 let requiredCount = try requiredBytes(input)
                 if input.count < requiredCount {
                     connection.pointee.partialFrame = connection.pointee.store.pointee.pool.acquire(copying: input)
                     return
                 }
-                try handleFrame(Bytes(rebasing: input[..<requiredCount]), connection)
+                try handleFrame(Bytes(rebasing: input[..<requiredCount]))
                 input = Bytes(rebasing: input[requiredCount...])
             } else {
-                try completeFrame(&input, connection)
+                try completeFrame(&input)
             }
             if let error = connection.pointee.pendingError { throw error }
         }
     }
 
-    private static func readPreface(
-        _ input: inout UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func readPreface(_ input: inout UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         let preface = ConnectionPreface.text
         let remaining = connection.pointee.prefaceBytesRemaining
         let count = min(remaining, input.count)
@@ -45,7 +45,7 @@ package enum HTTP2FrameReader {
     /// Returns how many bytes of a frame must have arrived before it can be handled. That is the whole frame, except
     /// for DATA, whose payload is streamed.
     @inline(__always)
-    private static func requiredBytes(_ bytes: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) -> Int {
+    private func requiredBytes(_ bytes: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) -> Int {
         guard bytes.count >= HTTP2FrameHeader.byteCount else { return HTTP2FrameHeader.byteCount }
         let header = HTTP2FrameHeader(bytes)
         guard header.length <= HTTP2FrameHeader.maxPayloadSize else { throw .frameSizeError }
@@ -53,9 +53,7 @@ package enum HTTP2FrameReader {
         return HTTP2FrameHeader.byteCount + (header.flags.contains(.padded) ? min(1, header.length) : 0)
     }
 
-    private static func completeFrame(
-        _ input: inout UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func completeFrame(_ input: inout UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         let store = connection.pointee.store
         let missing =
             try requiredBytes(connection.pointee.partialFrame.bytes) - Int(connection.pointee.partialFrame.count)
@@ -67,12 +65,10 @@ package enum HTTP2FrameReader {
         var frame = connection.pointee.partialFrame
         connection.pointee.partialFrame = .none
         defer { store.pointee.pool.release(&frame) }
-        try handleFrame(frame.bytes, connection)
+        try handleFrame(frame.bytes)
     }
 
-    private static func handleFrame(
-        _ frame: UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func handleFrame(_ frame: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         let header = HTTP2FrameHeader(frame)
         let payload = Bytes(rebasing: frame[HTTP2FrameHeader.byteCount...])
         let type = HTTP2FrameType(rawValue: header.type)
@@ -87,16 +83,16 @@ package enum HTTP2FrameReader {
         else { throw .protocolError }
         connection.pointee.hasReceivedFrame = true
         switch type {
-        case .data: try handleData(header, payload, connection)
-        case .headers: try handleHeaders(header, payload, connection)
-        case .continuation: try handleContinuation(header, payload, connection)
-        case .settings: try handleSettings(header, payload, connection)
-        case .ping: try handlePing(header, payload, connection)
-        case .windowUpdate: try handleWindowUpdate(header, payload, connection)
-        case .rstStream: try handleRSTStream(header, payload, connection)
-        case .goAway: try handleGoAway(header, payload, connection)
-        case .priority: try handlePriority(header, payload, connection)
-        case .priorityUpdate: try handlePriorityUpdate(header, payload, connection)
+        case .data: try handleData(header, payload)
+        case .headers: try handleHeaders(header, payload)
+        case .continuation: try handleContinuation(header, payload)
+        case .settings: try handleSettings(header, payload)
+        case .ping: try handlePing(header, payload)
+        case .windowUpdate: try handleWindowUpdate(header, payload)
+        case .rstStream: try handleRSTStream(header, payload)
+        case .goAway: try handleGoAway(header, payload)
+        case .priority: try handlePriority(header, payload)
+        case .priorityUpdate: try handlePriorityUpdate(header, payload)
         case .pushPromise: throw .protocolError
         case nil: break
         }
@@ -104,7 +100,7 @@ package enum HTTP2FrameReader {
 
     /// Returns whether the stream is idle, meaning that it has never been opened. Frames for a closed stream, in
     /// contrast, may still be in flight.
-    private static func isIdle(_ streamID: Int32, _ connection: UnsafeMutablePointer<HTTP2Connection>) -> Bool {
+    private func isIdle(_ streamID: Int32) -> Bool {
         let isLocallyInitiated = (streamID & 1 == 1) != connection.pointee.isFrontend
         return isLocallyInitiated
             ? streamID >= connection.pointee.nextStreamID : streamID > connection.pointee.highestPeerStreamID
@@ -112,22 +108,17 @@ package enum HTTP2FrameReader {
 
     /// Returns whether the peer itself has ended a stream that is no longer open, so that further frames are an error
     /// (RFC 9113 section 5.1). Frames may still be in flight if the gateway has reset it, or ignored it after GOAWAY.
-    private static func isKnownToBeClosed(_ streamID: Int32, _ connection: UnsafeMutablePointer<HTTP2Connection>)
-        -> Bool
-    {
+    private func isKnownToBeClosed(_ streamID: Int32) -> Bool {
         streamID > connection.pointee.highestResetStreamID && !connection.pointee.isGoingAway
     }
 
     // MARK: DATA frames
 
-    private static func handleData(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func handleData(_ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         connection.pointee.pingsSinceActivity = 0
         connection.pointee.receivedDataBytes &+= header.length
         let padding = header.flags.contains(.padded) ? payload.first.map { Int($0) + 1 } : 0
-        guard let padding, padding <= header.length, header.streamID != 0, !isIdle(header.streamID, connection) else {
+        guard let padding, padding <= header.length, header.streamID != 0, !isIdle(header.streamID) else {
             throw .protocolError
         }
         let endsStream = header.flags.contains(.endStream)
@@ -144,19 +135,17 @@ package enum HTTP2FrameReader {
             if padding > 0 { HTTP2StreamTermination.creditWindows(padding, of: stream) }
         } else {
             if padding > 0 { HTTP2StreamTermination.creditConnectionWindow(padding, connection) }
-            if isKnownToBeClosed(header.streamID, connection) {
+            if isKnownToBeClosed(header.streamID) {
                 HTTP2FrameWriter.sendReset(header.streamID, .streamClosed, to: connection)
             }
         }
         connection.pointee.incomingData = HTTP2Connection.IncomingDataFrame(
             streamID: header.streamID, remaining: header.length - padding, padding: max(0, padding - 1),
             endsStream: endsStream)
-        if header.length - padding == 0 { endData(connection) }
+        if header.length - padding == 0 { endData() }
     }
 
-    private static func readDataPayload(
-        _ input: inout UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func readDataPayload(_ input: inout UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         let remaining = connection.pointee.incomingData.remaining
         guard remaining > 0 else {
             let count = min(connection.pointee.incomingData.padding, input.count)
@@ -165,14 +154,13 @@ package enum HTTP2FrameReader {
             return
         }
         let count = min(remaining, input.count)
-        bufferData(Bytes(rebasing: input[..<count]), connection)
+        bufferData(Bytes(rebasing: input[..<count]))
         input = Bytes(rebasing: input[count...])
         connection.pointee.incomingData.remaining -= count
-        if count == remaining { endData(connection) }
+        if count == remaining { endData() }
     }
 
-    private static func bufferData(_ data: UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>)
-    {
+    private func bufferData(_ data: UnsafeRawBufferPointer) {
         let store = connection.pointee.store
         guard let stream = store.pointee.findStream(connection.pointee.incomingData.streamID, on: connection) else {
             // The stream is closed, so discard its data and credit the connection window, which the other streams need.
@@ -192,13 +180,12 @@ package enum HTTP2FrameReader {
         if stream.pointee.canReceive { store.pointee.markReady(stream) }
     }
 
-    private static func resetForInvalidData(_ data: UnsafeRawBufferPointer, _ stream: UnsafeMutablePointer<HTTP2Stream>)
-    {
+    private func resetForInvalidData(_ data: UnsafeRawBufferPointer, _ stream: UnsafeMutablePointer<HTTP2Stream>) {
         HTTP2StreamTermination.creditConnectionWindow(data.count, stream.pointee.connection)
         HTTP2StreamTermination.resetForViolation(stream)
     }
 
-    private static func endData(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+    private func endData() {
         guard connection.pointee.incomingData.endsStream,
             let stream = connection.pointee.store.pointee.findStream(
                 connection.pointee.incomingData.streamID, on: connection)
@@ -211,25 +198,21 @@ package enum HTTP2FrameReader {
     // Every header block is decoded, even for a closed or refused stream, because later blocks depend on the HPACK
     // dynamic table.
 
-    private static func handleHeaders(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func handleHeaders(_ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         connection.pointee.pingsSinceActivity = 0
         guard header.streamID != 0, let block = header.content(of: payload) else { throw .protocolError }
         connection.pointee.incomingHead =
             connection.pointee.isFrontend
-            ? try startRequestBlock(header, connection) : try startResponseBlock(header, connection)
+            ? try startRequestBlock(header) : try startResponseBlock(header)
         connection.pointee.incomingHead.streamID = header.streamID
         connection.pointee.incomingHead.endsStream = header.flags.contains(.endStream)
         connection.pointee.incomingHead.isMalformed = header.dependsOnItself(payload)
         connection.pointee.decoder.startBlock()
-        try decode(block, isLast: header.flags.contains(.endHeaders), connection)
+        try decode(block, isLast: header.flags.contains(.endHeaders))
     }
 
-    private static func handleContinuation(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
+    private func handleContinuation(
+        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer
     ) throws(HTTP2ErrorCode) {
         connection.pointee.incomingHead.continuations += 1
         let maxBytes = connection.pointee.isFrontend ? connection.pointee.maxHeadBytes : HeadLimits.maximumBytes
@@ -237,11 +220,11 @@ package enum HTTP2FrameReader {
             connection.pointee.floodKind = .continuations
             throw .enhanceYourCalm
         }
-        try decode(payload, isLast: header.flags.contains(.endHeaders), connection)
+        try decode(payload, isLast: header.flags.contains(.endHeaders))
     }
 
-    private static func startRequestBlock(
-        _ header: HTTP2FrameHeader, _ connection: UnsafeMutablePointer<HTTP2Connection>
+    private func startRequestBlock(
+        _ header: HTTP2FrameHeader
     ) throws(HTTP2ErrorCode) -> HTTP2Connection.IncomingHeaderBlock {
         let store = connection.pointee.store
         if let stream = store.pointee.findStream(header.streamID, on: connection) {
@@ -267,11 +250,11 @@ package enum HTTP2FrameReader {
             stream: store.pointee.insert(header.streamID, on: connection), validator: HTTP2HeadValidator(.request))
     }
 
-    private static func startResponseBlock(
-        _ header: HTTP2FrameHeader, _ connection: UnsafeMutablePointer<HTTP2Connection>
+    private func startResponseBlock(
+        _ header: HTTP2FrameHeader
     ) throws(HTTP2ErrorCode) -> HTTP2Connection.IncomingHeaderBlock {
         guard let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection) else {
-            if isIdle(header.streamID, connection) { throw .protocolError }
+            if isIdle(header.streamID) { throw .protocolError }
             return HTTP2Connection.IncomingHeaderBlock()
         }
         if stream.pointee.flags.contains(.inputEnded) { throw .streamClosed }
@@ -280,35 +263,31 @@ package enum HTTP2FrameReader {
             validator: HTTP2HeadValidator(stream.pointee.responseTranslator.hasFinalHead ? .trailer : .response))
     }
 
-    private static func decode(
-        _ block: UnsafeRawBufferPointer, isLast: Bool, _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func decode(_ block: UnsafeRawBufferPointer, isLast: Bool) throws(HTTP2ErrorCode) {
         let store = connection.pointee.store
         if connection.pointee.partialField.isEmpty {
-            let count = try decodeFields(block, connection)
+            let count = try decodeFields(block)
             if count < block.count {
                 let rest = UnsafeRawBufferPointer(rebasing: block[count...])
                 connection.pointee.partialField = store.pointee.pool.acquire(copying: rest)
             }
         } else {
             store.pointee.pool.append(block, to: &connection.pointee.partialField)
-            let count = try decodeFields(connection.pointee.partialField.bytes, connection)
+            let count = try decodeFields(connection.pointee.partialField.bytes)
             store.pointee.pool.removeFirst(count, of: &connection.pointee.partialField)
         }
         guard isLast else { return }
         guard connection.pointee.partialField.isEmpty else { throw .compressionError }
         let head = connection.pointee.incomingHead
         connection.pointee.incomingHead = HTTP2Connection.IncomingHeaderBlock()
-        endHeaderBlock(head, connection)
+        endHeaderBlock(head)
     }
 
     /// Decodes the complete HPACK fields in `block`, validates them and adds them to the message that their stream is
     /// receiving.
     ///
     /// - Returns: The number of bytes consumed.
-    private static func decodeFields(
-        _ block: UnsafeRawBufferPointer, _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) -> Int {
+    private func decodeFields(_ block: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) -> Int {
         let scratch = connection.pointee.store.pointee.hpackScratch
         var position = 0
         while var field = try connection.pointee.decoder.next(block, at: &position, scratch) {
@@ -336,9 +315,7 @@ package enum HTTP2FrameReader {
         return position
     }
 
-    private static func endHeaderBlock(
-        _ head: HTTP2Connection.IncomingHeaderBlock, _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) {
+    private func endHeaderBlock(_ head: HTTP2Connection.IncomingHeaderBlock) {
         let translator = connection.pointee.requestTranslator
         connection.pointee.requestTranslator = nil
         defer { if let translator { connection.pointee.store.pointee.releaseTranslator(translator) } }
@@ -361,10 +338,7 @@ package enum HTTP2FrameReader {
 
     // MARK: - Control frames (RFC 9113 section 6)
 
-    private static func handleSettings(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func handleSettings(_ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         guard header.streamID == 0 else { throw .protocolError }
         let isAck = header.flags.contains(.ack)
         guard payload.count % 6 == 0, !isAck || payload.isEmpty else { throw .frameSizeError }
@@ -376,8 +350,7 @@ package enum HTTP2FrameReader {
         }
         for start in stride(from: 0, to: payload.count, by: 6) {
             try applySetting(
-                UInt16(payload[start]) << 8 | UInt16(payload[start + 1]), payload.bigEndianUInt32(at: start + 2),
-                connection)
+                UInt16(payload[start]) << 8 | UInt16(payload[start + 1]), payload.bigEndianUInt32(at: start + 2))
         }
         HTTP2FrameWriter.sendFrame(.settings, .ack, to: connection)
         connection.pointee.pendingAcks += 1
@@ -386,16 +359,14 @@ package enum HTTP2FrameReader {
         connection.pointee.store.pointee.didReceiveFirstSettings(of: connection)
     }
 
-    private static func applySetting(
-        _ setting: UInt16, _ value: UInt32, _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func applySetting(_ setting: UInt16, _ value: UInt32) throws(HTTP2ErrorCode) {
         switch setting {
         // The settings are HEADER_TABLE_SIZE (1), ENABLE_PUSH (2), MAX_CONCURRENT_STREAMS (3), INITIAL_WINDOW_SIZE (4),
         // MAX_FRAME_SIZE (5), MAX_HEADER_LIST_SIZE (6) and ENABLE_CONNECT_PROTOCOL (8).
         case 1: connection.pointee.encoder.setMaxTableSize(Int(value))
         case 2: guard value <= (connection.pointee.isFrontend ? 1 : 0) else { throw .protocolError }
         case 3: connection.pointee.peerMaxStreams = value
-        case 4: try setInitialWindowSize(value, connection)
+        case 4: try setInitialWindowSize(value)
         case 5: guard 16_384..<1 << 24 ~= value else { throw .protocolError }
         case 6: connection.pointee.peerMaxHeaderListSize = Int(value)
         case 8:
@@ -407,9 +378,7 @@ package enum HTTP2FrameReader {
 
     /// Applies SETTINGS_INITIAL_WINDOW_SIZE, which also adjusts the send windows of existing streams (RFC 9113 section
     /// 6.9.2).
-    private static func setInitialWindowSize(
-        _ value: UInt32, _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func setInitialWindowSize(_ value: UInt32) throws(HTTP2ErrorCode) {
         guard let size = Int32(exactly: value) else { throw .flowControlError }
         let change = size - connection.pointee.initialStreamWindow
         connection.pointee.initialStreamWindow = size
@@ -423,14 +392,11 @@ package enum HTTP2FrameReader {
         connection.pointee.store.pointee.markDirty(connection)
     }
 
-    private static func handlePing(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func handlePing(_ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         guard header.streamID == 0 else { throw .protocolError }
         guard payload.count == 8 else { throw .frameSizeError }
         guard HTTP2StreamTermination.checkFlood(.pings, connection) else { return }
-        if header.flags.contains(.ack) { return sendFinalGoAway(connection) }
+        if header.flags.contains(.ack) { return sendFinalGoAway() }
         let opaqueData = UInt64(payload.bigEndianUInt32(at: 0)) << 32 | UInt64(payload.bigEndianUInt32(at: 4))
         HTTP2FrameWriter.sendFrame(.ping, .ack, opaqueData, bytes: 8, to: connection)
         connection.pointee.pendingAcks += 1
@@ -438,20 +404,19 @@ package enum HTTP2FrameReader {
 
     /// Sends the second GOAWAY of a graceful shutdown, if one is in progress. Call this on a PING acknowledgement,
     /// which proves that the client has seen the first GOAWAY and opens no more streams.
-    private static func sendFinalGoAway(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+    private func sendFinalGoAway() {
         guard connection.pointee.phase == .shutdownAnnounced else { return }
         connection.pointee.phase = .draining
         connection.pointee.isGoingAway = true
         HTTP2FrameWriter.sendGoAway(connection.pointee.lastAcceptedStreamID, .noError, to: connection)
     }
 
-    private static func handleWindowUpdate(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
+    private func handleWindowUpdate(
+        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer
     ) throws(HTTP2ErrorCode) {
         guard payload.count == 4 else { throw .frameSizeError }
         let increment = Int32(payload.bigEndianUInt32(at: 0) & 0x7fff_ffff)
-        guard increment > 0, header.streamID == 0 || !isIdle(header.streamID, connection) else { throw .protocolError }
+        guard increment > 0, header.streamID == 0 || !isIdle(header.streamID) else { throw .protocolError }
         if header.streamID == 0 {
             let (window, isOverflow) = connection.pointee.sendWindow.addingReportingOverflow(increment)
             if isOverflow { throw .flowControlError }
@@ -465,11 +430,8 @@ package enum HTTP2FrameReader {
         if connection.pointee.sendQueueHead != nil { connection.pointee.store.pointee.markDirty(connection) }
     }
 
-    private static func handleRSTStream(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
-        guard header.streamID != 0, !isIdle(header.streamID, connection) else { throw .protocolError }
+    private func handleRSTStream(_ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
+        guard header.streamID != 0, !isIdle(header.streamID) else { throw .protocolError }
         guard payload.count == 4 else { throw .frameSizeError }
         guard let stream = connection.pointee.store.pointee.findStream(header.streamID, on: connection) else { return }
         // Some clients reset every stream after its response, which cancels no work.
@@ -481,10 +443,7 @@ package enum HTTP2FrameReader {
         HTTP2StreamTermination.close(stream, code)
     }
 
-    private static func handleGoAway(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func handleGoAway(_ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         guard header.streamID == 0 else { throw .protocolError }
         guard payload.count >= 8 else { throw .frameSizeError }
         connection.pointee.isGoingAway = true
@@ -504,10 +463,7 @@ package enum HTTP2FrameReader {
     }
 
     /// Validates a PRIORITY frame. Its content is deprecated (RFC 9113 section 5.3.2) and has no effect.
-    private static func handlePriority(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
-    ) throws(HTTP2ErrorCode) {
+    private func handlePriority(_ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer) throws(HTTP2ErrorCode) {
         guard header.streamID != 0 else { throw .protocolError }
         guard payload.count == 5 else { throw .frameSizeError }
         guard header.dependsOnItself(payload) else { return }
@@ -520,9 +476,8 @@ package enum HTTP2FrameReader {
 
     /// Handles PRIORITY_UPDATE (RFC 9218 section 7.1). An update for a stream that is not open yet is ignored, because
     /// its request carries the priority too.
-    private static func handlePriorityUpdate(
-        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer,
-        _ connection: UnsafeMutablePointer<HTTP2Connection>
+    private func handlePriorityUpdate(
+        _ header: HTTP2FrameHeader, _ payload: UnsafeRawBufferPointer
     ) throws(HTTP2ErrorCode) {
         guard connection.pointee.isFrontend else { return }
         guard header.streamID == 0 else { throw .protocolError }

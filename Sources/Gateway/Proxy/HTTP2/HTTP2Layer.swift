@@ -148,7 +148,7 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
 
     mutating func read(_ bytes: UnsafeRawBufferPointer, on connection: UnsafeMutablePointer<HTTP2Connection>) {
         do throws(HTTP2ErrorCode) {
-            try HTTP2FrameReader.read(bytes, connection)
+            try HTTP2FrameReader(connection).read(bytes)
             if connection.pointee.pendingAcks > Self.maxPendingAcks, base.unsentBytes(connection.pointee.slot) > 0 {
                 connection.pointee.floodKind = connection.pointee.floodGuard.dominantAckedKind
                 throw .enhanceYourCalm

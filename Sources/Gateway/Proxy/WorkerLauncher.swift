@@ -21,11 +21,7 @@ struct WorkerLauncher: Sendable {
         blockSignalOnThisThread(SIGPIPE)
         do throws(SystemError) {
             // Each worker needs its own seed, so that their random choices differ.
-            let seed = UInt64.random(in: 0 ... .max)
-            var worker = try Worker<E>(
-                handle: handle, allWorkers: allWorkers, options: options, table: table, admission: admission,
-                accessLog: accessLog, records: records, passwords: passwords, tokenKeys: tokenKeys, signIn: signIn,
-                seed: seed)
+            var worker = try Worker<E>(self, seed: .random(in: 0 ... .max))
             result.complete(nil)
             worker.run()
             handle.hasExited.store(true, ordering: .releasing)

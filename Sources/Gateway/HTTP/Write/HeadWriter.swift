@@ -17,6 +17,12 @@ public struct HeadWriter {
     /// The number of bytes written, or nil if the buffer overflowed.
     public var count: Int? { overflowed ? nil : end }
 
+    /// The bytes written, or nil if the buffer overflowed.
+    @inline(__always)
+    public var bytes: UnsafeRawBufferPointer? {
+        overflowed ? nil : UnsafeRawBufferPointer(start: buffer.baseAddress, count: end)
+    }
+
     @inline(__always)
     public mutating func write(_ text: StaticString) {
         write(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))

@@ -36,8 +36,8 @@ enum AccessLogFormatter {
         case .json: break
         }
         output.write(.lineFeed)
-        guard let count = output.count else { preconditionFailure("an entry's strings must fit in a log line") }
-        return UnsafeRawBufferPointer(rebasing: buffer[..<count])
+        guard let written = output.bytes else { preconditionFailure("an entry's strings must fit in a log line") }
+        return written
     }
 
     private static func writeCommon(
@@ -99,7 +99,7 @@ enum AccessLogFormatter {
             case .traceId: writeJSON("\"traceId\":\"", entry, entry.traceID, &output)
             case .consumer: writeJSON("\"consumer\":\"", entry, entry.consumer, &output)
             case .reason: writeReason(record.facts.failure, &output)
-            case .grpcStatus: writeGRPCStatus(record.facts.grpcStatus, &output)
+            case .grpcStatus: writeName("\"grpcStatus\":", record.facts.grpcStatus?.name.buffer ?? .empty, &output)
             case .route: writeName("\"route\":", record.route, &output)
             case .upstream: writeName("\"upstream\":", record.upstream, &output)
             case .cache: writeName("\"cache\":", record.facts.cache?.name.buffer ?? .empty, &output)
@@ -140,13 +140,6 @@ enum AccessLogFormatter {
             output.write(": ")
             output.write(code.name)
         }
-        output.write("\"")
-    }
-
-    private static func writeGRPCStatus(_ status: GRPCStatus?, _ output: inout HeadWriter) {
-        guard let status else { return output.write("\"grpcStatus\":null") }
-        output.write("\"grpcStatus\":\"")
-        output.write(status.name)
         output.write("\"")
     }
 

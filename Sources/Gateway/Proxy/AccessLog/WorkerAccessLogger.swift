@@ -84,8 +84,8 @@ struct WorkerAccessLogger: ~Copyable {
         timestamp.advance(to: now, content.format)
         var output = HeadWriter(buffer)
         entry.write(timestamp, content, to: &output)
-        guard let count = output.count else { preconditionFailure("an entry's strings must fit in a log line") }
-        queue?.enqueue(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+        guard let written = output.bytes else { preconditionFailure("an entry's strings must fit in a log line") }
+        queue?.enqueue(written)
     }
 
     private mutating func acquireEntry() -> UnsafeMutablePointer<AccessLogEntry> {

@@ -30,9 +30,7 @@ package enum HTTP2BackendSession {
     package static func start(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
         connection.pointee.isActive = true
         connection.pointee.settingsSentAt = connection.pointee.store.pointee.now
-        let preface = ConnectionPreface.text
-        let bytes = UnsafeRawBufferPointer(start: preface.utf8Start, count: preface.utf8CodeUnitCount)
-        connection.pointee.store.pointee.pool.append(bytes, to: &connection.pointee.output)
+        connection.pointee.store.pointee.pool.append(ConnectionPreface.text, to: &connection.pointee.output)
         // The settings are ENABLE_PUSH (2), INITIAL_WINDOW_SIZE (4) and MAX_HEADER_LIST_SIZE (6).
         HTTP2FrameWriter.sendSettings([2: 0, 4: Int(streamWindow), 6: connection.pointee.maxHeadBytes], to: connection)
         HTTP2FrameWriter.sendWindowUpdate(
@@ -207,6 +205,6 @@ extension BufferPool {
 
     @inline(__always)
     fileprivate mutating func append(_ text: StaticString, to buffer: inout PooledBuffer) {
-        append(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount), to: &buffer)
+        append(text.buffer, to: &buffer)
     }
 }

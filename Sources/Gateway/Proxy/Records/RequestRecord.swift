@@ -167,7 +167,7 @@ struct RequestRecord {
         Self.write(consumer, limit: Self.maxNameBytes, to: &output)
         Self.write(note, limit: Self.maxNameBytes, to: &output)
         Self.write(details, to: &output)
-        return output.count.map { UnsafeRawBufferPointer(rebasing: buffer[..<$0]) }
+        return output.bytes
     }
 
     /// Reads the result of `encoded`, which must start at a multiple of eight bytes.

@@ -89,8 +89,8 @@ struct ForwardedRequest {
         guard !plan.pointee.features.isDisjoint(with: .affectingBodies) else { return true }
         var output = HeadWriter(freeSpace)
         cache.writeConditions(parsed, fields, request, plan, to: &output)
-        guard let count = output.count else { return false }
-        edits.lines.add(UnsafeRawBufferPointer(rebasing: freeSpace[..<count]))
+        guard let written = output.bytes else { return false }
+        edits.lines.add(written)
         return true
     }
 

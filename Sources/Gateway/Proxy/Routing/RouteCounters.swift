@@ -55,16 +55,10 @@ final class RouteCountersOwner: @unchecked Sendable {
     ///   gets an extra block of counters that is never reported.
     init(workers: Int) {
         self.workers = workers
-        let count = (workers + 1) * RouteCounters.count
-        let memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 128)
-        counters = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
-        for index in 0..<count { (counters + index).initialize(to: Atomic(0)) }
+        counters = .allocateCounters((workers + 1) * RouteCounters.count, alignment: 128)
     }
 
-    deinit {
-        counters.deinitialize(count: (workers + 1) * RouteCounters.count)
-        UnsafeMutableRawPointer(counters).deallocate()
-    }
+    deinit { counters.deallocate() }
 
     /// The sum of the counters of all workers that serve clients.
     var stats: RouteStats {

@@ -179,17 +179,4 @@ package final class RoutingTable: @unchecked Sendable {
         }
         return (index(like: previous) ?? index(like: upstreams[upstream])).map { Int32($0) }
     }
-
-    /// Selects the plan for a request, or returns nil if no route matches.
-    ///
-    /// - Parameters:
-    ///   - source: The message that was parsed into `head` and `fields`.
-    ///   - listener: The hash of the listener's name.
-    @inline(__always)
-    func route(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable, listener: UInt64,
-        client: IPAddress, headers: UnsafeMutablePointer<BackendRequestHeaders>?
-    ) -> Router.Decision? {
-        router.route(head, of: source, fields, listener: listener, client: client, headers: headers)
-    }
 }

@@ -27,10 +27,7 @@ final class SharedUpstreamState: @unchecked Sendable {
         gate.initialize(to: UpstreamConcurrencyGate())
         cursor = .allocate(capacity: 1)
         cursor.initialize(to: Atomic(roundRobinOffset))
-        let count = workers * UpstreamCounters.count
-        let memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 64)
-        counters = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
-        for index in 0..<count { (counters + index).initialize(to: Atomic(0)) }
+        counters = .allocateCounters(workers * UpstreamCounters.count)
     }
 
     deinit {
@@ -38,8 +35,7 @@ final class SharedUpstreamState: @unchecked Sendable {
         gate.deallocate()
         cursor.deinitialize(count: 1)
         cursor.deallocate()
-        counters.deinitialize(count: workers * UpstreamCounters.count)
-        UnsafeMutableRawPointer(counters).deallocate()
+        counters.deallocate()
     }
 
     /// Records the number of backends that the upstream has in a new routing table. If there are none, returns the time

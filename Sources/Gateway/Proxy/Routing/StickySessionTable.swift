@@ -47,5 +47,4 @@ struct StickySessionTable {
     func setCookieLine(_ backend: Int32) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(setCookieLines[Int(backend)])
     }
-
 }

@@ -43,7 +43,7 @@ struct WorkerRoutingTable {
         client: IPAddress, headers: UnsafeMutablePointer<BackendRequestHeaders>?
     ) -> Router.Decision? {
         table._withUnsafeGuaranteedRef {
-            $0.route(head, of: source, fields, listener: listener, client: client, headers: headers)
+            $0.router.route(head, of: source, fields, listener: listener, client: client, headers: headers)
         }
     }
 

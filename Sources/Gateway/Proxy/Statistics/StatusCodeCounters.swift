@@ -5,11 +5,7 @@ import Synchronization
 struct StatusCodeCounters: ~Copyable, @unchecked Sendable {
     private static let count = Int(ProxyStatistics.invalidStatus) + 1
 
-    private let counters = UnsafeMutablePointer<Atomic<UInt64>>.allocate(capacity: count)
-
-    init() {
-        for index in 0..<Self.count { (counters + index).initialize(to: Atomic(0)) }
-    }
+    private let counters = UnsafeMutablePointer.allocateCounters(count)
 
     deinit { counters.deallocate() }
 

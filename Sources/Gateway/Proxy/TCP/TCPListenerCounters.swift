@@ -45,15 +45,12 @@ final class TCPListenerState: @unchecked Sendable {
     init(name: String, workers: Int) {
         self.name = UnsafeRawBufferPointer(allocateCopy(Array(name.utf8)))
         self.workers = workers
-        let count = workers * TCPListenerCounters.count
-        memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 64)
-            .bindMemory(to: Atomic<UInt64>.self, capacity: count)
-        for index in 0..<count { (memory + index).initialize(to: Atomic(0)) }
+        memory = .allocateCounters(workers * TCPListenerCounters.count)
     }
 
     deinit {
         name.deallocate()
-        UnsafeMutableRawPointer(memory).deallocate()
+        memory.deallocate()
     }
 
     func counters(of worker: Int) -> TCPListenerCounters {

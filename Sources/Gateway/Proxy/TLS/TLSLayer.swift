@@ -603,10 +603,7 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         handshakes.recordFailure(error, from: channel.pointee.peer, channel.pointee.link?.explain(error))
         channel.pointee.state = .failed
         channel.pointee.wantsReceive = false
-        if error == .plainHTTP {
-            let text = Self.plainHTTPResponse
-            _ = base.send(slot, UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
-        }
+        if error == .plainHTTP { _ = base.send(slot, Self.plainHTTPResponse.buffer) }
         return .failed
     }
 

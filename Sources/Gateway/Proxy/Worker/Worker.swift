@@ -94,12 +94,10 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var filterOutput = BodyFilterOutputBuffer()
     var date = CachedDate()
 
-    init(
-        handle: WorkerHandle, allWorkers: [WorkerHandle], options: DataPlaneOptions, table: RoutingTable,
-        admission: ClientConnectionLimiter, accessLog: AccessLogQueue?, records: WorkerRecorder.Outputs,
-        passwords: PasswordChecker,
-        tokenKeys: JWKSFetcher, signIn: SignInService, seed: UInt64
-    ) throws(SystemError) {
+    init(_ launcher: WorkerLauncher, seed: UInt64) throws(SystemError) {
+        let (handle, allWorkers, options, table) = (
+            launcher.handle, launcher.allWorkers, launcher.options, launcher.table
+        )
         let limits = options.limits
         let clientSlots = limits.clients + limits.streams
         // Each client connection or stream has at most one request at a time, and each request may wait for one
@@ -121,7 +119,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         requestTimers = TimerWheel(capacity: requestSlots, now: now)
         tables = WorkerRoutingTables(table, servesPeers: options.peerCacheServer != nil)
 
-        self.admission = admission
+        admission = launcher.admission
         clients = Slab(firstIndex: 0, capacity: clientSlots)
         tcpConnections = TCPConnectionTable(capacity: clientSlots)
         storeScanner = DescriptorStoreScanner(options, worker: handle, at: now)
@@ -129,13 +127,14 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
 
         requests = Slab(firstIndex: 0, capacity: requestSlots)
         subrequests = WorkerSubrequests(capacity: subrequestSlots)
-        authenticators = Authenticators(passwords: passwords, tokenKeys: tokenKeys, signIn: signIn)
+        authenticators = Authenticators(
+            passwords: launcher.passwords, tokenKeys: launcher.tokenKeys, signIn: launcher.signIn)
         rateLimiter = RequestRateLimiter(options.limiter, seed: mix(~seed))
         cache = WorkerCache(options.cache, worker: handle, allWorkers: allWorkers, capacity: requestSlots)
         files = WorkerFiles(options, capacity: requestSlots)
         bodyFilters = BodyFilterPool(limit: options.memory.maxCompressors)
-        let logger = WorkerAccessLogger(accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
-        recorder = WorkerRecorder(records, accessLog: logger, worker: handle.index, capacity: requestSlots)
+        let logger = WorkerAccessLogger(launcher.accessLog, options.accessLog?.content ?? .standard, seed: mix(seed))
+        recorder = WorkerRecorder(launcher.records, accessLog: logger, worker: handle.index, capacity: requestSlots)
         statistics = RequestStatistics(handle, servesPeers: servesPeers)
         random = RandomSource(seed: ~seed)
         traceRandom = TraceIDGenerator(highSeed: .random(in: 0 ... .max), lowSeed: .random(in: 0 ... .max))

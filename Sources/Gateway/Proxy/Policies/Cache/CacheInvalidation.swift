@@ -25,8 +25,8 @@ struct CacheInvalidation {
         CacheLocation.write(
             bytes.bytes(in: head.host), path: head.normalizedPath(of: bytes, fields),
             query: head.hasQuery ? bytes.bytes(in: head.query) : .empty, to: &output)
-        guard let count = output.count else { return nil }
-        location = buffers.acquire(copying: UnsafeRawBufferPointer(rebasing: scratch[..<count]))
+        guard let written = output.bytes else { return nil }
+        location = buffers.acquire(copying: written)
     }
 
     /// Calls `invalidate` with each location that has changed according to the backend's final response.

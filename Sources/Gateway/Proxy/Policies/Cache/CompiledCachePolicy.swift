@@ -159,7 +159,7 @@ struct CompiledCachePolicy {
             output.write(.lineFeed)
             output.write(consumer.pointee.identityLines)
         }
-        guard let count = output.count else { throw .request }
-        return (UnsafeRawBufferPointer(rebasing: buffer[..<count]), query)
+        guard let written = output.bytes else { throw .request }
+        return (written, query)
     }
 }

@@ -119,7 +119,7 @@ struct VariantSelector: Equatable {
             }
             guard isWritten else { return nil }
         }
-        return output.count.map { UnsafeRawBufferPointer(rebasing: buffer[..<$0]) }
+        return output.bytes
     }
 
     /// Writes a request field in a form that is equal for requests whose fields have the same meaning. Only fields of

@@ -84,7 +84,7 @@ struct CompiledCompressionPolicy {
                     to: fields, count: head.fieldCount, of: source, variables, into: &output)
                 for index in 0..<head.fieldCount { consider(fields[index], of: source) }
             }
-            let lines = UnsafeRawBufferPointer(rebasing: buffer[..<(output.count ?? 0)])
+            let lines = output.bytes ?? .empty
             var (position, field) = (0, HeaderField(name: .empty, value: .empty, known: .unknown))
             while position < lines.count, (try? FieldLineParser.next(lines.bytes, at: &position, into: &field)) == true
             {

@@ -87,7 +87,7 @@ package struct BackendRequestHeaders {
         writtenHead = nil
         var output = HeadWriter(headBuffer)
         ForwardingFieldsWriter.write(head, of: source, fields, context, to: &output)
-        return output.count.map { UnsafeRawBufferPointer(rebasing: headBuffer[..<$0]) }
+        return output.bytes
     }
 
     private func mayAdd(_ name: UnsafeRawBufferPointer) -> Bool {

@@ -49,7 +49,7 @@ struct ResponseHeadEditor {
                 plan.pointee.split?.pointee.writeCookie(id, isSecure: variables.isSecure, to: &output)
             }
         }
-        return output.count.map { UnsafeRawBufferPointer(rebasing: buffer[..<$0]) }
+        return output.bytes
     }
 
     /// Returns the line that tells the client the request ID, unless the route or the backend decides about that field.

@@ -35,17 +35,17 @@ struct LocalResponseComposer {
             // A gRPC client expects HTTP status 200 with `grpc-status` in the response head.
             var output = HeadWriter(bodyBuffer)
             writeGRPCStatus(of: localResponse, to: &output)
-            settings.edits.add(UnsafeRawBufferPointer(rebasing: bodyBuffer[..<(output.count ?? 0)]))
+            settings.edits.add(output.bytes ?? .empty)
             return LocalResponseWriter.write(
                 status: 200, contentType: DefaultErrorBody.contentType(.grpc).buffer, body: .empty, isHead: false,
                 settings: settings, into: buffer)
         }
-        let (type, count) = writeBody(of: localResponse, as: variant?.pointee.bodyEscaping)
+        let (type, body) = writeBody(of: localResponse, as: variant?.pointee.bodyEscaping)
         let isHead = request.pointee.exchange.request.method == .head
-        if !isHead { request.pointee.logEntry?.pointee.bodyBytes += UInt64(count) }
+        if !isHead { request.pointee.logEntry?.pointee.bodyBytes += UInt64(body.count) }
         return LocalResponseWriter.write(
             status: localResponse.status, contentType: replacedFields.contains(.contentType) ? .empty : type,
-            body: UnsafeRawBufferPointer(rebasing: bodyBuffer[..<count]), isHead: isHead, settings: settings,
+            body: body, isHead: isHead, settings: settings,
             retryAfterSeconds: replacedFields.contains(.retryAfter) ? nil : localResponse.retryAfterSeconds,
             into: buffer)
     }
@@ -56,7 +56,7 @@ struct LocalResponseComposer {
         output.write(ChunkFraming.lastChunk)
         writeGRPCStatus(of: failure, to: &output)
         output.write("\r\n")
-        return output.count.map { UnsafeRawBufferPointer(rebasing: bodyBuffer[..<$0]) }
+        return output.bytes
     }
 
     /// Returns the request ID and the route's header lines for a response that the gateway generates itself. They are
@@ -96,18 +96,18 @@ struct LocalResponseComposer {
     /// Writes the body of a response that the gateway generates itself: the route's custom text if it has one, or else
     /// the default text in a format that the client accepts.
     private func writeBody(of localResponse: LocalResponse, as escaping: EscapingContext?) -> (
-        type: UnsafeRawBufferPointer, count: Int
+        type: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer
     ) {
         if let text = request.pointee.plan?.pointee.customBody(for: localResponse) {
             var output = HeadWriter(bodyBuffer)
             text.write(request.pointee.variables, as: escaping, to: &output)
-            if let count = output.count { return (text.contentType, count) }
+            if let body = output.bytes { return (text.contentType, body) }
         }
-        if localResponse.isBodiless { return (.empty, 0) }
+        if localResponse.isBodiless { return (.empty, .empty) }
         let format = request.pointee.errorFormat
         var output = HeadWriter(bodyBuffer)
         writeErrorText(of: localResponse, as: format, to: &output)
-        return (DefaultErrorBody.contentType(format).buffer, output.count ?? 0)
+        return (DefaultErrorBody.contentType(format).buffer, output.bytes ?? .empty)
     }
 
     private func writeErrorText(

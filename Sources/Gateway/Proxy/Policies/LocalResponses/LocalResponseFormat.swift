@@ -22,8 +22,7 @@ enum LocalResponseFormat: UInt8 {
     private static func values(
         of name: StaticString, in head: UnsafeRawBufferPointer
     ) -> some Sequence<HeadByteRange> {
-        HeadLineIterator.values(
-            of: UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), in: head)
+        HeadLineIterator.values(of: name.buffer, in: head)
     }
 
     private static func choose(

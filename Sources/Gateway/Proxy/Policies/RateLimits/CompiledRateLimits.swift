@@ -181,17 +181,9 @@ extension IPAddress {
 /// Counts the requests that a rate limit has refused, or would have refused in a dry run. It survives configuration
 /// changes.
 final class RateLimitStats: @unchecked Sendable {
-    let refused: UnsafeMutablePointer<Atomic<UInt64>>
+    let refused = UnsafeMutablePointer.allocateCounters(1)
 
-    init() {
-        refused = .allocate(capacity: 1)
-        refused.initialize(to: Atomic(0))
-    }
-
-    deinit {
-        refused.deinitialize(count: 1)
-        refused.deallocate()
-    }
+    deinit { refused.deallocate() }
 }
 
 struct RateLimitWithStats {

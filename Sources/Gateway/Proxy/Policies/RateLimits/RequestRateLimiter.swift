@@ -159,8 +159,7 @@ struct RequestRateLimiter: ~Copyable {
     ) {
         var output = HeadWriter(buffer)
         rule.writeSubject(header: header, from: request.pointee.clientAddress, Self.namedConsumer(request), to: &output)
-        let subject = UnsafeRawBufferPointer(rebasing: buffer[..<(output.count ?? 0)])
-        limiter.busyKeys.record(key, requests: requests, refused: refused, subject)
+        limiter.busyKeys.record(key, requests: requests, refused: refused, output.bytes ?? .empty)
     }
 
     // MARK: - Keys

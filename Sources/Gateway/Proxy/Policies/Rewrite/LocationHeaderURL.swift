@@ -48,7 +48,7 @@ struct LocationHeaderURL {
             // Format the IP address as a URL authority, to compare it with the host in `Location`. The port is only a
             // placeholder, because the comparison ignores it.
             output.write(SocketAddress(ip: address, port: 1))
-            return hasHost(UnsafeRawBufferPointer(rebasing: buffer[..<(output.count ?? 0)]))
+            return hasHost(output.bytes ?? .empty)
         }
     }
 

@@ -105,7 +105,7 @@ struct ReverseRewrite {
             withUnsafeTemporaryAllocation(byteCount: Self.maxPrefixBytes, alignment: 1) { buffer in
                 var output = HeadWriter(buffer)
                 template?.write(variables, as: .pathSegment, to: &output)
-                body(template == nil ? nil : output.count.map { UnsafeRawBufferPointer(rebasing: buffer[..<$0]) })
+                body(template == nil ? nil : output.bytes)
             }
         }
         withExpansion(of: publicPrefix) { client in

@@ -327,7 +327,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
         case .redirect(let status, let location):
             var output = HeadWriter(buffer)
             if let variables { location.writeURL(variables, to: &output) }
-            record("redirect", "\(status) to \(String(decoding: buffer[..<(output.count ?? 0)], as: UTF8.self))")
+            record("redirect", "\(status) to \(String(decoding: output.bytes ?? .empty, as: UTF8.self))")
         case .files: break
         }
         let segments = subject.plan.pointee.segmentCount

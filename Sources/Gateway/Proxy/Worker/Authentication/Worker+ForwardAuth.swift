@@ -42,8 +42,8 @@ extension Worker where E: ~Copyable {
             UnsafeMutableRawBufferPointer(rebasing: scratch.lines[..<CompiledForwardAuth.maxClientBytes]))
         let verdict = forward.pointee.verdict(of: head, source, fields, for: client, writingClientLinesTo: &lines)
         if case .decided(.unauthenticated) = verdict { lines.write(access.pointee.additionalChallenge) }
-        guard let count = lines.count else { return subrequests.schedule(.resume(parent, .unverifiable, nil)) }
-        addResponseLines(UnsafeRawBufferPointer(rebasing: scratch.lines[..<count]), to: request)
+        guard let written = lines.bytes else { return subrequests.schedule(.resume(parent, .unverifiable, nil)) }
+        addResponseLines(written, to: request)
         guard case .unknown = verdict else { return subrequests.schedule(.resume(parent, verdict, nil)) }
         let token = forward.pointee.identity(in: head, source, fields).map { VerifiedToken(.empty, $0) }
         subrequests.schedule(.resume(parent, token == nil ? .unverifiable : .unknown, token))

@@ -30,8 +30,7 @@ extension Worker where E: ~Copyable {
         guard rest.isEmpty else { return bufferRequestBody(request, buffer, rest) }
         if parsed.head.traits.expectsContinue, engine.unsentBytes(request.pointee.client) == 0 {
             let head: StaticString = "HTTP/1.1 100 Continue\r\n\r\n"
-            let bytes = UnsafeRawBufferPointer(start: head.utf8Start, count: head.utf8CodeUnitCount)
-            if case .failed = send(bytes, to: request) { return handleEvent(.clientLost, request) }
+            if case .failed = send(head.buffer, to: request) { return handleEvent(.clientLost, request) }
         }
         advanceBufferedRequest(request, buffer)
     }
@@ -95,8 +94,7 @@ extension Worker where E: ~Copyable {
         output.write("\r\n")
         // The length takes the place of the empty line that ends the head.
         request.pointee.replayBuffer.removeLast(2)
-        buffers.append(
-            UnsafeRawBufferPointer(rebasing: scratch.lines[..<(output.count ?? 0)]), to: &request.pointee.replayBuffer)
+        buffers.append(output.bytes ?? .empty, to: &request.pointee.replayBuffer)
         if buffer.pointee.file == nil, fitsInReplayBuffer(buffer.pointee.end, request) {
             // A small body leaves in one send with its head.
             buffers.append(buffer.pointee.memory.bytes, to: &request.pointee.replayBuffer)

@@ -59,7 +59,7 @@ extension Worker where E: ~Copyable {
 
     private mutating func sendPeerHeartbeat(to request: UnsafeMutablePointer<Request>) {
         let heartbeat: StaticString = "HTTP/1.1 102 Processing\r\n\r\n"
-        _ = send(UnsafeRawBufferPointer(start: heartbeat.utf8Start, count: heartbeat.utf8CodeUnitCount), to: request)
+        _ = send(heartbeat.buffer, to: request)
         setTimer(.peerHeartbeat, request.pointee.client, options.timings.peerIdle / 4)
     }
 

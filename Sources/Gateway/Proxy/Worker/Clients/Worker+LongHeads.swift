@@ -37,7 +37,6 @@ extension Worker where E: ~Copyable {
         connection.pointee.parseProgress = HeadParseProgress()
         readResponseHeads(slot, connection, buffer.mutableBytes)
     }
-
 }
 
 extension BufferPool {

@@ -135,9 +135,8 @@ extension Worker where E: ~Copyable {
         case .suspend(let suspension): suspend(request, as: suspension, parsed, rest: UnsafeRawBufferPointer(rest))
         case .sendFile: sendFile(request)
         case .respond(let event): respondWithoutBackend(event, parsed, request)
-        case .respondWithLines(let response, let count):
-            request.pointee.replayBuffer = buffers.acquire(
-                copying: UnsafeRawBufferPointer(rebasing: scratch.head[..<count]))
+        case .respondWithLines(let response, let lines):
+            request.pointee.replayBuffer = buffers.acquire(copying: lines)
             respondWithoutBackend(.respondedLocally(response), parsed, request)
         }
     }

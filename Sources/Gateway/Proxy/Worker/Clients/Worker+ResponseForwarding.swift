@@ -315,7 +315,6 @@ extension Worker where E: ~Copyable {
         if isEnded { return }
         if let filter = request.pointee.response.filter, finishFilteredBody(of: request, filter) { return }
         guard request.pointee.response.framing == .chunked else { return }
-        let end = ChunkFraming.bodyEnd
-        _ = send(UnsafeRawBufferPointer(start: end.utf8Start, count: end.utf8CodeUnitCount), to: request)
+        _ = send(ChunkFraming.bodyEnd.buffer, to: request)
     }
 }

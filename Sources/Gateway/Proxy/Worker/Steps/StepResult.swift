@@ -10,8 +10,8 @@ enum StepResult {
     case suspend(SuspendedRequestHandle)
     /// The gateway responds itself instead of forwarding the request. The event determines the response.
     case respond(ExchangeEvent)
-    /// The gateway responds itself, with extra header lines that fill this many bytes of the step's `HeadWriter`.
-    case respondWithLines(LocalResponse, byteCount: Int)
+    /// The gateway responds itself, with extra header lines that are still in a scratch buffer.
+    case respondWithLines(LocalResponse, UnsafeRawBufferPointer)
     /// The client gets the file that the request's `FileContext` describes.
     case sendFile
 
@@ -23,9 +23,8 @@ enum StepResult {
     @inline(__always)
     static func respond(with response: LocalResponse) -> StepResult { .respond(.respondedLocally(response)) }
 
-    /// - Parameter lines: A writer from `HeadScratchBuffers.responseLines`.
     static func respond(with response: LocalResponse, adding lines: HeadWriter) -> StepResult {
-        lines.count.map { .respondWithLines(response, byteCount: $0) } ?? .respond(.invalidRequest(.targetTooLong))
+        lines.bytes.map { .respondWithLines(response, $0) } ?? .respond(.invalidRequest(.targetTooLong))
     }
 
     static func redirect(

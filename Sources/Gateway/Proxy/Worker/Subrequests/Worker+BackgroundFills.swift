@@ -39,10 +39,9 @@ extension Worker where E: ~Copyable {
         stale?.writeValidators(to: &output)
         output.write("\r\n")
         let background = BackgroundCacheFill(fill, on: plan, revalidating: stale)
-        guard let count = output.count,
+        guard let head = output.bytes,
             startSubrequest(
-                .backgroundFill(.passUnretained(background)),
-                UnsafeRawBufferPointer(rebasing: scratch.response[..<count]),
+                .backgroundFill(.passUnretained(background)), head,
                 to: .upstream(request.pointee.attempts.upstreamIndex, of: table),
                 timeout: upstream.pointee.timeouts.total ?? Self.backgroundFillTimeout, for: request)
         else { return false }

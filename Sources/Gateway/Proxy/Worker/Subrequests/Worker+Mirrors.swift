@@ -49,7 +49,6 @@ extension Worker where E: ~Copyable {
         output.write(0..<end + 2, of: request)
         output.write("X-Mirrored-By: gwnode\r\n\r\n")
         output.write(end + 4..<request.count, of: request)
-        return output.count.map { UnsafeRawBufferPointer(rebasing: scratch.head[..<$0]) }
+        return output.bytes
     }
-
 }

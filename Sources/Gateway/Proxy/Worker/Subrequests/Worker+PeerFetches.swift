@@ -62,7 +62,7 @@ extension Worker where E: ~Copyable {
         var line = HeadWriter(scratch.response)
         options.cache.peerFetchRequirements(in: scope).write(to: &line)
         var edits = RequestHeadEdits()
-        edits.lines.add(UnsafeRawBufferPointer(rebasing: scratch.response[..<(line.count ?? 0)]))
+        edits.lines.add(line.bytes ?? .empty)
         var trace = RequestTraceContext.decide(
             head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: false, &traceRandom)
         if tables.current.pointee.tracing.recordsSpans { trace.context = parsed.trace.context }
@@ -132,7 +132,8 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
         guard consumePeerCacheStatus(head, source),
-            let compression = consumePeerCompression(head, source, for: fetch.fill.coding),
+            let encoding = consumeLastField(PeerCacheFetchConditions.fieldName, of: head, source),
+            let compression = ResponseCompressionDecision.fromPeer(encoding, of: source, for: fetch.fill.coding),
             let admission = CacheAdmission(fetch.fill, fetch.plan, backend: nil, at: now)
         else { return false }
         request.pointee.response.compression = compression
@@ -167,31 +168,21 @@ extension Worker where E: ~Copyable {
     /// Removes the peer's Cache-Status field, which is not meant for clients, from its response. Returns whether the
     /// field says that the peer has cached or is caching the response.
     private func consumePeerCacheStatus(_ head: ResponseHead, _ source: UnsafeRawBufferPointer) -> Bool {
-        // The peer's own Cache-Status field is the last one, after any from the backend or from caches in front of the
-        // backend.
-        guard
-            let index = (0..<head.fieldCount).last(where: { source.equalsIgnoringCase(fields[$0].name, "cache-status") }
-            )
-        else { return false }
-        let status = source[fields[index].value.range]
-        fields.drop(index)
-        return status.split(separator: UInt8(ascii: ";")).contains {
+        guard let value = consumeLastField("cache-status", of: head, source) else { return false }
+        return source[value.range].split(separator: UInt8(ascii: ";")).contains {
             $0.elementsEqual(" stored".utf8) || $0.starts(with: " ttl=".utf8)
         }
     }
 
-    /// Removes the last `Gwnode-Cache` field, which is not meant for clients, from a peer's response. Returns how the
-    /// peer compressed the body according to that field, or nil if it is missing or invalid.
-    private func consumePeerCompression(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for coding: ContentCoding?
-    ) -> ResponseCompressionDecision? {
-        guard
-            let index = (0..<head.fieldCount).last(where: {
-                source.equalsIgnoringCase(fields[$0].name, PeerCacheFetchConditions.fieldName)
-            })
+    /// Removes a field that the peer has added, and returns its value. It is the last of its name, after any from the
+    /// backend or from caches in front of the backend.
+    private func consumeLastField(_ name: StaticString, of head: ResponseHead, _ source: UnsafeRawBufferPointer)
+        -> HeadByteRange?
+    {
+        guard let index = (0..<head.fieldCount).last(where: { source.equalsIgnoringCase(fields[$0].name, name) })
         else { return nil }
         fields.drop(index)
-        return ResponseCompressionDecision.fromPeer(fields[index].value, of: source, for: coding)
+        return fields[index].value
     }
 
     // MARK: - Ending a fetch

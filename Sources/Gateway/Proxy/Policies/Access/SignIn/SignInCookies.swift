@@ -91,7 +91,7 @@ struct CompiledSignIn {
             guard let part = head.cookie(after: name, in: source, fields) else { return nil }
             output.write(part)
         }
-        return output.count.map { UnsafeRawBufferPointer(rebasing: scratch[..<$0]) }
+        return output.bytes
     }
 
     /// Returns the number under which a worker caches an opened session. It covers all that opening checks besides the

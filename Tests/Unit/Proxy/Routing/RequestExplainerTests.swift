@@ -20,6 +20,7 @@ import Testing
             { host: "api.org", path: "/new", split: [{ upstream: "a", weight: 0 }, { upstream: "b" }], mirror: { upstream: "a" },
               compression: true },
             { host: "api.org", path: "/pages", upstream: "a", cache: { key: { ignoreQuery: ["utm"], headers: ["X-A"] } } },
+            { host: "api.org", path: "/upload", upstream: "a", limits: { bodyBytes: 10 } },
             { host: "api.org", path: "/v1/admin", upstream: "a", auth: ["key"] },
           ],
           upstreams: [{ name: "a", backends: ["10.0.0.1:80"] }, { name: "b", backends: ["10.0.0.2:80", "10.0.0.3:80"] }] }
@@ -146,6 +147,20 @@ import Testing
             #expect(decisions(document).contains("authentication: if correct, the password of bob"))
             #expect(document.head?.contains("X-Who: bob") == true)
         }
+    }
+
+    @Test(arguments: [
+        (10, nil, "backend: 10.0.0.1:80 of a"), (11, 413, "body size: Content-Length exceeds the limit of 10 bytes"),
+    ])
+    func explainsTheBodyLimit(length: Int, status: Int?, last: String) throws {
+        let document = try explain("http://api.org/upload", method: "POST", headers: ["Content-Length: \(length)"])
+        #expect(document.status == status && decisions(document).last == last)
+        #expect(document.route == "api.org /upload" && (document.head == nil) == (status != nil))
+    }
+
+    @Test func listenerRedirectLeavesOutTheRoute() throws {
+        let document = try explain("http://api.org:81/v1")
+        #expect(document.status == 308 && document.route == nil && document.steps.count == 1)
     }
 
     @Test func explainsSplitsAndMirrors() throws {

@@ -10,22 +10,24 @@ import Synchronization
 package final class ConnectionsPerClientIPSketch: Sendable {
     private static let rowLength: UInt64 = 1 << 15
 
-    private let counts: AtomicIntArray
+    private nonisolated(unsafe) let counts: UnsafeMutablePointer<Atomic<Int>>
     private let seed: UInt64
 
     package init(seed: UInt64) {
         self.seed = seed
-        counts = AtomicIntArray(count: Int(ConnectionsPerClientIPSketch.rowLength * 2))
+        let count = Int(ConnectionsPerClientIPSketch.rowLength * 2)
+        // calloc does not touch the pages of a large allocation, and all-zero bytes are a valid atomic with value 0.
+        counts = calloc(count, MemoryLayout<Atomic<Int>>.stride)!.bindMemory(to: Atomic<Int>.self, capacity: count)
     }
 
-    deinit { counts.deallocate() }
+    deinit { free(counts) }
 
     /// Counts a new connection from `address`. Returns false, without counting, if the address already has `limit`
     /// connections.
     package func add(_ address: IPAddress, limit: Int) -> Bool {
         let (first, second) = indices(address)
-        let firstCount = counts[first].pointee.add(1, ordering: .relaxed).oldValue
-        let secondCount = counts[second].pointee.add(1, ordering: .relaxed).oldValue
+        let firstCount = counts[first].add(1, ordering: .relaxed).oldValue
+        let secondCount = counts[second].add(1, ordering: .relaxed).oldValue
         if min(firstCount, secondCount) < limit { return true }
         remove(address)
         return false
@@ -33,8 +35,8 @@ package final class ConnectionsPerClientIPSketch: Sendable {
 
     package func remove(_ address: IPAddress) {
         let (first, second) = indices(address)
-        counts[first].pointee.subtract(1, ordering: .relaxed)
-        counts[second].pointee.subtract(1, ordering: .relaxed)
+        counts[first].subtract(1, ordering: .relaxed)
+        counts[second].subtract(1, ordering: .relaxed)
     }
 
     private func indices(_ address: IPAddress) -> (Int, Int) {
@@ -42,25 +44,5 @@ package final class ConnectionsPerClientIPSketch: Sendable {
         let hash = mix(network ^ mix(seed))
         let mask = ConnectionsPerClientIPSketch.rowLength - 1
         return (Int(hash & mask), Int(ConnectionsPerClientIPSketch.rowLength + (hash >> 32 & mask)))
-    }
-}
-
-private struct AtomicIntArray: @unchecked Sendable {
-    private let base: UnsafeMutablePointer<Atomic<Int>>
-    private let count: Int
-
-    init(count: Int) {
-        self.count = count
-        // calloc does not touch the pages of a large allocation, and all-zero bytes are a valid atomic with value 0.
-        base = calloc(count, MemoryLayout<Atomic<Int>>.stride)!.bindMemory(to: Atomic<Int>.self, capacity: count)
-    }
-
-    subscript(index: Int) -> UnsafeMutablePointer<Atomic<Int>> {
-        precondition(index < count)
-        return base + index
-    }
-
-    func deallocate() {
-        free(base)
     }
 }

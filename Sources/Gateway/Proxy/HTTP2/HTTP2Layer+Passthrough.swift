@@ -35,7 +35,7 @@ extension HTTP2Layer where Base: ~Copyable {
 
     @inline(__always)
     mutating func watchForPeerClose(_ slot: ConnectionSlot) {
-        if findStream(slot) == nil { base.watchForPeerClose(slot) }
+        if findStream(slot) == nil { base.base.watchForPeerClose(slot) }
     }
 
     /// Starts a splice, or returns false if either slot is an HTTP/2 stream, whose data must be framed.
@@ -121,7 +121,7 @@ extension HTTP2Layer where Base: ~Copyable {
     mutating func detach(_ slot: ConnectionSlot) { base.detach(slot) }
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { base.takeDetached(slot) }
     func bufferedSocket(_ slot: ConnectionSlot) -> TunnelBaseline.BufferedSocket? { base.base.bufferedSocket(slot) }
-    mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot) { base.flushSendsBeforeFIN(slot) }
+    mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot) { base.base.flushSendsBeforeFIN(slot) }
     mutating func markShared(_ slot: ConnectionSlot) { base.base.markShared(slot) }
     var isDrained: Bool { base.base.isDrained }
     mutating func stop() { base.base.stop() }
@@ -167,9 +167,9 @@ extension HTTP2Layer where Base: ~Copyable {
     }
 
     @inline(__always)
-    mutating func markReused(_ slot: ConnectionSlot) { base.markReused(slot) }
+    mutating func markReused(_ slot: ConnectionSlot) { base.base.markReused(slot) }
     @inline(__always)
-    func isTainted(_ slot: ConnectionSlot) -> Bool { findStream(slot) == nil && base.isTainted(slot) }
+    func isTainted(_ slot: ConnectionSlot) -> Bool { findStream(slot) == nil && base.base.isTainted(slot) }
     func isHandshaking(_ slot: ConnectionSlot) -> Bool { base.isHandshaking(slot) }
     func backendTLSError(_ slot: ConnectionSlot) -> OutboundTLSFailure? { base.backendTLSError(slot) }
     func wasTruncated(_ slot: ConnectionSlot) -> Bool { base.wasTruncated(slot) }

@@ -8,12 +8,12 @@ struct CompiledClientPolicy {
     let responseHeadLimits: HeadLimits
     let http2Limits: HTTP2Limits
     let maxBodyBytes: UInt64
-    let maxConnectionsPerAddress: Int
+    private(set) var maxConnectionsPerAddress: Int
     let timeouts: ClientTimeouts
     /// Whether a client that half-closes its connection still gets its response.
     let mayHalfClose: Bool
-    let forwardedField: ClientAddressField
-    let trustedProxies: UnsafeBufferPointer<IPNetwork>
+    private(set) var forwardedField: ClientAddressField
+    private(set) var trustedProxies: UnsafeBufferPointer<IPNetwork>
 
     init(_ policy: ClientPolicy) {
         requestHeadLimits = policy.limits.head
@@ -27,18 +27,6 @@ struct CompiledClientPolicy {
         trustedProxies = allocateCopy(policy.trustedProxies)
     }
 
-    private init(trustingAllIn settings: CompiledClientPolicy) {
-        requestHeadLimits = settings.requestHeadLimits
-        responseHeadLimits = settings.responseHeadLimits
-        http2Limits = settings.http2Limits
-        maxBodyBytes = settings.maxBodyBytes
-        maxConnectionsPerAddress = .max
-        timeouts = settings.timeouts
-        mayHalfClose = settings.mayHalfClose
-        forwardedField = .xForwardedFor
-        trustedProxies = Self.allNetworks
-    }
-
     // These networks match every address. They are never deallocated.
     private nonisolated(unsafe) static let allNetworks = allocateCopy([
         IPNetwork(IPAddress(v4: 0), prefixLength: 0)!, IPNetwork(IPAddress(high: 0, low: 0), prefixLength: 0)!,
@@ -46,7 +34,12 @@ struct CompiledClientPolicy {
 
     /// The client rules for connections from other nodes that fetch from this node's cache: they have no connection
     /// limit, and their `X-Forwarded-For` is trusted.
-    var forPeers: CompiledClientPolicy { CompiledClientPolicy(trustingAllIn: self) }
+    var forPeers: CompiledClientPolicy {
+        var policy = self
+        policy.maxConnectionsPerAddress = .max
+        (policy.forwardedField, policy.trustedProxies) = (.xForwardedFor, Self.allNetworks)
+        return policy
+    }
 
     func deallocate() { trustedProxies.deallocate() }
 

@@ -65,32 +65,28 @@ struct UpstreamCounters {
         }
     }
 
-    var finishedRequests: Int {
-        let finished = (0..<5).reduce(counters[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)) {
-            $0 &+ counters[$1].load(ordering: .relaxed)
-        }
-        return Int(finished)
-    }
+    private subscript(index: Int) -> UInt64 { counters[index].load(ordering: .relaxed) }
+
+    var finishedRequests: Int { Int((0..<5).reduce(self[UpstreamCounters.offsetOfAbandoned]) { $0 &+ self[$1] }) }
 
     var snapshot: UpstreamStats {
         var stats = UpstreamStats()
         for index in stats.responses.indices {
-            stats.responses[index] = counters[index].load(ordering: .relaxed)
-            stats.localResponses[index] = counters[UpstreamCounters.offsetOfLocalResponses + index].load(
-                ordering: .relaxed)
+            stats.responses[index] = self[index]
+            stats.localResponses[index] = self[UpstreamCounters.offsetOfLocalResponses + index]
         }
-        stats.retries = counters[UpstreamCounters.offsetOfRetries].load(ordering: .relaxed)
-        stats.hedges = counters[UpstreamCounters.offsetOfHedges].load(ordering: .relaxed)
-        stats.hedgesWon = counters[UpstreamCounters.offsetOfHedgesWon].load(ordering: .relaxed)
-        stats.abandoned = counters[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)
-        stats.bytesReceived = counters[UpstreamCounters.offsetOfReceived].load(ordering: .relaxed)
-        stats.bytesSent = counters[UpstreamCounters.offsetOfSent].load(ordering: .relaxed)
+        stats.retries = self[UpstreamCounters.offsetOfRetries]
+        stats.hedges = self[UpstreamCounters.offsetOfHedges]
+        stats.hedgesWon = self[UpstreamCounters.offsetOfHedgesWon]
+        stats.abandoned = self[UpstreamCounters.offsetOfAbandoned]
+        stats.bytesReceived = self[UpstreamCounters.offsetOfReceived]
+        stats.bytesSent = self[UpstreamCounters.offsetOfSent]
         stats.durations = HistogramCounters(counters + UpstreamCounters.offsetOfDurations).snapshot
         for index in stats.failures.indices {
-            stats.failures[index] = counters[UpstreamCounters.offsetOfFailures + index].load(ordering: .relaxed)
+            stats.failures[index] = self[UpstreamCounters.offsetOfFailures + index]
         }
         for index in stats.grpcCalls.indices {
-            stats.grpcCalls[index] = counters[UpstreamCounters.offsetOfGRPCCalls + index].load(ordering: .relaxed)
+            stats.grpcCalls[index] = self[UpstreamCounters.offsetOfGRPCCalls + index]
         }
         return stats
     }

@@ -887,8 +887,6 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     @inline(__always)
     mutating func flushSends(_ slot: ConnectionSlot) { base.flushSends(slot) }
 
-    mutating func flushSendsBeforeFIN(_ slot: ConnectionSlot) { base.flushSendsBeforeFIN(slot) }
-
     @inline(__always)
     func unsentBytes(_ slot: ConnectionSlot) -> Int { base.unsentBytes(slot) }
 
@@ -897,12 +895,4 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
         guard let channel = findChannel(slot) else { return base.mayHaveInput(slot) }
         return !channel.pointee.unread.isEmpty || !channel.pointee.preamble.isEmpty || base.mayHaveInput(slot)
     }
-
-    @inline(__always)
-    mutating func markReused(_ slot: ConnectionSlot) { base.markReused(slot) }
-
-    func isTainted(_ slot: ConnectionSlot) -> Bool { base.isTainted(slot) }
-
-    @inline(__always)
-    mutating func watchForPeerClose(_ slot: ConnectionSlot) { base.watchForPeerClose(slot) }
 }

@@ -95,9 +95,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var date = CachedDate()
 
     init(_ launcher: WorkerLauncher, seed: UInt64) throws(SystemError) {
-        let (handle, allWorkers, options, table) = (
-            launcher.handle, launcher.allWorkers, launcher.options, launcher.table
-        )
+        let (handle, allWorkers) = (launcher.handle, launcher.allWorkers)
+        let (options, table) = (launcher.options, launcher.table)
         let limits = options.limits
         let clientSlots = limits.clients + limits.streams
         // Each client connection or stream has at most one request at a time, and each request may wait for one

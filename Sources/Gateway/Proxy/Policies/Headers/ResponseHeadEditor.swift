@@ -19,8 +19,7 @@ struct ResponseHeadEditor {
     func apply(
         _ plan: UnsafePointer<RoutePlan>, to head: ResponseHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing HeaderFieldTable, _ cache: borrowing WorkerCache,
-        into buffer: UnsafeMutableRawBufferPointer,
-        replacedFields: inout ResponseHeaderEdits.GatewayFields
+        into buffer: UnsafeMutableRawBufferPointer, replacedFields: inout ResponseHeaderEdits.GatewayFields
     ) -> UnsafeRawBufferPointer? {
         var output = HeadWriter(buffer)
         let (variables, count) = (request.pointee.variables, head.fieldCount)
@@ -104,9 +103,7 @@ struct ResponseHeadEditor {
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
         _ plan: UnsafePointer<RoutePlan>, into output: inout HeadWriter
     ) {
-        guard let rewrite = plan.pointee.rewrite, !isForPeer, let variables = request.pointee.variables else {
-            return
-        }
+        guard let rewrite = plan.pointee.rewrite, !isForPeer, let variables = request.pointee.variables else { return }
         let context = ReverseRewrite.Context(
             variables: variables, backend: request.pointee.backend?.pointee.address.socketAddress,
             routes: table.pointee.matcher)

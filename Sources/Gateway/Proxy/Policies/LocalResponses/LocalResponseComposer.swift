@@ -111,8 +111,7 @@ struct LocalResponseComposer {
     }
 
     private func writeErrorText(
-        of localResponse: LocalResponse, as format: LocalResponseFormat,
-        to output: inout HeadWriter
+        of localResponse: LocalResponse, as format: LocalResponseFormat, to output: inout HeadWriter
     ) {
         var detail = errorDetail(localResponse)
         detail.withUTF8 {
@@ -126,29 +125,15 @@ struct LocalResponseComposer {
     /// Returns the detail text of an error response. It names the upstream if that caused the error, and is empty
     /// otherwise. An upstream that a route gives by its address has no name that clients may see.
     private func errorDetail(_ localResponse: LocalResponse) -> String {
-        guard let upstream = request.pointee.upstream else { return "" }
+        guard localResponse.isBackendFailure, let upstream = request.pointee.upstream else { return "" }
         let name = request.pointee.attempts.upstreamName
         if name.utf8.contains(.colon) { return "" }
-        switch localResponse {
-        case .file, .addressMoved, .signIn: return ""
-        case .noBackend:
-            let (total, usable) = (upstream.pointee.backends.count, upstream.pointee.backends.count(where: \.isUsable))
-            let failing = usable - upstream.pointee.usableCount
-            return failing > 0
-                ? "upstream \(name): \(failing) of \(total) backends failed their last requests"
-                : "upstream \(name): \(total - usable) of \(total) backends down or disabled"
-        case .queueFull, .queueTimeout, .backendUnreachable, .backendLost, .streamReset, .malformedResponse,
-            .backendRefused,
-            .connectTimeout, .responseTimeout,
-            .totalTimeout:
-            return "upstream \(name)"
-        case .malformedRequest, .incompleteRequest, .requestTimeout, .noRoute, .maxForwardsReached, .tooManyConnections,
-            .httpsRedirect, .redirected, .directResponse, .preflight, .errorPage, .addressRefused, .originRefused,
-            .rateLimited, .unauthenticated, .authUnavailable, .consumerRefused, .ambiguousRequest, .responseCutShort,
-            .clientGone, .bufferUnavailable,
-            .clientTooSlow:
-            return ""
-        }
+        guard localResponse == .noBackend else { return "upstream \(name)" }
+        let (total, usable) = (upstream.pointee.backends.count, upstream.pointee.backends.count(where: \.isUsable))
+        let failing = usable - upstream.pointee.usableCount
+        return failing > 0
+            ? "upstream \(name): \(failing) of \(total) backends failed their last requests"
+            : "upstream \(name): \(total - usable) of \(total) backends down or disabled"
     }
 }
 

@@ -11,18 +11,12 @@ enum LocalResponseFormat: UInt8 {
     ///
     /// - Parameter head: The request head, either as received or as written for a backend.
     static func negotiate(inHead head: UnsafeRawBufferPointer) -> LocalResponseFormat {
-        if values(of: "content-type:", in: head).contains(where: { GRPCRequestInfo.isGRPCContentType($0, of: head) }) {
-            return .grpc
-        }
+        let (type, accept): (StaticString, StaticString) = ("content-type:", "accept:")
+        let types = HeadLineIterator.values(of: type.buffer, in: head)
+        if types.contains(where: { GRPCRequestInfo.isGRPCContentType($0, of: head) }) { return .grpc }
         var best = (form: LocalResponseFormat.text, quality: 0)
-        for list in values(of: "accept:", in: head) { choose(head, list, &best) }
+        for list in HeadLineIterator.values(of: accept.buffer, in: head) { choose(head, list, &best) }
         return best.form
-    }
-
-    private static func values(
-        of name: StaticString, in head: UnsafeRawBufferPointer
-    ) -> some Sequence<HeadByteRange> {
-        HeadLineIterator.values(of: name.buffer, in: head)
     }
 
     private static func choose(

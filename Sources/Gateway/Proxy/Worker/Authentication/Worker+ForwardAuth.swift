@@ -19,8 +19,7 @@ extension Worker where E: ~Copyable {
         let targetBytes = variables.path.count + variables.query.count
         if targetBytes > 1024 { scratch.growHead(for: context.parsed.head.byteCount + 2 * targetBytes) }
         let headers = forwarded(context.parsed, request).uneditedHeaders(context.parsed, scratch)
-        let count = forward.writeSubrequest(headers, fields, variables, backend: server, into: scratch.head)
-        guard let count,
+        guard let count = forward.writeSubrequest(headers, fields, variables, backend: server, into: scratch.head),
             startSubrequest(
                 .forwardAuth(context.suspension), UnsafeRawBufferPointer(rebasing: scratch.head[..<count]),
                 to: .upstream(forward.target, of: table), timeout: CompiledForwardAuth.timeout, for: request)

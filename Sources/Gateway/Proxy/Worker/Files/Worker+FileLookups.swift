@@ -9,9 +9,8 @@ extension Worker where E: ~Copyable {
     {
         let method = parsed.head.traits.method
         guard method == .get || method == .head else {
-            var output = scratch.responseLines
-            output.write("Allow: GET, HEAD\r\n")
-            return .respond(with: .file(.methodNotAllowed), adding: output)
+            let allow: StaticString = "Allow: GET, HEAD\r\n"
+            return .respondWithLines(.file(.methodNotAllowed), allow.buffer)
         }
         let normalized = parsed.head.normalizedPath(of: parsed.bytes, fields)
         let segments = request.pointee.plan?.pointee.segmentCount ?? 0

@@ -10,7 +10,7 @@ enum StepResult {
     case suspend(SuspendedRequestHandle)
     /// The gateway responds itself instead of forwarding the request. The event determines the response.
     case respond(ExchangeEvent)
-    /// The gateway responds itself, with extra header lines that are still in a scratch buffer.
+    /// The gateway responds itself, with extra header lines that the worker must copy.
     case respondWithLines(LocalResponse, UnsafeRawBufferPointer)
     /// The client gets the file that the request's `FileContext` describes.
     case sendFile

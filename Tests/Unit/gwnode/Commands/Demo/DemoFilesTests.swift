@@ -4,7 +4,7 @@ import gwnode
 
 @Suite struct DemoFilesTests {
     private static let directory =
-        "/" + #filePath.split(separator: "/").dropLast(5).joined(separator: "/") + "/cluster-configs/three-node"
+        "/" + #filePath.split(separator: "/").dropLast(6).joined(separator: "/") + "/cluster-configs/three-node"
 
     /// Regenerate the shipped files with `gwnode demo --directory DIR`.
     @Test func shippedFilesMatchGeneratedDemoFiles() throws {

@@ -52,9 +52,7 @@ package struct AdminClientRequest: Sendable {
     static func delete(_ target: String) -> AdminClientRequest {
         AdminClientRequest(method: .delete, target: target, timeout: writeTimeout)
     }
-}
 
-extension AdminClientRequest {
     /// Returns the request in HTTP/1.1 wire format.
     ///
     /// - Parameter host: The value of the Host header, which the node must recognize as one of its own names.

@@ -118,4 +118,20 @@ package struct GeneratedNodeFile {
     private func quoted(_ text: String) -> String {
         "\"" + text.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing("${", with: "$${") + "\""
     }
+
+    /// Runs `body` while listening on the node's addresses. That proves that they are free, and lets the cluster test
+    /// whether it can connect to this machine.
+    func whileListening<Value>(_ body: () throws(CommandError) -> Value) throws(CommandError) -> Value {
+        var descriptors: [Int32] = []
+        defer { for descriptor in descriptors { close(descriptor) } }
+        for (address, option) in [(raft, "--raft"), (remoteAdmin, "--remote-admin")] {
+            do throws(SystemError) { descriptors.append(try Socket.listen(on: address).take()) } catch {
+                throw CommandError(
+                    .failure,
+                    "cannot listen on \(address): \(SystemError.message(for: error.code)); select another address or port "
+                        + "with \(option)")
+            }
+        }
+        return try body()
+    }
 }

@@ -166,21 +166,3 @@ struct JoinCommand {
         return try JoinChannel(connectingTo: addresses[addresses.count - 1], deadline: .now() + Self.connectTimeout)
     }
 }
-
-extension GeneratedNodeFile {
-    /// Runs `body` while listening on the node's addresses. That proves that they are free, and lets the cluster test
-    /// whether it can connect to this machine.
-    func whileListening<Value>(_ body: () throws(CommandError) -> Value) throws(CommandError) -> Value {
-        var descriptors: [Int32] = []
-        defer { for descriptor in descriptors { close(descriptor) } }
-        for (address, option) in [(raft, "--raft"), (remoteAdmin, "--remote-admin")] {
-            do throws(SystemError) { descriptors.append(try Socket.listen(on: address).take()) } catch {
-                throw CommandError(
-                    .failure,
-                    "cannot listen on \(address): \(SystemError.message(for: error.code)); select another address or port "
-                        + "with \(option)")
-            }
-        }
-        return try body()
-    }
-}

@@ -1,6 +1,5 @@
 import Admin
 import FoundationEssentials
-import Glibc
 import HTTP
 import Model
 import Node
@@ -9,7 +8,7 @@ import VirtualIP
 
 /// An admin API client that tries several nodes in order, because any of them may be down.
 package struct ClusterAdminClient: Sendable {
-    private static var pollIntervalMilliseconds: Int32 { 50 }
+    private static let pollInterval = Nanoseconds.milliseconds(50)
     /// The time to wait for a leadership transfer. It includes the time that in-flight requests get to finish first.
     private static let transferTimeout = NodeConfiguration.maxMoveTimeout + .seconds(5)
     /// The maximum number of attempts at a leadership transfer. An attempt can fail because another node wins the
@@ -185,12 +184,9 @@ package struct ClusterAdminClient: Sendable {
     func wait(
         _ timeout: Nanoseconds, until condition: (StatusDocument) -> Bool
     ) throws(CommandError) -> Bool {
-        let deadline = Instant.now() + timeout
-        while true {
+        try sleep(until: .now() + timeout, checkingEvery: Self.pollInterval) { () throws(CommandError) in
             let status = try status()
-            if status.quorum, condition(status) { return true }
-            if Instant.now() > deadline { return false }
-            _ = poll(nil, 0, Self.pollIntervalMilliseconds)
+            return status.quorum && condition(status)
         }
     }
 

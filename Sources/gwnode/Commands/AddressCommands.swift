@@ -1,5 +1,4 @@
 import Admin
-import Glibc
 import Node
 import Posix
 
@@ -8,7 +7,6 @@ enum AddressCommands {
     private static let path = "/v1/node/hold"
     /// The time that a node needs to take 16 addresses with the slowest timing.
     private static let timeout = Nanoseconds.seconds(10)
-    private static let pollMilliseconds: Int32 = 50
 
     static func hold(_ client: ClusterAdminClient) throws(CommandError) -> ExitCode {
         let node = try client.send(expecting: NodeDocument.self, .get("/v1/node"))
@@ -54,7 +52,7 @@ enum AddressCommands {
             let status = try client.status(.stale)
             if isDone(status) { return (status, true) }
             if Instant.now() >= deadline { return (status, false) }
-            _ = poll(nil, 0, pollMilliseconds)
+            sleep(for: .milliseconds(50))
         }
     }
 }

@@ -1,5 +1,4 @@
 import Admin
-import Glibc
 import Model
 import Node
 import Posix
@@ -8,7 +7,6 @@ import TLS
 enum EncryptionKeyCommands {
     /// How long a replacement may make no progress before the command stops waiting for it.
     private static let stallTimeout = Nanoseconds.seconds(15)
-    private static let pollMilliseconds: Int32 = 100
 
     static func describe(
         _ client: ClusterAdminClient, _ consistency: AdminServices.Consistency = .linearizable
@@ -35,7 +33,7 @@ enum EncryptionKeyCommands {
         var deadline = Instant.now() + stallTimeout
         while key.id != id || !key.sealedWithEarlierKeys.isEmpty {
             guard Instant.now() < deadline else { throw stalled(key, waitingFor: id) }
-            _ = poll(nil, 0, pollMilliseconds)
+            sleep(for: .milliseconds(100))
             // The cluster continues through an election, so a failed read is no reason to give up.
             guard let next = try? describe(client) else { continue }
             if next.id != key.id || next.sealedWithEarlierKeys != key.sealedWithEarlierKeys {

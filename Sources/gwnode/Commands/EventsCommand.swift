@@ -1,18 +1,17 @@
 import Admin
 import FoundationEssentials
-import Glibc
 import Node
 import Posix
 
 enum EventsCommand {
-    private static let pollIntervalMicroseconds: UInt32 = 500_000
+    private static let pollInterval = Nanoseconds.milliseconds(500)
 
     static func run(
         _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, follow: Bool
     ) throws(CommandError) -> ExitCode {
         var last = try show(client, format, consistency, after: 0)
         while follow {
-            usleep(pollIntervalMicroseconds)
+            sleep(for: pollInterval)
             // Operators follow events when the cluster is in trouble, so use stale reads, which work without a quorum.
             do throws(CommandError) { last = try show(client, format, .stale, after: last) } catch {
                 guard error.code == .unreachable else { throw error }

@@ -1,5 +1,4 @@
 import Admin
-import Glibc
 import HTTP
 import Model
 import Node
@@ -7,7 +6,7 @@ import Posix
 
 enum RequestsCommand {
     static let defaultLimit = 20
-    private static let pollIntervalMicroseconds: UInt32 = 250_000
+    private static let pollInterval = Nanoseconds.milliseconds(250)
 
     static func run(_ client: ClusterAdminClient, _ format: OutputFormat, _ query: RequestQuery) throws(CommandError)
         -> ExitCode
@@ -27,7 +26,7 @@ enum RequestsCommand {
         parameters["limit"] = "\(RequestQuery.limitRange.upperBound)"
         var isReachable = true
         while true {
-            usleep(pollIntervalMicroseconds)
+            sleep(for: pollInterval)
             parameters["after"] = previous.cursor
             do throws(CommandError) {
                 let document = try fetch(parameters, from: &nodes)

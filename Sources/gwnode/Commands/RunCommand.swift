@@ -100,10 +100,9 @@ enum RunCommand {
     private static func waitForStop(
         _ signalDescriptor: borrowing SignalDescriptor, _ node: GatewayNode, _ systemd: SystemdNotifier, _ path: String
     ) -> RaftNodeError? {
-        var pollDescriptor = pollfd(fd: signalDescriptor.raw, events: Int16(POLLIN), revents: 0)
         let pollInterval = min(systemd.watchdogInterval ?? .seconds(1), .seconds(1))
         while true {
-            _ = poll(&pollDescriptor, 1, Int32(pollInterval.milliseconds))
+            Poll.wait(for: signalDescriptor.raw, until: .now() + pollInterval)
             if let failure = node.failureReason { return failure }
             if node.isReplaced { return nil }
             systemd.pingWatchdog()

@@ -1,9 +1,9 @@
 import Admin
-import Glibc
 import Node
+import Posix
 
 enum StatusCommand {
-    private static let watchIntervalSeconds: UInt32 = 1
+    private static let watchInterval = Nanoseconds.seconds(1)
 
     static func run(
         _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, watch: Bool,
@@ -17,7 +17,7 @@ enum StatusCommand {
                 guard error.code == .unreachable else { throw error }
                 for line in error.lines { Terminal.writeError(line) }
             }
-            sleep(watchIntervalSeconds)
+            sleep(for: watchInterval)
         }
     }
 

@@ -5,7 +5,7 @@ import Node
 import Posix
 
 enum TopCommand {
-    private static let intervalMilliseconds: Int32 = 1000
+    private static let interval = Nanoseconds.seconds(1)
 
     /// Redraws the live statistics every second. Prints a single sample instead if `once` is set, the format is JSON,
     /// or standard output is not a terminal.
@@ -19,10 +19,9 @@ enum TopCommand {
         defer { Terminal.write(Terminal.leaveAlternateScreen) }
         while true {
             draw(client)
-            var pollDescriptor = pollfd(fd: signals.raw, events: Int16(POLLIN), revents: 0)
-            guard poll(&pollDescriptor, 1, intervalMilliseconds) > 0, let signal = signals.next() else { continue }
+            Poll.wait(for: signals.raw, until: .now() + interval)
             // SIGWINCH only triggers a redraw. The other signals end the command.
-            if signal != SIGWINCH { return .success }
+            if let signal = signals.next(), signal != SIGWINCH { return .success }
         }
     }
 

@@ -99,12 +99,10 @@ struct DemoProcesses {
         let restarted = externallyStartedPIDs()
         for child in children { child.process.signal(SIGTERM) }
         for pid in restarted { kill(pid, SIGTERM) }
-        let deadline = Instant.now() + .seconds(5)
-        while Instant.now() < deadline {
+        sleep(until: .now() + .seconds(5), checkingEvery: .milliseconds(10)) {
             _ = reapExited()
             // A process that has ended has no command line, even before its parent reaps it.
-            if children.allSatisfy(\.hasExited) && restarted.allSatisfy({ commandLine(of: $0).isEmpty }) { break }
-            poll(nil, 0, 10)
+            return children.allSatisfy(\.hasExited) && restarted.allSatisfy { commandLine(of: $0).isEmpty }
         }
         for child in children where !child.hasExited {
             child.process.signal(SIGKILL)

@@ -59,7 +59,7 @@ enum DemoTraffic {
             // A request fails if the user kills the holder of the address just then.
             _ = try? client.send(HTTPClientRequest(.get, url, fields: sample.key.map { [("apikey", $0)] } ?? []))
             // The pause rises and falls about once a minute, so that the charts are not flat.
-            usleep(UInt32(70_000 + 20_000 * sin(Double(number) / 130)))
+            sleep(for: .microseconds(UInt64(70_000 + 20_000 * sin(Double(number) / 130))))
         }
     }
 }

@@ -1,12 +1,11 @@
 import Admin
-import Glibc
 import Posix
 import Synchronization
 
 /// Polls each node's local view of the cluster during a failover drill. There is one thread per node, so that a dead
 /// node does not delay the others.
 final class DrillStatusPoller: Sendable {
-    private static let intervalMilliseconds: Int32 = 2
+    private static let interval = Nanoseconds.milliseconds(2)
 
     private let samples = Lock<[FailoverDrillTimeline.StatusSample]>([])
     private let isStopping = Atomic(false)
@@ -19,7 +18,7 @@ final class DrillStatusPoller: Sendable {
             let thread = try Thread(name: "drill-watch") { [self] in
                 while !isStopping.load(ordering: .acquiring) {
                     pollStatus(node)
-                    _ = poll(nil, 0, Self.intervalMilliseconds)
+                    sleep(for: Self.interval)
                 }
             }
             threads.withLock { $0.append(thread) }

@@ -19,8 +19,7 @@ final class DrillSignalHandler {
     init() throws(SystemError) { signals = try SignalDescriptor([SIGINT, SIGTERM, SIGHUP]) }
 
     func wait(milliseconds: Int32) throws(FailoverDrillError) {
-        var pollDescriptor = pollfd(fd: signals.raw, events: Int16(POLLIN), revents: 0)
-        if poll(&pollDescriptor, 1, milliseconds) > 0, signals.next() != nil { throw .interrupted }
+        if signals.waitForSignal(withinMilliseconds: milliseconds) { throw .interrupted }
     }
 }
 

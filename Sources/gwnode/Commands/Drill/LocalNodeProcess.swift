@@ -23,7 +23,7 @@ final class LocalNodeProcess {
     /// The standard output of the node process that the drill killed. The restarted process inherits it.
     private var output: FileDescriptor?
 
-    private static let exitTimeoutMilliseconds: Int32 = 30_000
+    private static let exitTimeout = Nanoseconds.seconds(30)
 
     /// The reason why a failover drill cannot inject a fault into a node's process.
     struct UnusableProcessError: Error {
@@ -75,7 +75,7 @@ final class LocalNodeProcess {
 
     /// Sends a signal unless the process has exited, so that a process that reuses the pid is never hit.
     func signal(_ number: Int32) {
-        if !hasExited(withinMilliseconds: 0) { _ = Glibc.kill(pid, number) }
+        if !hasExited(by: .zero) { _ = Glibc.kill(pid, number) }
     }
 
     func kill() {
@@ -90,15 +90,12 @@ final class LocalNodeProcess {
     /// Returns nil if systemd restarts it.
     func restart() throws(SystemError) -> ChildProcess? {
         if isManagedBySystemd { return nil }
-        _ = hasExited(withinMilliseconds: Self.exitTimeoutMilliseconds)
+        _ = hasExited(by: .now() + Self.exitTimeout)
         if output == nil { output = FileDescriptor(owning: open("/dev/null", O_WRONLY | O_CLOEXEC)) }
         return try ChildProcess(program, arguments, output: output?.raw, environment: environment, directory: directory)
     }
 
-    private func hasExited(withinMilliseconds timeout: Int32) -> Bool {
-        var pollDescriptor = pollfd(fd: pidfd.raw, events: Int16(POLLIN), revents: 0)
-        return poll(&pollDescriptor, 1, timeout) > 0
-    }
+    private func hasExited(by deadline: Instant) -> Bool { !Poll.wait(for: pidfd.raw, until: deadline).isEmpty }
 
     private static func nodeFile(_ arguments: ArraySlice<String>) -> String? {
         guard let invocation = try? CLIInvocation(Array(arguments)), case .run(let path) = invocation else {

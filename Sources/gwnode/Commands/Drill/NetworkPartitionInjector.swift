@@ -45,8 +45,7 @@ struct NetworkPartitionInjector {
             throw PartitionError(reason: "\(error)")
         }
         while run.descriptor >= 0 {
-            var pollDescriptor = pollfd(fd: run.descriptor, events: Int16(POLLIN), revents: 0)
-            _ = poll(&pollDescriptor, 1, -1)
+            Poll.wait(for: run.descriptor)
             run.read()
         }
         guard run.process.wait() != .exited(status: 0) else { return }

@@ -34,8 +34,7 @@ enum ProxyCommandPreflight {
     static func connectError(to address: SocketAddress) -> SystemError? {
         do throws(SystemError) {
             let socket = try Socket.startConnecting(to: address)
-            var pollDescriptor = pollfd(fd: socket.raw, events: Int16(POLLOUT), revents: 0)
-            guard poll(&pollDescriptor, 1, Int32(connectTimeout.milliseconds)) > 0 else {
+            guard !Poll.wait(for: socket.raw, .write, until: .now() + connectTimeout).isEmpty else {
                 return SystemError("connect to", "\(address)", code: ETIMEDOUT)
             }
             let code = Socket.pendingError(socket.raw)

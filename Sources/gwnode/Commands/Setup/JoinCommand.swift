@@ -1,5 +1,4 @@
 import Configuration
-import Glibc
 import HTTP
 import Model
 import Node
@@ -12,7 +11,7 @@ import TLS
 struct JoinCommand {
     private static let attemptTimeout = Nanoseconds.seconds(20)
     private static let connectTimeout = Nanoseconds.seconds(3)
-    private static let retryMilliseconds: Int32 = 500
+    private static let retryInterval = Nanoseconds.milliseconds(500)
     /// A follower may not have applied a token that was just created.
     private static let unknownTokenAttempts = 4
 
@@ -77,7 +76,7 @@ struct JoinCommand {
                 return (settings, grant)
             } catch {
                 guard choosesAddress, Instant.now() < attemptDeadline else { throw error }
-                if !wasAddressFree { _ = poll(nil, 0, Self.retryMilliseconds) }
+                if !wasAddressFree { sleep(for: Self.retryInterval) }
                 settings = try chooseSettings(for: key, with: token)
                 if wasAddressFree, settings.raft == machine.raft, settings.name == machine.name { throw error }
             }
@@ -132,7 +131,7 @@ struct JoinCommand {
             if unknownCount == 0, reported.insert(reason).inserted {
                 Terminal.writeNotice("waiting for \(options.host): \(printable(reason))")
             }
-            _ = poll(nil, 0, Self.retryMilliseconds)
+            sleep(for: Self.retryInterval)
         }
     }
 

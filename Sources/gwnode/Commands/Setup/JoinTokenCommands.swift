@@ -1,5 +1,4 @@
 import Admin
-import Glibc
 import HTTP
 import Node
 import Posix
@@ -68,7 +67,7 @@ enum TrustCommands {
                     latest.waitingFor.isEmpty ? "" : " and waits for \(latest.waitingFor.joined(separator: ", "))"
                 throw CommandError(.failure, "the change has started\(waiting); see `gwnode status`")
             }
-            _ = poll(nil, 0, 100)
+            sleep(for: .milliseconds(100))
             latest = (try? client.send(expecting: AuthorityDocument.self, .get("/v1/ca"))) ?? latest
         }
         Terminal.write(

@@ -86,8 +86,7 @@ package struct MachineNetwork {
         }
         defer { monitor.stop() }
         monitor.setHeld(Set(addresses))
-        let duration = AddressConflictDetector.initialDelay + AddressConflictDetector.confirmationDelay * 2
-        _ = poll(nil, 0, Int32(duration.milliseconds))
+        sleep(for: AddressConflictDetector.initialDelay + AddressConflictDetector.confirmationDelay * 2)
         guard let (address, mac) = monitor.conflicts.first else { return }
         let text = mac.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined(separator: ":")
         throw CommandError(

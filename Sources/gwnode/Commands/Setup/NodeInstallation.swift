@@ -141,7 +141,7 @@ struct NodeInstallation {
                     "\(node.node.name) has started but has not caught up with the cluster; see `gwnode status` and "
                         + "`journalctl -u gwnode`")
             }
-            _ = poll(nil, 0, 100)
+            sleep(for: .milliseconds(100))
         }
     }
 

@@ -9,7 +9,6 @@ enum UpgradeCommand {
     private static let signalTimeout = Nanoseconds.seconds(30)
     /// The time for the new process to find its quorum, which a node that had none before never does.
     private static let quorumTimeout = Nanoseconds.seconds(5)
-    private static let pollIntervalMilliseconds: Int32 = 50
 
     /// - Parameter nodeFile: The node file, if the client's credentials are those that it names.
     static func run(_ client: ClusterAdminClient, nodeFile: String?) throws(CommandError) -> ExitCode {
@@ -54,7 +53,7 @@ enum UpgradeCommand {
                     throw CommandError(
                         .failure, lines: error.lines + ["no new process took over; the node's log says why"])
                 }
-                _ = poll(nil, 0, pollIntervalMilliseconds)
+                sleep(for: .milliseconds(50))
             }
         }
     }

@@ -11,30 +11,35 @@ import TLS
 /// The command-line options that select which nodes a command contacts and how it authenticates to their admin API.
 package struct AdminClientOptions: Equatable, Sendable {
     /// The admin API endpoints given with `--admin`.
-    package var addresses: [AdminAddress]?
+    private var addresses: [AdminAddress]?
     /// The path of the node file given with `--config`.
-    package var configPath: String?
-
+    private var configPath: String?
     /// The path given with `--token-file`.
-    package var tokenPath: String?
+    private var tokenPath: String?
     /// The TLS client files given with `--ca`, `--certificate` and `--key`.
-    package var certificate: NodeCertificateFiles?
+    private var certificate: NodeCertificateFiles?
     /// The path given with `--ca` if there is no client certificate.
-    package var authority: String?
+    private var authority: String?
 
-    package init(
-        addresses: [AdminAddress]?, configPath: String?, tokenPath: String? = nil,
-        certificate: NodeCertificateFiles? = nil, authority: String? = nil
-    ) {
-        self.addresses = addresses
-        self.configPath = configPath
-        self.tokenPath = tokenPath
-        self.certificate = certificate
-        self.authority = authority
+    package init(addresses: [AdminAddress]?, configPath: String?) {
+        (self.addresses, self.configPath) = (addresses, configPath)
+    }
+
+    /// - Parameter endpoints: The option that lists the endpoints.
+    init(_ arguments: ParsedArguments, endpoints: String = "--admin") throws(UsageError) {
+        (configPath, tokenPath) = (arguments.value("--config"), arguments.value("--token-file"))
+        switch (arguments.value("--ca"), arguments.value("--certificate"), arguments.value("--key")) {
+        case (let authority, nil, nil): self.authority = authority
+        case (let authority?, let certificate?, let key?):
+            self.certificate = NodeCertificateFiles(authority: authority, certificate: certificate, key: key)
+        case _: throw UsageError("--certificate and --key must be used together, and with --ca")
+        }
+        try arguments.refuse(endpoints, with: "--config")
+        if let list = arguments.value(endpoints) { addresses = try Self.addresses(list, source: endpoints) }
     }
 
     /// The admin socket of a node that `gwnode init` or `gwnode join` has set up.
-    package static let serviceSocket = "/run/gwnode/admin.sock"
+    static let serviceSocket = "/run/gwnode/admin.sock"
 
     /// The socket of this machine's node if it exists, then the endpoints of the demo.
     private static var defaultAddresses: [AdminAddress] {
@@ -44,7 +49,7 @@ package struct AdminClientOptions: Equatable, Sendable {
 
     /// Parses a comma-separated list of `HOST:PORT` or `unix:PATH` endpoints. `source` names the option or environment
     /// variable in error messages.
-    package static func addresses(_ list: String, source: String) throws(UsageError) -> [AdminAddress] {
+    private static func addresses(_ list: String, source: String) throws(UsageError) -> [AdminAddress] {
         var addresses: [AdminAddress] = []
         for part in list.split(separator: ",", omittingEmptySubsequences: false) {
             guard let address = AdminAddress(parsing: String(part)) else {
@@ -66,43 +71,33 @@ package struct AdminClientOptions: Equatable, Sendable {
         return addresses
     }
 
-    /// The values of the environment variables GWNODE_ADMIN, GWNODE_TOKEN_FILE and GWNODE_CA_FILE. An empty value counts as
-    /// unset.
-    package struct Environment: Sendable {
-        var addresses: String?
-        var tokenPath: String?
-        var authority: String?
+    /// The node file, if the client's credentials are those that it names.
+    var credentialsFile: String? { userTokenPath == nil && certificate == nil ? configPath : nil }
 
-        package init(addresses: String? = nil, tokenPath: String? = nil, authority: String? = nil) {
-            self.authority = authority?.isEmpty == true ? nil : authority
-            self.addresses = addresses?.isEmpty == true ? nil : addresses
-            self.tokenPath = tokenPath?.isEmpty == true ? nil : tokenPath
-        }
+    private var userTokenPath: String? { tokenPath ?? Self.variable("GWNODE_TOKEN_FILE") }
+
+    /// Returns an environment variable. An empty one counts as unset.
+    private static func variable(_ name: String) -> String? {
+        environmentVariable(name).flatMap { $0.isEmpty ? nil : $0 }
     }
 
     /// Creates an admin API client with the endpoints to try, in order, and the credentials to present. The node file's
     /// token is used unless the user names another. With `singleNode`, exactly one endpoint must be selected, so that
     /// no other node can respond.
-    package func makeClient(
-        _ environment: Environment, singleNode: Bool = false
-    ) throws(CommandError) -> ClusterAdminClient {
+    func makeClient(singleNode: Bool = false, ignoresUserToken: Bool = false) throws(CommandError) -> ClusterAdminClient
+    {
         var addresses = addresses ?? Self.defaultAddresses
-        var tokenPath = tokenPath ?? environment.tokenPath
+        var tokenPath = ignoresUserToken ? nil : userTokenPath
         var certificate = certificate
         let isTokenFromUser = tokenPath != nil
-        let authority = authority ?? (configPath == nil ? environment.authority : nil)
+        let authority = authority ?? (configPath == nil ? Self.variable("GWNODE_CA_FILE") : nil)
         if let configPath {
-            let bytes = try CommandLineFileIO.readConfiguration(configPath, as: .node)
-            do throws(ConfigurationProblems) {
-                let node = try NodeConfiguration.read(bytes, file: configPath)
-                HostResolver.install(DNSConfigurationSources(servers: node.nameServers).lookUp)
-                addresses = singleNode ? [node.admin] : Self.addresses(of: node)
-                tokenPath = tokenPath ?? node.adminToken
-                if node.adminTLS { certificate = certificate ?? node.certificate }
-            } catch {
-                throw CommandError(.failure, lines: error.problems.map(\.description))
-            }
-        } else if self.addresses == nil, let list = environment.addresses {
+            let node = try NodeConfiguration(file: configPath)
+            HostResolver.install(DNSConfigurationSources(servers: node.nameServers).lookUp)
+            addresses = singleNode ? [node.admin] : Self.addresses(of: node)
+            tokenPath = tokenPath ?? node.adminToken
+            if node.adminTLS { certificate = certificate ?? node.certificate }
+        } else if self.addresses == nil, let list = Self.variable("GWNODE_ADMIN") {
             do throws(UsageError) { addresses = try Self.addresses(list, source: "GWNODE_ADMIN") } catch {
                 throw CommandError(.usage, error.description)
             }
@@ -131,6 +126,15 @@ package struct AdminClientOptions: Equatable, Sendable {
             return try AdminClientTLS(authority: authority)
         } catch {
             throw CommandError(.failure, error.description)
+        }
+    }
+}
+
+extension NodeConfiguration {
+    init(file path: String) throws(CommandError) {
+        let bytes = try CommandLineFileIO.readConfiguration(path, as: .node)
+        do throws(ConfigurationProblems) { self = try .read(bytes, file: path) } catch {
+            throw CommandError(.failure, lines: error.problems.map(\.description))
         }
     }
 }

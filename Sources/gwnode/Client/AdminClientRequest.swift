@@ -1,5 +1,7 @@
 import Admin
+import FoundationEssentials
 import HTTP
+import Model
 import Posix
 
 /// A request that a command sends to a node's admin API.
@@ -41,16 +43,38 @@ package struct AdminClientRequest: Sendable {
     /// The client's timeout for writes. The node stops waiting for the commit before this timeout expires.
     private static let writeTimeout = Nanoseconds.seconds(40)
 
-    static func put(_ target: String, _ body: [UInt8], ifMatch: String? = nil) -> AdminClientRequest {
-        AdminClientRequest(method: .put, target: target, body: body, ifMatch: ifMatch, timeout: writeTimeout)
+    static func put(_ target: String, _ body: [UInt8]) -> AdminClientRequest {
+        AdminClientRequest(method: .put, target: target, body: body, timeout: writeTimeout)
     }
 
-    static func post(_ target: String, _ body: [UInt8], ifMatch: String? = nil) -> AdminClientRequest {
-        AdminClientRequest(method: .post, target: target, body: body, ifMatch: ifMatch, timeout: writeTimeout)
+    static func post(_ target: String, _ body: [UInt8]) -> AdminClientRequest {
+        AdminClientRequest(method: .post, target: target, body: body, timeout: writeTimeout)
+    }
+
+    static func put(_ target: String, json: some Encodable) -> AdminClientRequest {
+        put(target, encoded(json))
+    }
+
+    static func post(_ target: String, json: some Encodable) -> AdminClientRequest {
+        post(target, encoded(json))
     }
 
     static func delete(_ target: String) -> AdminClientRequest {
         AdminClientRequest(method: .delete, target: target, timeout: writeTimeout)
+    }
+
+    /// Returns a request that fails unless `revision` is nil or still in force.
+    func conditional(on revision: ConfigurationRevision?) -> AdminClientRequest {
+        var request = self
+        request.ifMatch = revision.map { "\"\($0)\"" }
+        return request
+    }
+
+    private static func encoded(_ document: some Encodable) -> [UInt8] {
+        guard let data = try? JSONEncoder().encode(document) else {
+            preconditionFailure("documents contain only values that JSON can encode")
+        }
+        return Array(data)
     }
 
     /// Returns the request in HTTP/1.1 wire format.

@@ -92,6 +92,7 @@ package struct ClusterAdminClient: Sendable {
 
     /// Tries the nodes in order until one executes `request`. A request that may already have been executed is retried
     /// only if it is a GET.
+    @discardableResult
     package func send(_ request: AdminClientRequest) throws(CommandError) -> AdminClientResponse {
         var failures: [String] = []
         var unavailableError: CommandError?
@@ -122,6 +123,15 @@ package struct ClusterAdminClient: Sendable {
         return document
     }
 
+    /// Changes the configuration, and returns the revision that is then in force.
+    func edit(
+        _ request: AdminClientRequest, ifRevision: ConfigurationRevision?
+    ) throws(CommandError) -> (revision: UInt64, document: RevisionDocument) {
+        let document = try send(expecting: RevisionDocument.self, request.conditional(on: ifRevision))
+        if let revision = document.revision { return (revision, document) }
+        throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
+    }
+
     /// Looks up a cluster member by name, or else by ID.
     package func member(_ nameOrID: String) throws(CommandError) -> StatusDocument.Node {
         let nodes = try status().nodes
@@ -140,7 +150,7 @@ package struct ClusterAdminClient: Sendable {
     ) throws(CommandError) -> (leader: StatusDocument.Node, StatusDocument) {
         var latest = before
         for _ in 0..<Self.maxTransferAttempts {
-            _ = try send(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: target))))
+            try send(.post("/v1/leader/transfer", json: LeadershipMoveDocument(to: target)))
             let term = latest.term
             let isElected = try wait(Self.transferTimeout) { status in
                 latest = status

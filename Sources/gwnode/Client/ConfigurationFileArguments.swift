@@ -6,14 +6,16 @@ import Node
 import Posix
 
 /// The gateway files that a command line names: a main file, parts, or both.
-package struct ConfigurationFileArguments: Equatable, Sendable {
-    package var paths: [String]
+struct ConfigurationFileArguments {
+    let paths: [String]
     /// The name that `--part` gives the only file.
-    package var part: String?
+    let part: String?
 
-    package init(_ paths: [String], part: String? = nil) {
-        self.paths = paths
-        self.part = part
+    init(_ paths: [String], _ arguments: ParsedArguments) throws(UsageError) {
+        if arguments.has("--part"), paths.count > 1 {
+            throw UsageError("--part takes one file; several files are named after themselves")
+        }
+        (self.paths, part) = (paths, try arguments.part())
     }
 
     /// Reads the files and names them. A single file is the main file unless `part` is set. Among several, the main

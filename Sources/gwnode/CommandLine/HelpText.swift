@@ -5,9 +5,8 @@ package enum HelpText {
 
     package static var overview: String {
         let topics = CommandHelpSection.allCases.map { topic in
-            let nameWidth = topic.commands.map(\.rawValue.count).max() ?? 0
-            let commands = topic.commands.map { (left: $0.rawValue, right: $0.syntax.summary) }
-            return "\(topic.rawValue):\n" + columns(commands, leftWidth: nameWidth)
+            let commands = CommandList.syntaxes.filter { $0.section == topic }
+            return "\(topic.rawValue):\n" + columns(commands.map { ($0.name, $0.summary) })
         }
         return """
             gwnode is an HTTP gateway and load balancer with built-in failover.
@@ -23,24 +22,20 @@ package enum HelpText {
 
     /// Returns the help for a command group, such as `config`, which lists the group's subcommands.
     package static func group(_ word: String) -> String {
-        let commands = CommandName.allCases.filter { $0.words.count == 2 && $0.words[0] == word }
-        return """
-            Usage: gwnode \(word) COMMAND [OPTION]...
+        """
+        Usage: gwnode \(word) COMMAND [OPTION]...
 
-            \(columns(commands.map { (usage($0), $0.syntax.summary) }))
+        \(columns(CommandList.group(word).map { ($0.usage, $0.summary) }))
 
-            Run `gwnode help \(word) COMMAND` for options and examples.
+        Run `gwnode help \(word) COMMAND` for options and examples.
 
-            """
+        """
     }
 
-    package static func details(of command: CommandName) -> String {
-        let syntax = command.syntax
-        var parts = [
-            syntax.summary, "Usage: gwnode \(usage(command))" + (syntax.options.isEmpty ? "" : " [OPTION]..."),
-        ]
+    package static func details(of syntax: CommandSyntax) -> String {
+        var parts = [syntax.summary, "Usage: gwnode \(syntax.usage)" + (syntax.options.isEmpty ? "" : " [OPTION]...")]
         parts += syntax.paragraphs.map { wrappedLines(of: $0, width: width).joined(separator: "\n") }
-        let access = CommandName.accessOptions.map(\.summary)
+        let access = OptionSyntax.access.map(\.summary)
         for (title, isAccess) in [("Options", false), ("Connection options", true)] {
             let options = syntax.options.filter { access.contains($0.summary) == isAccess }
             if !options.isEmpty { parts.append("\(title):\n" + columns(options.map { (usage($0), $0.summary) })) }
@@ -52,17 +47,13 @@ package enum HelpText {
         return parts.joined(separator: "\n\n") + "\n"
     }
 
-    private static func usage(_ command: CommandName) -> String {
-        [command.rawValue, command.syntax.operands].filter { !$0.isEmpty }.joined(separator: " ")
-    }
-
     private static func usage(_ option: OptionSyntax) -> String {
         [option.name, option.value].compactMap(\.self).joined(separator: " ")
     }
 
     /// Lays out rows in two columns and word-wraps the right column.
-    private static func columns(_ rows: [(left: String, right: String)], leftWidth: Int? = nil) -> String {
-        let leftWidth = leftWidth ?? rows.map(\.left.count).max() ?? 0
+    private static func columns(_ rows: [(left: String, right: String)]) -> String {
+        let leftWidth = rows.map(\.left.count).max() ?? 0
         let start = indent.count + leftWidth + 2
         return rows.map { left, right in
             let padding = String(repeating: " ", count: leftWidth - left.count + 2)

@@ -14,7 +14,7 @@ package enum ManualPage {
                     + "node that holds the virtual addresses fails, another one takes them over."),
             ".SH COMMANDS",
         ]
-        for command in CommandName.allCases { lines += section(of: command) }
+        lines += CommandList.syntaxes.flatMap(section)
         lines += [
             ".SH EXIT STATUS",
             ".TP", "0", "Success. For status: the cluster is healthy.",
@@ -34,10 +34,8 @@ package enum ManualPage {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    private static func section(of command: CommandName) -> [String] {
-        let syntax = command.syntax
-        let usage = [command.rawValue, syntax.operands].filter { !$0.isEmpty }.joined(separator: " ")
-        var lines = [".SS gwnode \(escaped(usage))", escaped(syntax.summary)]
+    private static func section(of syntax: CommandSyntax) -> [String] {
+        var lines = [".SS gwnode \(escaped(syntax.usage))", escaped(syntax.summary)]
         for paragraph in syntax.paragraphs { lines += [".PP", escaped(paragraph)] }
         for option in syntax.options {
             let value = option.value.map { " \\fI\(escaped($0))\\fR" } ?? ""

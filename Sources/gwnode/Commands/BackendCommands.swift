@@ -1,117 +1,183 @@
 import Admin
 import Configuration
-import FoundationEssentials
 import HTTP
 import Model
 import Node
 import Posix
 import State
 
-enum BackendCommands {
-    static func list(_ client: ClusterAdminClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
-        let upstreams = try client.status().upstreams
-        switch format {
-        case .json:
-            let document = BackendsDocument(upstreams: upstreams)
-            Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
-        case .table:
-            let lines = ClusterStatusFormatter.backends(upstreams).lines(coloured: Terminal.isColoured)
-            Terminal.write(lines.map { $0 + "\n" }.joined())
-        }
-        return .success
+struct BackendListCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "backend list", section: .backends, options: OptionSyntax.access + [.format],
+        summary: "Lists upstreams and their backends.",
+        examples: [("gwnode backend list --format json", "List the backends as JSON")])
+
+    private let options: CommonOptions
+
+    init(_ arguments: ParsedArguments) throws(UsageError) { options = try CommonOptions(arguments) }
+
+    func run() throws(CommandError) {
+        let upstreams = try options.access.makeClient().status().upstreams
+        options.format.write(
+            BackendsDocument(upstreams: upstreams), or: ClusterStatusFormatter.backends(upstreams).text)
+    }
+}
+
+struct BackendSelectCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "backend select", section: .backends,
+        operands: "UPSTREAM ADDRESS", operandCount: 2...2, options: OptionSyntax.access,
+        summary: "Switches a failover upstream to a backend.",
+        details: "The backend must be healthy and enabled, and stays selected for as long as it is. Connections to the "
+            + "previous backend are closed, as the upstream's closeConnectionsAfter says.",
+        examples: [("gwnode backend select db 10.0.0.21:5432", "Return to a backend that has been repaired")])
+
+    private let access: AdminClientOptions
+    private let backend: BackendKey
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (access, backend) = (try .init(arguments), try .init(arguments))
     }
 
-    static func setMode(
-        _ client: ClusterAdminClient, _ mode: BackendAdminMode, upstream: String?, _ address: BackendAddress,
-        isConfirmed: Bool
-    ) throws(CommandError) -> ExitCode {
-        let upstreams = if let upstream { [upstream] } else { try upstreamNames(with: address, client) }
+    func run() throws(CommandError) {
+        let path = "/v1/upstreams/\(PercentEncoding.encode(backend.upstream))/selected-backend"
+        try access.makeClient().send(.put(path, json: SelectedBackendDocument(address: backend.address.description)))
+        Terminal.write(printable("\(backend) is selected") + "\n")
+    }
+}
+
+struct BackendEnableCommand: BackendModeCommand {
+    static let syntax = makeSyntax("enable", "Returns a drained or disabled backend to service.")
+    static let mode = BackendAdminMode.enabled
+    let change: BackendModeChange
+}
+
+struct BackendDrainCommand: BackendModeCommand {
+    static let syntax = makeSyntax("drain", "Stops new requests to a backend; in-flight ones finish.")
+    static let mode = BackendAdminMode.draining
+    let change: BackendModeChange
+}
+
+struct BackendUndrainCommand: BackendModeCommand {
+    static let syntax = makeSyntax("undrain", "Alias for `backend enable`.")
+    static let mode = BackendAdminMode.enabled
+    let change: BackendModeChange
+}
+
+struct BackendDisableCommand: BackendModeCommand {
+    static let syntax = makeSyntax("disable", "Stops requests to a backend at once.")
+    static let mode = BackendAdminMode.disabled
+    let change: BackendModeChange
+}
+
+protocol BackendModeCommand: Command {
+    static var mode: BackendAdminMode { get }
+    var change: BackendModeChange { get }
+    init(change: BackendModeChange)
+}
+
+extension BackendModeCommand {
+    fileprivate static func makeSyntax(_ verb: String, _ summary: String) -> CommandSyntax {
+        CommandSyntax(
+            name: "backend \(verb)", section: .backends, operands: "[UPSTREAM] ADDRESS", operandCount: 1...2,
+            options: mode == .enabled ? OptionSyntax.access : OptionSyntax.access + [.yes], summary: summary,
+            details: "Without UPSTREAM, the command applies to every upstream that has this backend.",
+            examples: [
+                ("gwnode backend \(verb) app 10.0.0.7:8080", "Only in the upstream app"),
+                ("gwnode backend \(verb) 10.0.0.7:8080", "In all upstreams"),
+            ])
+    }
+
+    init(_ arguments: ParsedArguments) throws(UsageError) { self.init(change: try .init(to: Self.mode, arguments)) }
+
+    func run() throws(CommandError) { try change.apply() }
+}
+
+struct BackendModeChange {
+    private let access: AdminClientOptions
+    private let mode: BackendAdminMode
+    private let upstream: String?
+    private let address: BackendAddress
+    private let isConfirmed: Bool
+
+    init(to mode: BackendAdminMode, _ arguments: ParsedArguments) throws(UsageError) {
+        upstream = arguments.operands.dropLast().first
+        address = try BackendAddress(operand: arguments.operands[arguments.operands.count - 1])
+        (access, self.mode, isConfirmed) = (try .init(arguments), mode, arguments.has("--yes"))
+    }
+
+    func apply() throws(CommandError) {
+        let client = try access.makeClient()
+        let upstreams = if let upstream { [upstream] } else { try upstreamNames(client) }
         if mode != .enabled {
             try ConfirmationPrompt.require(
                 for: mode == .draining ? "Drain \(address)" : "Disable \(address)",
                 ClientDisruptionWarnings.removingBackend(address.description, from: upstreams, in: try client.status()),
                 isConfirmed: isConfirmed)
         }
-        guard let body = try? JSONEncoder().encode(BackendModeDocument(mode: mode)) else {
-            preconditionFailure("encoding a document with one string cannot fail")
-        }
         for name in upstreams {
             let backend = "\(PercentEncoding.encode(name))/\(PercentEncoding.encode(address.description))"
-            _ = try client.send(.put("/v1/backends/\(backend)", Array(body)))
+            try client.send(.put("/v1/backends/\(backend)", json: BackendModeDocument(mode: mode)))
             Terminal.write("\(printable(name)) \(address) is \(mode.rawValue)\n")
         }
-        return .success
     }
 
-    static func select(_ client: ClusterAdminClient, _ backend: BackendKey) throws(CommandError) -> ExitCode {
-        let body = MemberCommands.encoded(SelectedBackendDocument(address: backend.address.description))
-        _ = try client.send(.put("/v1/upstreams/\(PercentEncoding.encode(backend.upstream))/selected-backend", body))
-        Terminal.write(printable("\(backend) is selected") + "\n")
-        return .success
-    }
-
-    static func put(
-        _ client: ClusterAdminClient, _ backend: BackendKey, weight: Int?, mustExist: Bool,
-        ifRevision: ConfigurationRevision?
-    ) throws(CommandError) -> ExitCode {
-        if mustExist { try requireBackend(backend, client) }
-        let body = MemberCommands.encoded(BackendWeightDocument(weight: weight))
-        return try edit(client, .put(target(backend), body, ifMatch: ifRevision.map { "\"\($0)\"" })) {
-            "revision \($0) has \(backend)\(weight.map { " with weight \($0)" } ?? "")"
+    private func upstreamNames(_ client: ClusterAdminClient) throws(CommandError) -> [String] {
+        let upstreams = try client.status().upstreams
+        let names = upstreams.filter { $0.backends.contains { $0.address == address.description } }.map(\.name)
+        if names.isEmpty {
+            let known = Set(upstreams.flatMap(\.backends).map(\.address)).sorted()
+            let hint = NameSuggestion.text(for: address.description, among: known)
+            throw CommandError(.failure, "no upstream has a backend \(address); \(hint)")
         }
+        return names
+    }
+}
+
+struct BackendAddCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "backend add", section: .backends,
+        operands: "UPSTREAM ADDRESS", operandCount: 2...2, options: OptionSyntax.access + [.weight, .ifRevision],
+        summary: "Adds a backend to an upstream.",
+        details: CommandSyntax.editDetails,
+        examples: [
+            ("gwnode backend add app 10.0.0.9:8080 --weight 3", "Add a backend with weight 3"),
+            ("gwnode backend add app unix:/run/app/green.sock", "Add a Unix socket on each node"),
+        ])
+
+    private let edit: BackendEdit
+    /// Nil keeps the current weight, or means 1 for a new backend.
+    private let weight: Int?
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (edit, weight) = (try BackendEdit(arguments), try arguments.value("--weight").map(backendWeight))
     }
 
-    static func remove(
-        _ client: ClusterAdminClient, _ backend: BackendKey, ifRevision: ConfigurationRevision?, isConfirmed: Bool
-    ) throws(CommandError) -> ExitCode {
-        try ConfirmationPrompt.require(
-            for: "Remove \(backend)",
-            ClientDisruptionWarnings.removingBackend(
-                backend.address.description, from: [backend.upstream], in: try client.status()),
-            isConfirmed: isConfirmed)
-        var request = AdminClientRequest.delete(target(backend))
-        request.ifMatch = ifRevision.map { "\"\($0)\"" }
-        return try edit(client, request) { "revision \($0) no longer has \(backend)" }
+    func run() throws(CommandError) { try edit.put(weight: weight, edit.access.makeClient()) }
+}
+
+struct BackendWeightCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "backend weight", section: .backends,
+        operands: "UPSTREAM ADDRESS N", operandCount: 3...3, options: OptionSyntax.access + [.ifRevision],
+        summary: "Changes a backend's weight.",
+        details: CommandSyntax.editDetails,
+        examples: [("gwnode backend weight app 10.0.0.9:8080 5", "Set the weight to 5")])
+
+    private let edit: BackendEdit
+    private let weight: Int
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (edit, weight) = (try BackendEdit(arguments), try backendWeight(arguments.operands[2]))
     }
 
-    static func register(
-        _ client: ClusterAdminClient, _ key: BackendRegistrationKey, _ registration: BackendRegistration
-    ) throws(CommandError) -> ExitCode {
-        let body = MemberCommands.encoded(RegistrationDocument(registration))
-        let response = try client.send(expecting: RegisteredDocument.self, .put(target(key), body))
-        let verb = response.renewed ? "renewed" : "registered"
-        let ttl = "\(response.ttlSeconds) s"
-        Terminal.write(printable("\(key) at \(response.address) is \(verb) for \(ttl)") + "\n")
-        return .success
+    func run() throws(CommandError) {
+        let client = try edit.access.makeClient()
+        try requireBackend(edit.backend, client)
+        try edit.put(weight: weight, client)
     }
 
-    static func deregister(_ client: ClusterAdminClient, _ key: BackendRegistrationKey) throws(CommandError) -> ExitCode
-    {
-        _ = try client.send(.delete(target(key)))
-        Terminal.write(printable("\(key) is deregistered") + "\n")
-        return .success
-    }
-
-    private static func target(_ key: BackendRegistrationKey) -> String {
-        "/v1/upstreams/\(PercentEncoding.encode(key.upstream))/registrations/\(PercentEncoding.encode(key.id))"
-    }
-
-    private static func edit(
-        _ client: ClusterAdminClient, _ request: AdminClientRequest, _ successMessage: (UInt64) -> String
-    ) throws(CommandError) -> ExitCode {
-        guard let revision = try client.send(expecting: RevisionDocument.self, request).revision else {
-            throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
-        }
-        Terminal.write(printable(successMessage(revision)) + "\n")
-        return .success
-    }
-
-    private static func target(_ backend: BackendKey) -> String {
-        "/v1/upstreams/\(PercentEncoding.encode(backend.upstream))/backends/"
-            + PercentEncoding.encode(backend.address.description)
-    }
-
-    private static func requireBackend(_ backend: BackendKey, _ client: ClusterAdminClient) throws(CommandError) {
+    private func requireBackend(_ backend: BackendKey, _ client: ClusterAdminClient) throws(CommandError) {
         let upstreams = try client.status().upstreams
         guard let upstream = upstreams.first(where: { $0.name == backend.upstream }) else {
             let hint = NameSuggestion.text(for: backend.upstream, among: upstreams.map(\.name))
@@ -122,19 +188,159 @@ enum BackendCommands {
         let hint = NameSuggestion.text(for: backend.address.description, among: known)
         throw CommandError(.failure, "upstream \(backend.upstream) has no backend \(backend.address); \(hint)")
     }
+}
 
-    private static func upstreamNames(
-        with address: BackendAddress, _ client: ClusterAdminClient
-    ) throws(CommandError) -> [String] {
-        let upstreams = try client.status().upstreams
-        let names =
-            upstreams
-            .filter { $0.backends.contains { $0.address == address.description } }.map(\.name)
-        if names.isEmpty {
-            let known = Set(upstreams.flatMap(\.backends).map(\.address)).sorted()
-            let hint = NameSuggestion.text(for: address.description, among: known)
-            throw CommandError(.failure, "no upstream has a backend \(address); \(hint)")
+struct BackendRemoveCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "backend remove", section: .backends,
+        operands: "UPSTREAM ADDRESS", operandCount: 2...2, options: OptionSyntax.access + [.ifRevision, .yes],
+        summary: "Removes a backend from an upstream.",
+        details: "Drain the backend first to let in-flight requests finish. \(CommandSyntax.editDetails)",
+        examples: [("gwnode backend remove app 10.0.0.9:8080", "Remove a drained backend")])
+
+    private let edit: BackendEdit
+    private let isConfirmed: Bool
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (edit, isConfirmed) = (try .init(arguments), arguments.has("--yes"))
+    }
+
+    func run() throws(CommandError) {
+        let (client, backend) = (try edit.access.makeClient(), edit.backend)
+        try ConfirmationPrompt.require(
+            for: "Remove \(backend)",
+            ClientDisruptionWarnings.removingBackend(
+                backend.address.description, from: [backend.upstream], in: try client.status()),
+            isConfirmed: isConfirmed)
+        let revision = try client.edit(.delete(edit.path), ifRevision: edit.ifRevision).revision
+        Terminal.write(printable("revision \(revision) no longer has \(backend)") + "\n")
+    }
+}
+
+/// A change to one backend's entry in the gateway file.
+private struct BackendEdit {
+    let backend: BackendKey
+    let access: AdminClientOptions
+    let ifRevision: ConfigurationRevision?
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (backend, access, ifRevision) = (try .init(arguments), try .init(arguments), try arguments.revision())
+    }
+
+    var path: String {
+        "/v1/upstreams/\(PercentEncoding.encode(backend.upstream))/backends/"
+            + PercentEncoding.encode(backend.address.description)
+    }
+
+    func put(weight: Int?, _ client: ClusterAdminClient) throws(CommandError) {
+        let request = AdminClientRequest.put(path, json: BackendWeightDocument(weight: weight))
+        let revision = try client.edit(request, ifRevision: ifRevision).revision
+        Terminal.write(
+            printable("revision \(revision) has \(backend)\(weight.map { " with weight \($0)" } ?? "")") + "\n")
+    }
+}
+
+struct BackendRegisterCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "backend register", section: .backends, operands: "UPSTREAM NAME ADDRESS", operandCount: 3...3,
+        options: OptionSyntax.access + [
+            .value(
+                "--ttl", "SECONDS",
+                "Time until the registration expires, 5 to 3600 seconds, as in 90 or 2m. Default: 30."), .weight,
+        ],
+        summary: "Registers a backend with a TTL, or renews it.",
+        details: """
+            Use this for short-lived backends. The gateway file does not change. A backend that does not renew its \
+            registration within the TTL is removed. NAME identifies the backend within the upstream.
+            """,
+        examples: [
+            ("gwnode backend register app web-7 10.0.0.9:8080 --ttl 30", "Run this every 10 seconds to stay registered")
+        ])
+
+    private let access: AdminClientOptions
+    private let key: BackendRegistrationKey
+    private let registration: BackendRegistration
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        let (range, text) = (BackendRegistrations.ttlRange, arguments.value("--ttl") ?? "30")
+        let duration = parseDuration(text).flatMap { Int(exactly: Double($0.count) / 1e9) }
+        guard let seconds = Int(text) ?? duration, range.contains(seconds) else {
+            throw UsageError(
+                "--ttl", text, isNot: "a number of seconds from \(range.lowerBound) to \(range.upperBound)")
         }
-        return names
+        guard let address = try BackendAddress(operand: arguments.operands[2]).socketAddress else {
+            throw UsageError("\(BackendRegistration.socketRefusal.problem); \(BackendRegistration.socketRefusal.hint)")
+        }
+        let weight = try arguments.value("--weight").map(backendWeight) ?? 1
+        registration = BackendRegistration(address: address, weight: weight, timeToLiveSeconds: seconds)
+        (access, key) = (try .init(arguments), .init(arguments))
+    }
+
+    func run() throws(CommandError) {
+        let response = try access.makeClient().send(
+            expecting: RegisteredDocument.self, .put(key.path, json: RegistrationDocument(registration)))
+        let verb = response.renewed ? "renewed" : "registered"
+        Terminal.write(printable("\(key) at \(response.address) is \(verb) for \(response.ttlSeconds) s") + "\n")
+    }
+}
+
+struct BackendDeregisterCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "backend deregister", section: .backends,
+        operands: "UPSTREAM NAME", operandCount: 2...2, options: OptionSyntax.access,
+        summary: "Removes a registered backend.",
+        details: "Run it before the backend stops, so that no request reaches a closed port.",
+        examples: [("gwnode backend deregister app web-7", "Remove web-7 now instead of when its TTL expires")])
+
+    private let access: AdminClientOptions
+    private let key: BackendRegistrationKey
+
+    init(_ arguments: ParsedArguments) throws(UsageError) { (access, key) = (try .init(arguments), .init(arguments)) }
+
+    func run() throws(CommandError) {
+        try access.makeClient().send(.delete(key.path))
+        Terminal.write(printable("\(key) is deregistered") + "\n")
+    }
+}
+
+extension OptionSyntax {
+    fileprivate static let weight = OptionSyntax.value("--weight", "N", "The backend's weight, 1 to 1000. Default: 1.")
+}
+
+private func backendWeight(_ text: String) throws(UsageError) -> Int {
+    try ParsedArguments.number(text, named: "the weight", in: GatewayLimits.backendWeights)
+}
+
+extension BackendRegistrationKey {
+    fileprivate init(_ arguments: ParsedArguments) {
+        self.init(upstream: arguments.operands[0], id: arguments.operands[1])
+    }
+
+    fileprivate var path: String {
+        "/v1/upstreams/\(PercentEncoding.encode(upstream))/registrations/\(PercentEncoding.encode(id))"
+    }
+}
+
+extension BackendKey {
+    fileprivate init(_ arguments: ParsedArguments) throws(UsageError) {
+        self.init(upstream: arguments.operands[0], address: try BackendAddress(operand: arguments.operands[1]))
+    }
+}
+
+extension BackendAddress {
+    fileprivate init(operand text: String) throws(UsageError) {
+        if UnixSocketPath.isIntended(by: text) {
+            do throws(UnixSocketPath.ParseError) { self = .unix(try UnixSocketPath(address: text)) } catch {
+                throw UsageError("\(printable(text)) \(error.problem); \(error.hint)")
+            }
+        } else if let address = SocketAddress(text) {
+            self = .tcp(address)
+        } else if HostPort(parsing: text) != nil {
+            throw UsageError(
+                "\(printable(text)) is a DNS name; DNS names are changed in the gateway file, and `gwnode backend list` "
+                    + "shows their addresses")
+        } else {
+            throw UsageError("\(printable(text)) is not an address such as 10.0.0.1:8080 or [fd00::1]:8080")
+        }
     }
 }

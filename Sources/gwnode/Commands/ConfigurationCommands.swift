@@ -5,36 +5,35 @@ import Model
 import Node
 import Posix
 
-/// The options of `gwnode config apply` and `gwnode config remove`.
-package struct ConfigurationChangeOptions: Equatable, Sendable {
-    package var ifRevision: ConfigurationRevision?
-    package var message: String?
-    package var prunes: Bool
-    package var isDryRun: Bool
+struct ConfigShowCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "config show", section: .configure,
+        options: OptionSyntax.access + [
+            .value("--revision", "N", "Print this revision instead. See `gwnode config history`."),
+            .value("--part", "NAME", "Print this part instead of the main file."),
+            .value("--format", "json5|json", "With json, convert the text and drop its comments."), .stale,
+        ],
+        summary: "Prints the gateway configuration in force.",
+        details: "The text goes to standard output and its revision number to standard error.",
+        examples: [("gwnode config show > gateway.json5", "Save the configuration to edit it")])
 
-    package init(
-        ifRevision: ConfigurationRevision? = nil, message: String? = nil, prunes: Bool = false, isDryRun: Bool = false
-    ) {
-        self.ifRevision = ifRevision
-        self.message = message
-        self.prunes = prunes
-        self.isDryRun = isDryRun
+    private let access: AdminClientOptions
+    private let revision: ConfigurationRevision?
+    private let consistency: AdminServices.Consistency
+    private let part: String?
+    private let asJSON: Bool
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        let format = arguments.value("--format") ?? "json5"
+        guard ["json5", "json"].contains(format) else {
+            throw UsageError("--format \(printable(format)) is unknown; use json5 or json")
+        }
+        (access, revision, part) = (try .init(arguments), try arguments.revision("--revision"), try arguments.part())
+        (consistency, asJSON) = (arguments.consistency, format == "json")
     }
 
-    fileprivate var query: [String] {
-        [
-            message.map { "message=\(PercentEncoding.encode($0))" }, prunes ? "prune=true" : nil,
-            isDryRun ? "validate=only" : nil,
-        ]
-        .compactMap(\.self)
-    }
-}
-
-enum ConfigurationCommands {
-    static func show(
-        _ client: ClusterAdminClient, _ revision: ConfigurationRevision?, _ consistency: AdminServices.Consistency,
-        part: String?, asJSON: Bool
-    ) throws(CommandError) -> ExitCode {
+    func run() throws(CommandError) {
+        let client = try access.makeClient()
         let response = try fetch(client, try client.query(selecting: part), revision, consistency)
         // Converting here also works with nodes of older versions.
         let json = asJSON ? (try? JSON5Parser.parse(response.body))?.jsonText : nil
@@ -44,11 +43,10 @@ enum ConfigurationCommands {
         Terminal.write(json ?? String(decoding: response.body, as: UTF8.self))
         if let tag = response.entityTag { Terminal.writeNotice("revision \(printable(tag.filter { $0 != "\"" }))") }
         if revision == nil, part == nil { try printOmissions(client) }
-        return .success
     }
 
     /// Tells the user about parts and self-registered backends, which do not appear in the text of the main file.
-    private static func printOmissions(_ client: ClusterAdminClient) throws(CommandError) {
+    private func printOmissions(_ client: ClusterAdminClient) throws(CommandError) {
         let count = try client.status(.stale).upstreams.flatMap(\.backends).count { $0.registration != nil }
         if count > 0 {
             Terminal.writeNotice("not shown: \(counted(count, "registered backend")); see `gwnode backend list`")
@@ -57,17 +55,49 @@ enum ConfigurationCommands {
             Terminal.writeNotice("not shown: \(counted(parts.count, "part")); see `gwnode config parts`")
         }
     }
+}
 
-    static func apply(
-        _ client: ClusterAdminClient, _ arguments: ConfigurationFileArguments, _ options: ConfigurationChangeOptions
-    ) throws(CommandError) -> ExitCode {
-        let files = try arguments.read()
+struct ConfigApplyCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "config apply", section: .configure, operands: "FILE...", operandCount: 1...1001,
+        options: OptionSyntax.access + [
+            .value("--part", "NAME", "Apply FILE as this part."),
+            .flag("--prune", "Remove the parts that are not given."),
+            .flag("--dry-run", "Only check the files against the cluster."), .ifRevision, .message,
+        ],
+        summary: "Applies a gateway file or parts to the whole cluster.",
+        details: """
+            Several files become one revision. The one with listeners is the main file, and each other one is the part \
+            that is called like the file. Parts that are not given stay.
+
+            Use - as FILE to read standard input. If the file is invalid, all errors are printed and nothing changes. \
+            An unchanged file creates no new revision. \(CommandSyntax.environmentDetails) The cluster stores and displays the \
+            substituted values, so do not use variables for secrets.
+            """,
+        examples: [
+            ("gwnode config apply gateway.json5 --if-revision 4", "Fail if someone else has applied a change since"),
+            ("gwnode config apply - --message release-7", "Apply from a pipe, with a message for the history"),
+            ("gwnode config apply gateway.json5 shop.json5 blog.json5", "Apply the main file and two parts"),
+            ("gwnode config apply --part shop shop.json5", "Apply one part"),
+        ])
+
+    private let access: AdminClientOptions
+    private let input: ConfigurationFileArguments
+    private let options: ChangeOptions
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (access, input) = (try .init(arguments), try .init(arguments.operands, arguments))
+        options = try ChangeOptions(arguments)
+    }
+
+    func run() throws(CommandError) {
+        var client = try access.makeClient()
+        let files = try input.read()
         let request: AdminClientRequest
-        var client = client
         if files.count == 1, !options.prunes {
-            if options.message != nil, arguments.part == nil { client = try client.excludingOldNodes(for: "--message") }
+            if options.message != nil, input.part == nil { client = try client.excludingOldNodes(for: "--message") }
             let query =
-                try client.query(selecting: arguments.part) + ["name=\(PercentEncoding.encode(files[0].displayName))"]
+                try client.query(selecting: input.part) + ["name=\(PercentEncoding.encode(files[0].displayName))"]
             request = .put(target("/v1/config", query + options.query), Array(files[0].source.utf8))
         } else {
             let others = Set(try client.parts().parts.map(\.name)).subtracting(files.map(\.name)).sorted()
@@ -75,87 +105,91 @@ enum ConfigurationCommands {
                 let fate = options.prunes ? "parts to remove" : "other parts, which stay"
                 Terminal.writeNotice("\(fate): \(printable(others.joined(separator: ", ")))")
             }
-            request = .put(target("/v1/config/files", options.query), MemberCommands.encoded(FilesDocument(files)))
+            request = .put(target("/v1/config/files", options.query), json: FilesDocument(files))
         }
-        do { return try submit(request, client, options) } catch {
+        do { try options.submit(request, client) } catch {
             let lacksListeners = error.lines.contains { $0.contains(": listeners: missing") }
-            guard lacksListeners, arguments.paths.count == 1 else { throw error }
+            guard lacksListeners, input.paths.count == 1 else { throw error }
             throw CommandError(error.code, lines: error.lines + ["if this file is a part, add --part NAME"])
         }
     }
+}
 
-    static func remove(_ client: ClusterAdminClient, part: String, _ options: ConfigurationChangeOptions)
-        throws(CommandError) -> ExitCode
-    {
-        try submit(.delete(target("/v1/config", try client.query(selecting: part) + options.query)), client, options)
+struct ConfigHistoryCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "config history", section: .configure, options: OptionSyntax.access + [.part, .format, .stale],
+        summary: "Lists configuration revisions, newest first.",
+        details:
+            "The cluster keeps the last 20 revisions of each file, up to 12 MiB for the main file and for all parts.",
+        examples: [("gwnode config show --revision 3", "Print a revision from the list")])
+
+    private let options: CommonOptions
+    private let part: String?
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (options, part) = (try .init(arguments), try arguments.part())
     }
 
-    private static func submit(
-        _ request: AdminClientRequest, _ client: ClusterAdminClient, _ options: ConfigurationChangeOptions
-    ) throws(CommandError) -> ExitCode {
-        var request = request
-        request.ifMatch = entityTag(options.ifRevision)
-        let document = try client.send(expecting: RevisionDocument.self, request)
-        if options.isDryRun {
-            Terminal.write("valid; nothing was changed\n")
-            return .success
-        }
-        guard let revision = document.revision else {
-            throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
-        }
-        for warning in document.warnings ?? [] { Terminal.writeNotice("warning: \(printable(warning))") }
-        Terminal.write(
-            document.unchanged == true
-                ? "no change: revision \(revision) already has this text\n" : "revision \(revision) is in force\n")
-        return .success
-    }
-
-    static func history(
-        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, part: String?
-    ) throws(CommandError) -> ExitCode {
-        let request = AdminClientRequest.get("/v1/config/history", try client.query(selecting: part), consistency)
+    func run() throws(CommandError) {
+        let client = try options.access.makeClient()
+        let request = AdminClientRequest.get(
+            "/v1/config/history", try client.query(selecting: part), options.consistency)
         let history = try client.send(expecting: HistoryDocument.self, request)
-        return print(history, as: format, ConfigurationHistoryFormatter.table(history))
+        options.format.write(history, or: ConfigurationHistoryFormatter.table(history).text)
+    }
+}
+
+struct ConfigDiffCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "config diff", section: .configure, operands: "[FILE...]", operandCount: 0...1001,
+        options: OptionSyntax.access + [
+            .value(
+                "--from", "N",
+                "Compare with revision N. Default: the one in force if FILE is given, else the previous one."),
+            .value("--to", "N", "Show changes up to revision N. Default: the one in force. Not with FILE."),
+            .flag("--exit-code", "Exit with 1 if there are differences."), .part, .stale,
+        ],
+        summary: "Shows what a file would change, or what changed last.",
+        details: "Prints a unified diff, or nothing if the texts are the same. Line endings are ignored.",
+        examples: [
+            ("gwnode config diff gateway.json5", "Preview the changes in a file"),
+            ("gwnode config diff", "Show what the last revision changed"),
+            ("gwnode config diff --from 3 --to 5", "Compare revisions 3 and 5"),
+        ])
+
+    private let access: AdminClientOptions
+    private let from: ConfigurationRevision?
+    private let to: ConfigurationRevision?
+    private let input: ConfigurationFileArguments
+    private let consistency: AdminServices.Consistency
+    private let failsIfDifferent: Bool
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (from, to) = (try arguments.revision("--from"), try arguments.revision("--to"))
+        if to != nil, !arguments.operands.isEmpty { throw UsageError("--to and FILE cannot be used together") }
+        (access, input) = (try .init(arguments), try .init(arguments.operands, arguments))
+        (consistency, failsIfDifferent) = (arguments.consistency, arguments.has("--exit-code"))
     }
 
-    static func listParts(
-        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency
-    )
-        throws(CommandError) -> ExitCode
-    {
-        let parts = try client.parts([], consistency)
-        return print(parts, as: format, ConfigurationHistoryFormatter.table(parts))
-    }
-
-    static func print(_ document: some Encodable, as format: OutputFormat, _ table: @autoclosure () -> TextTable)
-        -> ExitCode
-    {
-        switch format {
-        case .json: Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
-        case .table: Terminal.write(table().lines(coloured: Terminal.isColoured).map { $0 + "\n" }.joined())
-        }
-        return .success
+    func run() throws(CommandError) {
+        let client = try access.makeClient()
+        let isSame = try input.paths.isEmpty ? compareRevisions(client) : compareFiles(client)
+        if failsIfDifferent, !isSame { throw CommandError(.failure) }
     }
 
     /// Prints the diff between two revisions. Returns true if they are identical.
-    static func compare(
-        _ client: ClusterAdminClient, from: ConfigurationRevision?, to: ConfigurationRevision?,
-        _ consistency: AdminServices.Consistency, part: String?
-    ) throws(CommandError) -> Bool {
-        let query =
-            try client.query(selecting: part) + [from.map { "from=\($0)" }, to.map { "to=\($0)" }].compactMap(\.self)
-        let response = try client.send(.get("/v1/config/diff", query, consistency))
+    private func compareRevisions(_ client: ClusterAdminClient) throws(CommandError) -> Bool {
+        let range = [from.map { "from=\($0)" }, to.map { "to=\($0)" }].compactMap(\.self)
+        let response = try client.send(
+            .get("/v1/config/diff", client.query(selecting: input.part) + range, consistency))
         Terminal.write(DiffFormatter.text(String(decoding: response.body, as: UTF8.self)))
         return response.body.isEmpty
     }
 
     /// Prints the diffs between a revision and local files. Returns true if they are identical.
-    static func compare(
-        _ client: ClusterAdminClient, from: ConfigurationRevision?, _ arguments: ConfigurationFileArguments,
-        _ consistency: AdminServices.Consistency
-    ) throws(CommandError) -> Bool {
+    private func compareFiles(_ client: ClusterAdminClient) throws(CommandError) -> Bool {
         var isSame = true
-        for (file, path) in zip(try arguments.read(), arguments.paths) {
+        for (file, path) in zip(try input.read(), input.paths) {
             let query = file.name == PartName.main ? [] : ["part=\(PercentEncoding.encode(file.name))"]
             var (old, label) = ("", "no part \(file.name)")
             let exists = query.isEmpty ? true : try !client.parts(query, consistency).parts.isEmpty
@@ -172,32 +206,142 @@ enum ConfigurationCommands {
         }
         return isSame
     }
+}
 
-    static func rollBack(
-        _ client: ClusterAdminClient, to revision: ConfigurationRevision?, ifRevision: ConfigurationRevision?,
-        part: String?
-    ) throws(CommandError) -> ExitCode {
-        let body = MemberCommands.encoded(RollbackDocument(revision: revision?.number))
-        let target = target("/v1/config/rollback", try client.query(selecting: part))
-        let restored = try client.send(
-            expecting: RestoredDocument.self, .post(target, body, ifMatch: entityTag(ifRevision)))
+struct ConfigRollbackCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "config rollback", section: .configure, operands: "[REVISION]", operandCount: 0...1,
+        options: OptionSyntax.access + [.part, .ifRevision],
+        summary: "Restores an earlier revision on the whole cluster.",
+        details: """
+            Without REVISION, it undoes the last change; run it again to undo the one before. The restored text becomes \
+            a new revision, so a rollback can be undone too. It fails if someone applies another configuration at the \
+            same time. Without --part, it restores the main file and all parts.
+            """,
+        examples: [
+            ("gwnode config rollback", "Undo the last change"),
+            ("gwnode config rollback 3", "Return to revision 3"),
+        ])
+
+    private let access: AdminClientOptions
+    private let revision: ConfigurationRevision?
+    private let ifRevision: ConfigurationRevision?
+    private let part: String?
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        revision = arguments.operands.first.flatMap(ConfigurationRevision.init(parsing:))
+        if revision == nil, let text = arguments.operands.first {
+            throw UsageError("REVISION", text, isNot: ConfigurationRevision.expectation)
+        }
+        (access, ifRevision, part) = (try .init(arguments), try arguments.revision(), try arguments.part())
+    }
+
+    func run() throws(CommandError) {
+        let client = try access.makeClient()
+        let path = target("/v1/config/rollback", try client.query(selecting: part))
+        let request = AdminClientRequest.post(path, json: RollbackDocument(revision: revision?.number))
+        let restored = try client.send(expecting: RestoredDocument.self, request.conditional(on: ifRevision))
         Terminal.write(
             restored.unchanged == true
                 ? "no change: revision \(restored.revision) already has the text of revision \(restored.restored)\n"
                 : "revision \(restored.revision) is in force, with the text of revision \(restored.restored)\n")
-        return .success
+    }
+}
+
+struct ConfigPartsCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "config parts", section: .configure,
+        options: OptionSyntax.access + [.format, .stale], summary: "Lists the parts, each with its last change.",
+        examples: [("gwnode config parts", "See who changed each part last")])
+
+    private let options: CommonOptions
+
+    init(_ arguments: ParsedArguments) throws(UsageError) { options = try CommonOptions(arguments) }
+
+    func run() throws(CommandError) {
+        let parts = try options.access.makeClient().parts([], options.consistency)
+        options.format.write(parts, or: ConfigurationHistoryFormatter.table(parts).text)
+    }
+}
+
+struct ConfigRemoveCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "config remove", section: .configure, operands: "[PART]", operandCount: 0...1,
+        options: OptionSyntax.access + [
+            .value("--part", "NAME", "The part, in place of PART."), .ifRevision, .message,
+        ],
+        summary: "Removes a part with its routes and upstreams.",
+        details: "The part keeps its history, so `gwnode config rollback --part` restores it.",
+        examples: [("gwnode config remove shop", "Remove the part shop")])
+
+    private let access: AdminClientOptions
+    private let part: String
+    private let options: ChangeOptions
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        let names = arguments.operands + arguments.list("--part")
+        guard names.count == 1 else {
+            throw UsageError("config remove needs the name of one part; see `gwnode config parts`")
+        }
+        (access, part, options) = (try .init(arguments), names[0], try .init(arguments))
     }
 
-    private static func fetch(
-        _ client: ClusterAdminClient, _ query: [String], _ revision: ConfigurationRevision?,
-        _ consistency: AdminServices.Consistency
-    ) throws(CommandError) -> AdminClientResponse {
-        try client.send(.get("/v1/config", query + (revision.map { ["revision=\($0)"] } ?? []), consistency))
+    func run() throws(CommandError) {
+        let client = try access.makeClient()
+        try options.submit(.delete(target("/v1/config", try client.query(selecting: part) + options.query)), client)
+    }
+}
+
+/// The options of `gwnode config apply` and `gwnode config remove`.
+private struct ChangeOptions {
+    let ifRevision: ConfigurationRevision?
+    let message: String?
+    let prunes: Bool
+    let isDryRun: Bool
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        try arguments.refuse("--part", with: "--prune")
+        (ifRevision, message) = (try arguments.revision(), arguments.value("--message"))
+        (prunes, isDryRun) = (arguments.has("--prune"), arguments.has("--dry-run"))
+        guard let message else { return }
+        guard message.utf8.count <= 160,
+            message.unicodeScalars.allSatisfy({ $0.properties.generalCategory != .control })
+        else { throw UsageError("--message must be one line of at most 160 bytes") }
     }
 
-    private static func target(_ path: String, _ query: [String]) -> String {
-        query.isEmpty ? path : "\(path)?\(query.joined(separator: "&"))"
+    var query: [String] {
+        [
+            message.map { "message=\(PercentEncoding.encode($0))" }, prunes ? "prune=true" : nil,
+            isDryRun ? "validate=only" : nil,
+        ]
+        .compactMap(\.self)
     }
 
-    private static func entityTag(_ revision: ConfigurationRevision?) -> String? { revision.map { "\"\($0)\"" } }
+    func submit(_ request: AdminClientRequest, _ client: ClusterAdminClient) throws(CommandError) {
+        if isDryRun {
+            _ = try client.send(expecting: RevisionDocument.self, request.conditional(on: ifRevision))
+            return Terminal.write("valid; nothing was changed\n")
+        }
+        let (revision, document) = try client.edit(request, ifRevision: ifRevision)
+        for warning in document.warnings ?? [] { Terminal.writeNotice("warning: \(printable(warning))") }
+        Terminal.write(
+            document.unchanged == true
+                ? "no change: revision \(revision) already has this text\n" : "revision \(revision) is in force\n")
+    }
+}
+
+extension OptionSyntax {
+    fileprivate static let message = OptionSyntax.value(
+        "--message", "TEXT", "Reason for the change, shown in the history.")
+}
+
+private func fetch(
+    _ client: ClusterAdminClient, _ query: [String], _ revision: ConfigurationRevision?,
+    _ consistency: AdminServices.Consistency
+) throws(CommandError) -> AdminClientResponse {
+    try client.send(.get("/v1/config", query + (revision.map { ["revision=\($0)"] } ?? []), consistency))
+}
+
+private func target(_ path: String, _ query: [String]) -> String {
+    query.isEmpty ? path : "\(path)?\(query.joined(separator: "&"))"
 }

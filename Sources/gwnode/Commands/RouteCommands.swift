@@ -6,49 +6,109 @@ import Node
 import Posix
 import Proxy
 
-/// Implements `gwnode routes`, `gwnode explain` and `gwnode route weight`.
-enum RouteCommands {
-    static func list(
-        _ client: ClusterAdminClient, part: String?, _ format: OutputFormat, _ consistency: AdminServices.Consistency
-    ) throws(CommandError) -> ExitCode {
-        let request = AdminClientRequest.get("/v1/routes", try client.query(selecting: part), consistency)
-        let routes = try client.send(expecting: RoutesDocument.self, request)
-        return ConfigurationCommands.print(routes, as: format, RouteListFormatter.table(routes))
+struct RoutesCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "routes", section: .observe, options: OptionSyntax.access + [.part, .format, .stale],
+        summary: "Lists the routes with their part, policies and traffic.",
+        details: """
+            REQUESTS counts those on the node that responds. REQ/S is the current rate of the whole cluster, for the \
+            busiest routes.
+            """,
+        examples: [("gwnode routes --part shop", "List the routes of one part")])
+
+    private let access: AdminClientOptions
+    private let part: String?
+    private let format: OutputFormat
+    private let consistency: AdminServices.Consistency
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (access, part) = (try .init(arguments), try arguments.part())
+        (format, consistency) = (try arguments.format(), arguments.consistency)
     }
 
-    static func explain(
-        _ client: ClusterAdminClient, _ request: RequestToExplain, _ format: OutputFormat,
-        _ consistency: AdminServices.Consistency, assuming arguments: ConfigurationFileArguments
-    ) throws(CommandError) -> ExitCode {
+    func run() throws(CommandError) {
+        let client = try access.makeClient()
+        let request = AdminClientRequest.get("/v1/routes", try client.query(selecting: part), consistency)
+        let routes = try client.send(expecting: RoutesDocument.self, request)
+        format.write(routes, or: RouteListFormatter.table(routes).text)
+    }
+}
+
+struct RouteListCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "route list", section: .observe,
+        options: RoutesCommand.syntax.options, summary: "Does the same as `gwnode routes`.",
+        examples: [("gwnode route list", "List all routes")])
+
+    private let routes: RoutesCommand
+
+    init(_ arguments: ParsedArguments) throws(UsageError) { routes = try RoutesCommand(arguments) }
+
+    func run() throws(CommandError) { try routes.run() }
+}
+
+struct ExplainCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "explain", section: .observe, operands: "[METHOD] URL", operandCount: 1...2,
+        options: OptionSyntax.access + [
+            OptionSyntax(name: "-H", value: "LINE", summary: "Add a request header. Repeatable.", isRepeatable: true),
+            .value("--client", "IP", "The client's address. Default: \(RequestToExplain.defaultClient)."),
+            .list("--file", "FILE", "Assume that this file is applied. Repeatable."),
+            .value("--part", "NAME", "The part that FILE is, or that your token is for."), .format,
+            .stale,
+        ],
+        summary: "Shows which route handles a request, and why.",
+        details: """
+            Prints the decision of each step, and the request that a backend would receive. Nothing is sent to backends. \
+            METHOD is GET by default. With a main file as FILE, this also works without a cluster. For a listener with \
+            forwardTo, use tcp://HOST:PORT.
+            """,
+        examples: [
+            ("gwnode explain https://example.org/api/users", "Explain a GET request"),
+            ("gwnode explain POST http://example.org/v1 -H X-Beta:1", "Explain a POST request with a header"),
+            ("gwnode explain --file gateway.json5 http://example.org/", "Try a file before you apply it"),
+        ])
+
+    private let options: CommonOptions
+    private let request: RequestToExplain
+    private let input: ConfigurationFileArguments
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        let client = arguments.value("--client") ?? RequestToExplain.defaultClient
+        guard let address = IPAddress(client) else {
+            throw UsageError("--client", client, isNot: "an IP address such as 203.0.113.9")
+        }
+        let (method, url) = (arguments.operands.dropLast().first ?? "GET", arguments.operands.last ?? "")
+        guard url.contains("://") else {
+            throw UsageError("\(printable(url)) is not a URL such as https://example.org/api")
+        }
+        request = RequestToExplain(method: method, url: url, headers: arguments.list("-H"), client: address)
+        (options, input) = (try .init(arguments), try .init(arguments.list("--file"), arguments))
+    }
+
+    func run() throws(CommandError) {
+        let client = try options.access.makeClient()
         let parameters = [
             ("method", request.method), ("url", request.url), ("client", "\(request.client)"),
             ("headers", request.headers.joined(separator: "\n")),
         ]
         let query = parameters.map { "\($0)=\(PercentEncoding.encode($1))" }
-        let files = try arguments.read()
+        let files = try input.read()
         let document: ExplanationDocument
         do throws(CommandError) {
             var call = AdminClientRequest.get(
-                "/v1/explain", query + (try client.query(selecting: arguments.part)), consistency)
-            if !files.isEmpty {
-                call = .post(call.target, MemberCommands.encoded(FilesDocument(files)))
-            }
+                "/v1/explain", query + (try client.query(selecting: input.part)), options.consistency)
+            if !files.isEmpty { call = .post(call.target, json: FilesDocument(files)) }
             document = try client.send(expecting: ExplanationDocument.self, call)
         } catch {
             guard error.code == .unreachable, files.contains(where: { $0.name == PartName.main }) else { throw error }
             Terminal.writeNotice("no node answered; using only these files, with no consumers and all backends up")
-            document = try explainOffline(request, files)
+            document = try explainOffline(files)
         }
-        switch format {
-        case .json: Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
-        case .table: Terminal.write(RouteExplanationFormatter.text(document))
-        }
-        return .success
+        options.format.write(document, or: RouteExplanationFormatter.text(document))
     }
 
-    private static func explainOffline(_ request: RequestToExplain, _ files: [ConfigurationFile]) throws(CommandError)
-        -> ExplanationDocument
-    {
+    private func explainOffline(_ files: [ConfigurationFile]) throws(CommandError) -> ExplanationDocument {
         let configuration = try ValidateCommand.proposal(of: files).assembled.merged
         do throws(RequestToExplainError) {
             return try ExplanationDocument(of: request, in: configuration) { name in
@@ -65,20 +125,38 @@ enum RouteCommands {
             }
         }
     }
+}
 
-    static func setWeight(
-        _ client: ClusterAdminClient, _ edit: RouteWeightEdit, ifRevision: ConfigurationRevision?
-    ) throws(CommandError) -> ExitCode {
-        let target =
-            "/v1/routes/\(PercentEncoding.encode(edit.route))/weights/\(PercentEncoding.encode(edit.upstream))"
-        let body = MemberCommands.encoded(RouteWeightDocument(weight: edit.weight))
-        let request = AdminClientRequest.put(target, body, ifMatch: ifRevision.map { "\"\($0)\"" })
-        guard let revision = try client.send(expecting: RevisionDocument.self, request).revision else {
-            throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
-        }
+struct RouteWeightCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "route weight", section: .configure,
+        operands: "ROUTE UPSTREAM N", operandCount: 3...3, options: OptionSyntax.access + [.ifRevision],
+        summary: "Changes an upstream's weight in a route's traffic split.",
+        details: """
+            ROUTE is the route's name, its path, or its host and path. If you raise a weight, only the additional \
+            clients move to that upstream. \(CommandSyntax.editDetails)
+            """,
+        examples: [
+            ("gwnode route weight /v1 beta 20", "Send more clients to beta"),
+            ("gwnode route weight checkout beta 0", "Send no clients to beta"),
+        ])
+
+    private let access: AdminClientOptions
+    private let edit: RouteWeightEdit
+    private let ifRevision: ConfigurationRevision?
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        let weight = try ParsedArguments.number(
+            arguments.operands[2], named: "the weight", in: RouteWeightEdit.weightRange)
+        edit = RouteWeightEdit(route: arguments.operands[0], upstream: arguments.operands[1], weight: weight)
+        (access, ifRevision) = (try .init(arguments), try arguments.revision())
+    }
+
+    func run() throws(CommandError) {
+        let path = "/v1/routes/\(PercentEncoding.encode(edit.route))/weights/\(PercentEncoding.encode(edit.upstream))"
+        let request = AdminClientRequest.put(path, json: RouteWeightDocument(weight: edit.weight))
+        let revision = try access.makeClient().edit(request, ifRevision: ifRevision).revision
         Terminal.write(
-            printable("\(edit.upstream) has weight \(edit.weight) in \(edit.route), revision \(revision)")
-                + "\n")
-        return .success
+            printable("\(edit.upstream) has weight \(edit.weight) in \(edit.route), revision \(revision)") + "\n")
     }
 }

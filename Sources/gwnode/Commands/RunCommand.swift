@@ -8,18 +8,34 @@ import Posix
 import Raft
 import Synchronization
 
-/// Implements `gwnode run`, which runs one node until a stop signal or a fatal error.
-enum RunCommand {
+struct RunCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "run", section: .run, operands: "[FILE]", operandCount: 0...1,
+        options: [.value("--config", "FILE", "The node file.")],
+        summary: "Runs a gateway node.",
+        details: """
+            Runs in the foreground until SIGTERM. Exits with 0 after a normal stop, 1 after an error, and 4 if the node \
+            was removed from its cluster. \(CommandSyntax.environmentDetails)
+            """,
+        examples: [("gwnode run --config /etc/gwnode/node.json5", "Run a node as the systemd service does")])
+
     private static let signals = [SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2]
 
-    /// Runs the node and returns its exit code after an orderly stop.
-    static func start(configPath: String) throws(CommandError) -> ExitCode {
+    let configPath: String
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        let operand = arguments.operands.first
+        if operand != nil, arguments.has("--config") { throw UsageError("FILE and --config cannot be used together") }
+        configPath = if let operand { operand } else { try arguments.nodeFile() }
+    }
+
+    func run() throws(CommandError) {
         defer { Log.flush() }
-        do throws(StartupError) {
-            return try run(configPath, in: nil)
-        } catch {
+        let code: ExitCode
+        do throws(StartupError) { code = try Self.run(configPath, in: nil) } catch {
             throw CommandError(.failure, lines: error.description.split(separator: "\n").map(String.init))
         }
+        if code != .success { throw CommandError(code) }
     }
 
     /// Runs the node as the new process of an upgrade, taking over from the old process that started this one.

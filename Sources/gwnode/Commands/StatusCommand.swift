@@ -2,36 +2,55 @@ import Admin
 import Node
 import Posix
 
-enum StatusCommand {
-    private static let watchInterval = Nanoseconds.seconds(1)
+struct StatusCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "status", section: .observe,
+        options: OptionSyntax.access + [
+            .format, .flag("--wide", "Print all columns. By default, the table fits 80 characters."),
+            .flag("--watch", "Refresh every second until ^C."), .stale,
+        ],
+        summary: "Shows problems, nodes, virtual addresses and backends.",
+        details: """
+            Problems come first, most severe at the top, each with a suggested command. The exit code is 0 if the \
+            cluster is healthy, 1 if there is a problem, 2 without a quorum, and 3 if no node responds.
 
-    static func run(
-        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, watch: Bool,
-        wide: Bool
-    ) throws(CommandError) -> ExitCode {
-        guard watch else { return try show(client, format, consistency, wide: wide) }
-        while true {
-            do throws(CommandError) {
-                _ = try show(client, format, consistency, wide: wide, clearsScreen: Terminal.isInteractive)
-            } catch {
+            Any node can serve the status. Without a quorum, gwnode shows the first reachable node's local view and \
+            marks it as possibly outdated.
+            """,
+        examples: [
+            ("gwnode status", "Check the demo, or the cluster of the local node"),
+            ("gwnode status --admin 10.0.0.1:8091,10.0.0.2:8091 --format json", "Query remote nodes and print JSON"),
+        ])
+
+    private let options: CommonOptions
+    private let watches: Bool
+    private let isWide: Bool
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (options, watches, isWide) = (try .init(arguments), arguments.has("--watch"), arguments.has("--wide"))
+    }
+
+    func run() throws(CommandError) {
+        let client = try options.access.makeClient()
+        while watches {
+            do throws(CommandError) { _ = try show(client) } catch {
                 guard error.code == .unreachable else { throw error }
                 for line in error.lines { Terminal.writeError(line) }
             }
-            sleep(for: watchInterval)
+            sleep(for: .seconds(1))
         }
+        let code = ClusterHealth(try show(client)).exitCode
+        if code != .success { throw CommandError(code) }
     }
 
-    private static func show(
-        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, wide: Bool,
-        clearsScreen: Bool = false
-    ) throws(CommandError) -> ExitCode {
-        let status = try client.status(consistency)
+    private func show(_ client: ClusterAdminClient) throws(CommandError) -> StatusDocument {
+        let status = try client.status(options.consistency)
         let text =
-            switch format {
+            switch options.format {
             case .json: String(decoding: AdminResponse.json(status).body, as: UTF8.self)
-            case .table: ClusterStatusFormatter.text(status, coloured: Terminal.isColoured, wide: wide)
+            case .table: ClusterStatusFormatter.text(status, coloured: Terminal.isColoured, wide: isWide)
             }
-        Terminal.write(clearsScreen ? Terminal.clearScreen + text : text)
-        return ClusterHealth(status).exitCode
+        Terminal.write(watches && Terminal.isInteractive ? Terminal.clearScreen + text : text)
+        return status
     }
 }

@@ -4,29 +4,59 @@ import Model
 import Node
 import Posix
 
-enum TokenCommands {
-    /// Creates a token. Unless it goes to a file, it is alone on the last line, so that scripts can extract it.
-    static func create(
-        _ client: ClusterAdminClient, _ name: String, _ request: TokenRequestDocument, _ format: OutputFormat,
-        directory: String?
-    ) throws(CommandError) -> ExitCode {
-        if let directory {
-            do throws(SystemError) { try makeDirectories(directory) } catch {
-                throw CommandError(.failure, "\(error); \(error.hint)")
-            }
+struct TokensCreateCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "tokens create", section: .tokens, operands: "NAME", operandCount: 1...1,
+        options: OptionSyntax.access + [
+            .value("--role", "ROLE", "read, register, operate, configure or admin."),
+            .list("--part", "NAME", "Limit the role configure to this part. Repeatable."),
+            .list("--upstream", "NAME", "Limit the role register to this upstream. Repeatable."),
+            .value("--expires", "DURATION", "Lifetime, such as 12h or 90d. Default: unlimited."),
+            .value("--directory", "DIR", "Write the token to DIR/NAME.token and the CA to DIR/NAME-ca.crt."),
+            .format,
+        ],
+        summary: "Creates a token for the admin API.",
+        details: """
+            Prints the nodes' addresses, the CA and, on the last line, the token, which is shown only once.
+
+            read sees the status, metrics and dashboard. register adds backends that register themselves. operate also \
+            reads, and drains, purges, sets route weights and moves the leader. configure can do all of that and change \
+            the configuration. admin can do everything.
+            """,
+        examples: [
+            ("gwnode tokens create prometheus --role read", "A token for monitoring"),
+            ("gwnode tokens create shop-ci --role configure --part shop", "A token that changes only the part shop"),
+        ])
+
+    private let options: CommonOptions
+    private let name: String
+    private let request: TokenRequestDocument
+    private let directory: String?
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        guard let role: AdminRole = try arguments.choice("--role") else {
+            throw UsageError("tokens create needs --role: \(AdminRole.choices)")
         }
-        let created = try client.send(
-            expecting: NewTokenDocument.self, .post(path(of: name), MemberCommands.encoded(request)))
-        var files: (token: String, authority: String)?
-        if let directory { files = try save(created, as: "\(directory)/\(name)") }
-        switch format {
-        case .json: Terminal.write(bytes: AdminResponse.json(created).body)
-        case .table: Terminal.write(lines(about: created, files: files).map { printable($0) + "\n" }.joined())
+        let lifetime = try arguments.value("--expires", as: "a duration such as 12h or 90d", parseDuration)
+        request = TokenRequestDocument(
+            role: role, parts: arguments.items("--part"), upstreams: arguments.items("--upstream"),
+            ttlSeconds: lifetime.map { Int($0.count / Nanoseconds.seconds(1).count) })
+        do { _ = (try request.grant(), try request.lifetime()) } catch {
+            throw UsageError("\(error.message); \(error.hint)")
         }
-        return .success
+        (options, name, directory) = (try .init(arguments), arguments.operands[0], arguments.value("--directory"))
     }
 
-    private static func save(
+    func run() throws(CommandError) {
+        let client = try options.access.makeClient()
+        if let directory { try CommandError.wrap { () throws(SystemError) in try makeDirectories(directory) } }
+        let created = try client.send(expecting: NewTokenDocument.self, .post(path(of: name), json: request))
+        var files: (token: String, authority: String)?
+        if let directory { files = try save(created, as: "\(directory)/\(name)") }
+        options.format.write(created, or: lines(about: created, files: files).map { printable($0) + "\n" }.joined())
+    }
+
+    private func save(
         _ created: NewTokenDocument, as prefix: String
     ) throws(CommandError) -> (token: String, authority: String) {
         let files = (token: "\(prefix).token", authority: "\(prefix)-ca.crt")
@@ -43,7 +73,8 @@ enum TokenCommands {
         return files
     }
 
-    private static func lines(about created: NewTokenDocument, files: (token: String, authority: String)?) -> [String] {
+    /// Unless the token goes to a file, it is alone on the last line, so that scripts can extract it.
+    private func lines(about created: NewTokenDocument, files: (token: String, authority: String)?) -> [String] {
         let remote = created.remote
         var lines = ["Token \(created.name) \(created.expiresAt.map { "expires at \($0)" } ?? "does not expire")."]
         if remote.addresses.isEmpty {
@@ -58,34 +89,48 @@ enum TokenCommands {
         if let pem = remote.authority { lines += ["The CA, for ca.crt:"] + pem.split(separator: "\n").map(String.init) }
         return lines + ["The token, for a file with mode 600. It will not be shown again:", created.token]
     }
-
-    static func list(
-        _ client: ClusterAdminClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency
-    ) throws(CommandError) -> ExitCode {
-        let document = try client.send(expecting: TokensDocument.self, .get("/v1/tokens", [], consistency))
-        switch format {
-        case .json: Terminal.write(bytes: AdminResponse.json(document).body)
-        case .table:
-            var table = TextTable(columns: [.left, .left, .left, .left, .left, .left])
-            table.add(["TOKEN", "ROLE", "LIMITED TO", "BEGINS WITH", "CREATED", "EXPIRES"].map { .init($0, .heading) })
-            for token in document.tokens {
-                let scope = (token.parts ?? token.upstreams)?.joined(separator: ", ") ?? "-"
-                let expiry = token.expired ? "expired" : token.expiresAt.map(day) ?? "never"
-                let cells = [token.name, token.role.rawValue, scope, token.id, day(token.createdAt), expiry]
-                table.add(cells.map { .init($0) })
-            }
-            Terminal.write(table.lines(coloured: Terminal.isColoured).map { $0 + "\n" }.joined())
-        }
-        return .success
-    }
-
-    static func revoke(_ client: ClusterAdminClient, _ name: String) throws(CommandError) -> ExitCode {
-        _ = try client.send(.delete(path(of: name)))
-        Terminal.write(printable("token \(name) is revoked") + "\n")
-        return .success
-    }
-
-    private static func day(_ timestamp: String) -> String { String(timestamp.prefix { $0 != "T" }) }
-
-    private static func path(of name: String) -> String { "/v1/tokens/\(PercentEncoding.encode(name))" }
 }
+
+struct TokensListCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "tokens list", section: .tokens,
+        options: OptionSyntax.access + [.format, .stale], summary: "Lists the tokens of the admin API.",
+        details: "Only the first characters of a token are shown. The rest is not stored anywhere.")
+
+    private let options: CommonOptions
+
+    init(_ arguments: ParsedArguments) throws(UsageError) { options = try CommonOptions(arguments) }
+
+    func run() throws(CommandError) {
+        let document = try options.get(TokensDocument.self, at: "/v1/tokens")
+        let rows = document.tokens.map { token in
+            let scope = (token.parts ?? token.upstreams)?.joined(separator: ", ") ?? "-"
+            let expiry = token.expired ? "expired" : token.expiresAt.map(day) ?? "never"
+            return [token.name, token.role.rawValue, scope, token.id, day(token.createdAt), expiry]
+        }
+        let headings = ["TOKEN", "ROLE", "LIMITED TO", "BEGINS WITH", "CREATED", "EXPIRES"]
+        options.format.write(document, or: TextTable(headings, rows).text)
+    }
+
+    private func day(_ timestamp: String) -> String { String(timestamp.prefix { $0 != "T" }) }
+}
+
+struct TokensRevokeCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "tokens revoke", section: .tokens, operands: "NAME", operandCount: 1...1, options: OptionSyntax.access,
+        summary: "Revokes a token of the admin API.")
+
+    private let access: AdminClientOptions
+    private let name: String
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (access, name) = (try .init(arguments), arguments.operands[0])
+    }
+
+    func run() throws(CommandError) {
+        try access.makeClient().send(.delete(path(of: name)))
+        Terminal.write(printable("token \(name) is revoked") + "\n")
+    }
+}
+
+private func path(of name: String) -> String { "/v1/tokens/\(PercentEncoding.encode(name))" }

@@ -4,13 +4,31 @@ import Glibc
 import Node
 import Posix
 
-enum TopCommand {
-    private static let interval = Nanoseconds.seconds(1)
+struct TopCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "top", section: .observe,
+        options: OptionSyntax.access + [.format, .flag("--once", "Print once and exit, for scripts.")],
+        summary: "Shows live request rates, errors and latencies.",
+        details: """
+            Problems, nodes, the reasons for refused and failed requests, and the busiest routes, upstreams, consumers \
+            and backends, updated every second until ^C. Any node can report on all nodes. If standard output is not \
+            a terminal, it prints once.
+            """,
+        examples: [
+            ("gwnode top", "Watch the cluster's traffic"),
+            ("gwnode top --once --format json", "Print one sample as JSON"),
+        ])
 
-    /// Redraws the live statistics every second. Prints a single sample instead if `once` is set, the format is JSON,
-    /// or standard output is not a terminal.
-    static func run(_ client: ClusterAdminClient, _ format: OutputFormat, once: Bool) throws(CommandError) -> ExitCode {
-        guard !once, format == .table, Terminal.isInteractive else { return try show(client, format) }
+    private let options: CommonOptions
+    private let printsOnce: Bool
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (options, printsOnce) = (try .init(arguments), arguments.has("--once"))
+    }
+
+    func run() throws(CommandError) {
+        let client = try options.access.makeClient()
+        guard !printsOnce, options.format == .table, Terminal.isInteractive else { return try show(client) }
         let signals: SignalDescriptor
         do throws(SystemError) {
             signals = try SignalDescriptor([SIGINT, SIGTERM, SIGHUP, SIGWINCH])
@@ -19,15 +37,15 @@ enum TopCommand {
         defer { Terminal.write(Terminal.leaveAlternateScreen) }
         while true {
             draw(client)
-            Poll.wait(for: signals.raw, until: .now() + interval)
+            Poll.wait(for: signals.raw, until: .now() + .seconds(1))
             // SIGWINCH only triggers a redraw. The other signals end the command.
-            if let signal = signals.next(), signal != SIGWINCH { return .success }
+            if let signal = signals.next(), signal != SIGWINCH { return }
         }
     }
 
-    private static func show(_ client: ClusterAdminClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
+    private func show(_ client: ClusterAdminClient) throws(CommandError) {
         let live = try fetchStats(client)
-        switch format {
+        switch options.format {
         case .json: Terminal.write(bytes: AdminResponse.json(live).body)
         case .table:
             let lines = TopScreenFormatter.lines(
@@ -35,10 +53,9 @@ enum TopCommand {
                 columns: Terminal.size?.columns)
             for line in lines { Terminal.write(line + "\n") }
         }
-        return .success
     }
 
-    private static func draw(_ client: ClusterAdminClient) {
+    private func draw(_ client: ClusterAdminClient) {
         let size = Terminal.size
         let lines: [String]
         do throws(CommandError) {
@@ -49,11 +66,11 @@ enum TopCommand {
         Terminal.write(Terminal.clearScreen + lines.joined(separator: "\r\n"))
     }
 
-    private static func fetchProblems(_ client: ClusterAdminClient) throws(CommandError) -> [ProblemDocument] {
+    private func fetchProblems(_ client: ClusterAdminClient) throws(CommandError) -> [ProblemDocument] {
         ClusterHealth(try client.status(.stale)).problems
     }
 
-    private static func fetchStats(_ client: ClusterAdminClient) throws(CommandError) -> LiveDocument {
+    private func fetchStats(_ client: ClusterAdminClient) throws(CommandError) -> LiveDocument {
         try client.send(expecting: LiveDocument.self, .get("/v1/live"))
     }
 }

@@ -6,7 +6,17 @@ import Node
 import Posix
 import Proxy
 
-package enum ValidateCommand {
+package struct ValidateCommand: Command {
+    package static let syntax = CommandSyntax(
+        name: "validate", section: .configure, operands: "FILE...", operandCount: 1...1000,
+        options: [.value("--part", "NAME", "Check the file without listeners as this part.")],
+        summary: "Checks node files, gateway files and parts.",
+        details: """
+            Prints every problem with its file, line, column and key, and how to fix it. Exits with 1 if it finds any. \
+            Files without listeners are checked as parts of the main file among them.
+            """,
+        examples: [("gwnode validate node.json5 gateway.json5", "Check both files")])
+
     package struct ValidationResult: Sendable {
         /// The errors that make the file unusable, one line each.
         package var problems: [String]
@@ -16,10 +26,16 @@ package enum ValidateCommand {
         package var summary: String
     }
 
+    private let paths: [String]
+    /// The name of the only part among the files.
+    private let part: String?
+
+    package init(_ arguments: ParsedArguments) throws(UsageError) {
+        (paths, part) = (arguments.operands, try arguments.part())
+    }
+
     /// Validates each file by itself, except that parts are validated with the main file among them.
-    ///
-    /// - Parameter part: The name of the only part among the files.
-    static func run(_ paths: [String], part: String?) throws(CommandError) -> ExitCode {
+    package func run() throws(CommandError) {
         var problems: [String] = []
         var files: [(path: String, bytes: [UInt8])] = []
         for path in paths {
@@ -35,14 +51,13 @@ package enum ValidateCommand {
             throw CommandError(.usage, "--part needs one file without listeners, and optionally the main file")
         }
         for (file, bytes) in files where !parts.contains(where: { $0.path == file }) {
-            let result = validate(bytes, file: file) { path throws(CommandError) in
+            let result = Self.validate(bytes, file: file) { path throws(CommandError) in
                 try CommandLineFileIO.readConfiguration(path, allowsPipes: false)
             }
-            problems += print(result, of: file)
+            problems += Self.print(result, of: file)
         }
-        if !parts.isEmpty, problems.isEmpty { problems = try validate(parts, named: part, with: mains.first) }
-        if problems.isEmpty { return .success }
-        throw CommandError(.failure, lines: problems)
+        if !parts.isEmpty, problems.isEmpty { problems = try Self.validate(parts, named: part, with: mains.first) }
+        if !problems.isEmpty { throw CommandError(.failure, lines: problems) }
     }
 
     /// Prints the warnings and the summary, and returns the problems.

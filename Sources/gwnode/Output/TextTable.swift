@@ -25,6 +25,16 @@ package struct TextTable: Sendable {
 
     package init(columns: [Alignment]) { self.columns = columns }
 
+    /// Creates a table of unstyled rows. `rightAligned` holds the indices of the columns with numbers.
+    init(_ headings: [String], _ rows: [[String]], rightAligned: Set<Int> = []) {
+        columns = headings.indices.map { rightAligned.contains($0) ? .right : .left }
+        add(headings.map { Cell($0, .heading) })
+        for row in rows { add(row.map { Cell($0) }) }
+    }
+
+    /// The table as it is written to standard output.
+    var text: String { lines(coloured: Terminal.isColoured).map { $0 + "\n" }.joined() }
+
     /// Appends a row, which must have one cell for each column.
     package mutating func add(_ row: [Cell]) {
         precondition(row.count == columns.count, "a row of \(row.count) cells in a table of \(columns.count) columns")

@@ -6,12 +6,32 @@ import Posix
 
 /// The HTTP server that `gwnode demo` uses as a backend. It responds to every request with its name, in the body and in
 /// `X-Backend`. It is single-threaded, supports keep-alive and pipelining, and discards request bodies.
-enum DemoBackendServer {
-    /// Serves requests until the process is terminated.
-    static func serve(on address: SocketAddress, name: String) throws(CommandError) -> ExitCode {
+struct DemoBackendCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "demo-backend", section: .run,
+        options: [
+            .value("--listen", "IP:PORT", "Address to listen on."),
+            .value("--name", "NAME", "Name in the response body and in X-Backend. Default: the address."),
+        ],
+        summary: "Runs a sample HTTP backend, for tests.",
+        examples: [("gwnode demo-backend --listen 127.0.0.1:9001 --name b1", "Run a backend that responds with b1")])
+
+    private let listen: SocketAddress
+    private let name: String
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        guard let text = arguments.value("--listen") else { throw UsageError("demo-backend needs --listen IP:PORT") }
+        guard let address = SocketAddress(text) else {
+            throw UsageError("--listen", text, isNot: "IP:PORT, such as 127.0.0.1:9001")
+        }
+        (listen, name) = (address, arguments.value("--name") ?? text)
+        try ParsedArguments.requireWord(name, named: "--name")
+    }
+
+    func run() throws(CommandError) {
         ignoreBrokenPipes()
         do throws(SystemError) {
-            var server = try Server(address: address, name: name)
+            var server = try Server(address: listen, name: name)
             try server.run()
         } catch {
             throw CommandError(.failure, "\(error); \(error.hint)")
@@ -48,7 +68,7 @@ enum DemoBackendServer {
         private mutating func acceptAll() throws(SystemError) {
             var peer = SocketAddress(ip: IPAddress(v4: 0), port: 0)
             while let socket = try Socket.accept(from: listener.raw, peer: &peer) {
-                guard connections.count < DemoBackendServer.maxConnections else { continue }
+                guard connections.count < DemoBackendCommand.maxConnections else { continue }
                 Socket.setNoDelay(socket.raw)
                 try poller.add(socket.raw, .read, token: UInt64(socket.raw))
                 let raw = socket.raw

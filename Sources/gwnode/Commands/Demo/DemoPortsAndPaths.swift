@@ -9,7 +9,7 @@ package struct DemoPortsAndPaths {
     static let backendCount = 3
     package static let defaultBasePort: UInt16 = 8080
     /// The valid base ports. The highest port that the demo uses is the base port plus 33.
-    static let basePorts: ClosedRange<UInt16> = 1024...65_502
+    static let basePorts = 1024...65_502
 
     let directory: String
     let basePort: UInt16

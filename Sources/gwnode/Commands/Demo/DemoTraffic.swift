@@ -38,8 +38,7 @@ enum DemoTraffic {
         let consumers = Consumer.allCases.map {
             ConsumerImportDocument.Consumer(name: $0.rawValue, groups: nil, keys: [$0.key])
         }
-        _ = try client.send(
-            .post("/v1/consumers", MemberCommands.encoded(ConsumerImportDocument(consumers: consumers))))
+        try client.send(.post("/v1/consumers", json: ConsumerImportDocument(consumers: consumers)))
     }
 
     /// Sends about 14 requests a second to `address` until the process ends.

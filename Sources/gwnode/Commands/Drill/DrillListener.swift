@@ -5,19 +5,13 @@ import Posix
 import TLS
 
 /// The command-line options for the test clients of a failover drill.
-package struct DrillClientOptions: Equatable, Sendable {
+struct DrillClientOptions {
     /// The only listener to test, or nil for the first with plain HTTP and the first with HTTPS.
-    package var listener: String?
+    let listener: String?
     /// The name for the Host header and for SNI.
-    package var host: String?
+    let host: String?
     /// The number of connections to each listener that stay open during a fault.
-    package var connections: Int
-
-    package init(listener: String? = nil, host: String? = nil, connections: Int = 10) {
-        self.listener = listener
-        self.host = host
-        self.connections = connections
-    }
+    let connections: Int
 }
 
 /// A listener that a failover drill tests, and how its clients reach it.

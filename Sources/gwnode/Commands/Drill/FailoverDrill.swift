@@ -149,7 +149,7 @@ final class FailoverDrill {
             }
             return Instant.now()
         case .transfer(let target):
-            try send(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: target))))
+            try send(.post("/v1/leader/transfer", json: LeadershipMoveDocument(to: target)))
         }
         return faultTime
     }

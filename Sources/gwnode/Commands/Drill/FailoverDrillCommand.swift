@@ -7,12 +7,55 @@ import Node
 import Posix
 import State
 
-/// Implements `gwnode drill`, which injects faults into the leader and measures the failover.
-enum FailoverDrillCommand {
-    static func run(
-        _ client: ClusterAdminClient, _ kind: DrillFaultKind, count: Int, isConfirmed: Bool, _ format: OutputFormat,
-        _ options: DrillClientOptions
-    ) throws(CommandError) -> ExitCode {
+struct FailoverDrillCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "drill", section: .observe,
+        options: OptionSyntax.access + [
+            .value("--kind", "KIND", "Fault to inject: kill, stop, cut or transfer. Default: transfer."),
+            .value("--count", "N", "Number of rounds, 1 to 1000. Default: 5."),
+            .value("--listener", "NAME", "Listener to test. Default: the first for HTTP and the first for HTTPS."),
+            .value("--host", "NAME", "Name for the Host header and SNI. Default for HTTPS: one of the listener's."),
+            .value("--connections", "N", "Open connections per listener, 0 to 200. Default: 10."),
+            .flag("--yes", "Do not ask for confirmation."), .format,
+        ],
+        summary: "Injects a fault into the leader and measures the failover.",
+        details: """
+            Faults: kill sends the leader SIGKILL, stop sends SIGSTOP, cut blocks its traffic to the other nodes with \
+            nftables, transfer is a planned move without a fault. The first three need root on a voter's machine; if \
+            another node is the leader, leadership is transferred to the local node first.
+
+            Each round starts when the cluster is healthy. Times count from the fault: DETECTION until another node \
+            notices, ELECTION until there is a new leader, ADDRESS until it holds the virtual addresses, FIRST ANSWER \
+            until clients are served again. LOST counts failed requests; a test client sends one every 5 ms, or \
+            20 ms with HTTPS. SURVIVED counts the connections that were idle during the fault and served a request \
+            after it. A dash means that the event was not observed.
+
+            The drill always reverts its fault, even after ^C. It exits with 0 if every round succeeded.
+            """,
+        examples: [
+            ("gwnode drill --kind kill --count 30", "Kill the leader 30 times, in the demo or on a node"),
+            ("gwnode drill --count 10", "Run ten planned moves, from any machine"),
+        ])
+
+    private let options: CommonOptions
+    private let kind: DrillFaultKind
+    private let count: Int
+    private let isConfirmed: Bool
+    private let clients: DrillClientOptions
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        kind = try arguments.choice("--kind") ?? .transfer
+        count = try arguments.number("--count", in: 1...1000) ?? 5
+        (options, isConfirmed) = (try .init(arguments), arguments.has("--yes"))
+        clients = DrillClientOptions(
+            listener: arguments.value("--listener"),
+            host: try arguments.value(
+                "--host", as: "a host name, such as shop.example.org", where: { isHostName($0[...]) }),
+            connections: try arguments.number("--connections", in: 0...200) ?? 10)
+    }
+
+    func run() throws(CommandError) {
+        let client = try options.access.makeClient()
         let status = try client.status()
         guard status.anycast != true else {
             throw CommandError(
@@ -20,38 +63,36 @@ enum FailoverDrillCommand {
                 "a drill measures the move of an address, and with anycast none moves; to test the routers, use "
                     + "`gwnode node drain`, or stop a node")
         }
-        let listeners = try listeners(client, status, options)
-        try checkPreconditions(kind, status)
-        if kind.isFault, !isConfirmed, !isOnOneMachine(status) {
-            try confirm(kind, count, status, mayAsk: format == .table)
-        }
-        let signalHandler: DrillSignalHandler
-        do throws(SystemError) { signalHandler = try DrillSignalHandler() } catch {
-            throw CommandError(.failure, "\(error); \(error.hint)")
-        }
+        let listeners = try listeners(client, status)
+        try checkPreconditions(status)
+        if kind.isFault, !isConfirmed, !isOnOneMachine(status) { try confirm(status) }
+        let signalHandler = try CommandError.wrap(DrillSignalHandler.init)
         if !kind.isFault, FailoverDrill.remoteTargets(status) == [] {
             Terminal.writeNotice(
                 "moves to and from this machine lose the drill's own requests, but not those of other clients; "
                     + "run the drill on another machine")
         }
-        let drill = FailoverDrill(client, kind, listeners: listeners, connections: options.connections, signalHandler)
-        switch format {
-        case .json:
-            var document = FailoverDrillDocument(cluster: status.cluster, kind: kind.rawValue)
-            let error = runRounds(drill, count) { _, round, from, to in
-                document.rounds.append(.init(round, from: from, to: to))
+        let drill = FailoverDrill(client, kind, listeners: listeners, connections: clients.connections, signalHandler)
+        let failure =
+            switch options.format {
+            case .json: printDocument(drill, status)
+            case .table: printRounds(drill, status, listeners)
             }
-            document.error = error
-            Terminal.write(String(decoding: AdminResponse.json(document).body, as: UTF8.self))
-            return document.error == nil ? .success : .failure
-        case .table: return printRounds(drill, count, kind, status, listeners)
-        }
+        if failure != nil { throw CommandError(.failure) }
     }
 
-    private static func printRounds(
-        _ drill: FailoverDrill, _ count: Int, _ kind: DrillFaultKind, _ status: StatusDocument,
-        _ listeners: [DrillListener]
-    ) -> ExitCode {
+    /// Runs the rounds and prints them as JSON. Returns the reason if one has failed.
+    private func printDocument(_ drill: FailoverDrill, _ status: StatusDocument) -> String? {
+        var document = FailoverDrillDocument(cluster: status.cluster, kind: kind.rawValue)
+        let error = runRounds(drill) { _, round, from, to in document.rounds.append(.init(round, from: from, to: to)) }
+        document.error = error
+        Terminal.write(bytes: AdminResponse.json(document).body)
+        return error
+    }
+
+    /// Runs the rounds and prints a line after each. Returns the reason if one has failed.
+    private func printRounds(_ drill: FailoverDrill, _ status: StatusDocument, _ listeners: [DrillListener]) -> String?
+    {
         let targets = listeners.map { listener in
             let target =
                 status.virtualAddresses.count == 1 ? listener.url : "a virtual address on port \(listener.address.port)"
@@ -62,7 +103,7 @@ enum FailoverDrillCommand {
                 + "\n")
         var report = FailoverDrillFormatter()
         Terminal.write(FailoverDrillFormatter.heading + "\n")
-        let error = runRounds(drill, count) { number, round, from, to in
+        let error = runRounds(drill) { number, round, from, to in
             report.add(round)
             let leaders = printable("\(from) -> \(to ?? "?")")
             for line in FailoverDrillFormatter.lines(number, round, leaders: leaders) { Terminal.write(line + "\n") }
@@ -70,13 +111,12 @@ enum FailoverDrillCommand {
         for line in report.summary + report.explanationOfLosses(at: listeners[0].address.ip) {
             Terminal.write(line + "\n")
         }
-        return error == nil ? .success : .failure
+        return error
     }
 
     /// Passes the result of each round to `record`. If a round fails, prints the reason and returns it.
-    private static func runRounds(
-        _ drill: FailoverDrill, _ count: Int,
-        record: (_ number: Int, FailoverDrillRoundResult, _ from: String, _ to: String?) -> Void
+    private func runRounds(
+        _ drill: FailoverDrill, record: (_ number: Int, FailoverDrillRoundResult, _ from: String, _ to: String?) -> Void
     ) -> String? {
         for number in 1...count {
             do throws(FailoverDrillError) {
@@ -96,9 +136,9 @@ enum FailoverDrillCommand {
     }
 
     /// Returns the listeners to test, at the first virtual address.
-    private static func listeners(
-        _ client: ClusterAdminClient, _ status: StatusDocument, _ options: DrillClientOptions
-    ) throws(CommandError) -> [DrillListener] {
+    private func listeners(_ client: ClusterAdminClient, _ status: StatusDocument) throws(CommandError)
+        -> [DrillListener]
+    {
         guard let address = status.virtualAddresses.first.flatMap({ IPAddress($0.address) }) else {
             throw CommandError(.failure, "the cluster has no virtual address; add one to test failover")
         }
@@ -110,11 +150,11 @@ enum FailoverDrillCommand {
             throw CommandError(
                 .failure, "cannot read the configuration in force; do the nodes run another version of gwnode?")
         }
-        return try DrillListener.select(from: configuration, at: address, options)
+        return try DrillListener.select(from: configuration, at: address, clients)
     }
 
     /// Throws if this kind of failover drill cannot run on this machine or cluster. Call it before injecting any fault.
-    private static func checkPreconditions(_ kind: DrillFaultKind, _ status: StatusDocument) throws(CommandError) {
+    private func checkPreconditions(_ status: StatusDocument) throws(CommandError) {
         guard kind.isFault else { return }
         let voters = status.nodes.filter { $0.member == .voter }
         let survivors = voters.count - 1
@@ -139,17 +179,17 @@ enum FailoverDrillCommand {
     }
 
     /// Returns whether all nodes use loopback addresses, as in the demo.
-    private static func isOnOneMachine(_ status: StatusDocument) -> Bool {
+    private func isOnOneMachine(_ status: StatusDocument) -> Bool {
         status.nodes.allSatisfy { HostPort(parsing: $0.raft)?.numericAddress?.ip.isLoopback == true }
     }
 
-    private static func confirm(_ kind: DrillFaultKind, _ count: Int, _ status: StatusDocument, mayAsk: Bool)
-        throws(CommandError)
-    {
+    private func confirm(_ status: StatusDocument) throws(CommandError) {
         let plan =
             "would \(kind.actionDescription) in cluster \(printable(status.cluster)), \(counted(count, "time")), "
             + "and some requests fail each time"
-        guard mayAsk, isatty(STDIN_FILENO) == 1 else { throw CommandError(.failure, "\(plan); add --yes to confirm") }
+        guard options.format == .table, isatty(STDIN_FILENO) == 1 else {
+            throw CommandError(.failure, "\(plan); add --yes to confirm")
+        }
         Terminal.write("\(plan). Continue? [y/N] ")
         guard readLine()?.lowercased() == "y" else { throw CommandError(.failure, "canceled; nothing was changed") }
     }

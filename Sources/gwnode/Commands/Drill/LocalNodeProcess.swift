@@ -98,10 +98,7 @@ final class LocalNodeProcess {
     private func hasExited(by deadline: Instant) -> Bool { !Poll.wait(for: pidfd.raw, until: deadline).isEmpty }
 
     private static func nodeFile(_ arguments: ArraySlice<String>) -> String? {
-        guard let invocation = try? CLIInvocation(Array(arguments)), case .run(let path) = invocation else {
-            return nil
-        }
-        return path
+        ((try? CommandList.parse(Array(arguments))) as? RunCommand)?.configPath
     }
 
     private static func readLink(_ path: String) -> String? {

@@ -14,10 +14,27 @@ package enum BackupKeySource: Equatable, Sendable {
     case keyFile(String)
     case withoutKey
 
-    init(_ parsed: ParsedArguments) throws(UsageError) {
+    static let options: [OptionSyntax] = [
+        .value("--passphrase-file", "FILE", "File with the backup's passphrase. Default: prompt for it."),
+        .value("--encryption-key", "FILE", "Copy of encryption.key, for a backup that lacks the key."),
+        .flag("--without-key", "Restore without the encryption key. Secrets and certificates are lost."),
+    ]
+
+    /// The option with which the other nodes are restored in the same way.
+    var option: String {
+        switch self {
+        case .automatic: ""
+        case .passphraseFile: " --passphrase-file FILE"
+        case .keyFile: " --encryption-key FILE"
+        case .withoutKey: " --without-key"
+        }
+    }
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
         let given: [BackupKeySource?] = [
-            parsed.value("--passphrase-file").map { .passphraseFile($0) },
-            parsed.value("--encryption-key").map { .keyFile($0) }, parsed.has("--without-key") ? .withoutKey : nil,
+            arguments.value("--passphrase-file").map { .passphraseFile($0) },
+            arguments.value("--encryption-key").map { .keyFile($0) },
+            arguments.has("--without-key") ? .withoutKey : nil,
         ]
         let sources = given.compactMap(\.self)
         guard sources.count <= 1 else {

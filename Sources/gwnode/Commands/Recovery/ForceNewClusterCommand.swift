@@ -3,11 +3,34 @@ import Node
 import Posix
 import Raft
 
-/// Implements `gwnode force-new-cluster`, which makes a stopped node or a lone holder the only member of its cluster
-/// after quorum is lost.
-enum ForceNewClusterCommand {
-    static func run(configPath: String, isConfirmed: Bool, client: ClusterAdminClient?) throws(CommandError) -> ExitCode
-    {
+struct ForceNewClusterCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "force-new-cluster", section: .recover,
+        options: [
+            .value("--config", "FILE", "Node file of the surviving node."), .proceed,
+        ],
+        summary: "Recovers from permanent loss of quorum using one node.",
+        details: """
+            The node must be stopped, unless it holds the virtual addresses alone; it then keeps serving through an \
+            upgrade in place. It becomes the only member of the cluster. Choose the node with the highest APPLIED in \
+            `gwnode status --stale --wide`. Changes that reached only the other nodes are lost.
+
+            The other nodes are removed permanently. Never start them again: they could still form a majority and \
+            claim the virtual addresses. Afterwards start this node, and add new ones with `gwnode members add`.
+            """,
+        examples: [
+            ("gwnode force-new-cluster --config /etc/gwnode/node.json5 --yes", "After losing two of three nodes")
+        ])
+
+    private let configPath: String
+    private let isConfirmed: Bool
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (configPath, isConfirmed) = (try arguments.nodeFile(), arguments.has("--yes"))
+    }
+
+    func run() throws(CommandError) {
+        let client = try? AdminClientOptions(addresses: nil, configPath: configPath).makeClient(singleNode: true)
         let stopped = try OfflineDataDirectory(configPath: configPath)
         let node = stopped.configuration.node
         guard OfflineDataDirectory.hasNodeData(stopped.directory) else {
@@ -45,6 +68,5 @@ enum ForceNewClusterCommand {
             return OfflineDataDirectory.ForcedClusterChange(commands: plan.commands, cluster: incarnation)
         }
         Terminal.write(report)
-        return .success
     }
 }

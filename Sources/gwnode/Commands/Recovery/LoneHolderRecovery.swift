@@ -20,7 +20,7 @@ struct LoneHolderRecovery {
         (self.node, self.client, self.status) = (node, client, status)
     }
 
-    func run(isConfirmed: Bool) throws(CommandError) -> ExitCode {
+    func run(isConfirmed: Bool) throws(CommandError) {
         let others = printable(status.nodes.filter { $0.id != node.node.id.number }.map(\.name).joined(separator: ", "))
         let result = "the only member of cluster \(node.cluster), with configuration \(status.revision)"
         guard isConfirmed else {
@@ -39,6 +39,5 @@ struct LoneHolderRecovery {
             throw CommandError(.failure, "nothing was changed, because a majority has returned; see `gwnode status`")
         }
         Terminal.write("\(node.node.name) is \(result); \(others) removed\nNext: add new nodes with new ids\n")
-        return .success
     }
 }

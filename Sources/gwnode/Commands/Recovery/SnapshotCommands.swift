@@ -1,5 +1,4 @@
 import Admin
-import Glibc
 import Model
 import Node
 import Posix
@@ -7,17 +6,46 @@ import Raft
 import State
 import TLS
 
-enum SnapshotCommands {
-    static func save(
-        _ client: ClusterAdminClient, to file: String, _ consistency: AdminServices.Consistency, passphraseFile: String?
-    ) throws(CommandError) -> ExitCode {
+struct SnapshotSaveCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "snapshot save", section: .recover, operands: "FILE", operandCount: 1...1,
+        options: OptionSyntax.access + [
+            .stale,
+            .value("--passphrase-file", "FILE", "Include the encryption key, under the passphrase in FILE; - prompts."),
+        ],
+        summary: "Saves a backup of the cluster's state.",
+        details: """
+            The backup contains the configuration with its history, the members, the events, and all keys with their \
+            values, so treat it as sensitive. An existing FILE is replaced only when the new one is complete. Use - to \
+            write to standard output.
+
+            Secrets and private keys in it are sealed. To restore them, you need the cluster's encryption key: include \
+            it with --passphrase-file, or save a node's encryption.key separately.
+            """,
+        examples: [("gwnode snapshot save /var/backups/gwnode.snapshot", "Take a nightly backup from cron")])
+
+    private let access: AdminClientOptions
+    private let file: String
+    private let consistency: AdminServices.Consistency
+    private let passphraseFile: String?
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (access, file) = (try .init(arguments), arguments.operands[0])
+        (consistency, passphraseFile) = (arguments.consistency, arguments.value("--passphrase-file"))
+    }
+
+    func run() throws(CommandError) {
+        let client = try access.makeClient()
         var request = AdminClientRequest.get("/v1/snapshot", [], consistency)
         if let passphraseFile {
             let passphrase = try SecretInput.read("passphrase", from: passphraseFile, isNew: true)
-            request = .post(request.target, MemberCommands.encoded(PassphraseDocument(passphrase: passphrase)))
+            request = .post(request.target, json: PassphraseDocument(passphrase: passphrase))
         }
         let response = try client.send(request)
-        let archive = try decoded(response.body, from: "the node's response")
+        let archive: SnapshotArchive
+        do throws(SnapshotArchive.ArchiveError) { archive = try SnapshotArchive(decoding: response.body) } catch {
+            throw CommandError(.failure, "the node's response: \(error)")
+        }
         if file.hasSuffix("/") { throw CommandError(.failure, "\(file) is a directory; name a file in it") }
         let isPiped = CommandLineFileIO.isStandardOutput(file)
         try CommandLineFileIO.write(response.body, to: file)
@@ -32,10 +60,24 @@ enum SnapshotCommands {
                 "warning: the backup lacks the encryption key, which its secrets and certificates need; "
                     + "add --passphrase-file FILE to include it, or save a node's encryption.key separately")
         }
-        return .success
+    }
+}
+
+struct SnapshotShowCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "snapshot show", section: .recover, operands: "FILE", operandCount: 1...1,
+        options: [.value("--passphrase-file", "FILE", "Also check that the passphrase in FILE opens the backup.")],
+        summary: "Verifies a backup and shows what is in it.",
+        examples: [("gwnode snapshot show /var/backups/gwnode.snapshot", "Check that a backup is intact")])
+
+    private let file: String
+    private let passphraseFile: String?
+
+    init(_ arguments: ParsedArguments) {
+        (file, passphraseFile) = (arguments.operands[0], arguments.value("--passphrase-file"))
     }
 
-    static func show(_ file: String, passphraseFile: String?) throws(CommandError) -> ExitCode {
+    func run() throws(CommandError) {
         let backup = try BackupFile(file, passphraseFile.map { .passphraseFile($0) } ?? .withoutKey)
         let (archive, state) = (backup.archive, backup.state)
         var table = TextTable(columns: [.left, .left])
@@ -49,21 +91,53 @@ enum SnapshotCommands {
             ("encryption", keyStatus(of: backup)), ("state", "\(archive.state.count) bytes, intact"),
         ]
         for (name, value) in rows { table.add([.init(name, .heading), .init(value)]) }
-        Terminal.write(table.lines(coloured: Terminal.isColoured).map { $0 + "\n" }.joined())
-        return .success
+        Terminal.write(table.text)
     }
 
-    private static func keyStatus(of backup: BackupFile) -> String {
+    private func keyStatus(of backup: BackupFile) -> String {
         guard let id = backup.keyring.currentID.map(SealingKey.name) else { return "no key is needed" }
         if backup.keyring.current != nil { return "key \(id), included; the passphrase is correct" }
         return backup.archive.encryptionKeys == nil
             ? "key \(id), not included; save a node's encryption.key separately"
             : "key \(id), included under a passphrase"
     }
+}
 
-    static func restore(
-        _ file: String, configPath: String, token: String?, keySource: BackupKeySource, isConfirmed: Bool
-    ) throws(CommandError) -> ExitCode {
+struct SnapshotRestoreCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "snapshot restore", section: .recover, operands: "FILE", operandCount: 1...1,
+        options: [
+            .value("--config", "FILE", "Node file of this machine."),
+            .value("--token", "WORD", "Token that the first restored node printed. Omit it on the first node."),
+            .proceed,
+        ] + BackupKeySource.options,
+        summary: "Restores a cluster from a backup after losing all nodes.",
+        details: """
+            Run it on every machine before you start any node: on the first without --token, on the others with the token \
+            that the first one printed. The data directory must be empty. The node files must list the same peers.
+
+            Changes made after the backup are lost. Never start nodes that still have the old cluster's data: they \
+            could claim the virtual addresses.
+            """,
+        examples: [
+            ("gwnode snapshot restore s --config /etc/gwnode/node.json5 --yes", "On the first machine"),
+            ("gwnode snapshot restore s --config /etc/gwnode/node.json5 --token 8c1f --yes", "On the others"),
+        ])
+
+    private let file: String
+    private let configPath: String
+    private let token: String?
+    private let keySource: BackupKeySource
+    private let isConfirmed: Bool
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        token = arguments.value("--token")
+        try ParsedArguments.requireWord(token ?? "", named: "--token", hint: "; copy what the first node printed")
+        (file, configPath) = (arguments.operands[0], try arguments.nodeFile())
+        (keySource, isConfirmed) = (try .init(arguments), arguments.has("--yes"))
+    }
+
+    func run() throws(CommandError) {
         let backup = try BackupFile(file, keySource)
         let archive = backup.archive
         var state = backup.state
@@ -75,8 +149,8 @@ enum SnapshotCommands {
                     + "use a backup and a node file of the same cluster")
         }
         let voters = node.configuration.peers.map(\.id)
-        let isFirstNode = token == nil
-        let token = try restoreToken(token, for: voters, in: configPath)
+        let isFirstNode = self.token == nil
+        let token = try restoreToken(for: voters)
         let incarnation = ClusterIncarnation(token: token, stateChecksum: archive.checksum, members: voters)
         try node.requireEmptyDirectory()
         if let notice = backup.keyNotice { Terminal.writeNotice(notice) }
@@ -97,20 +171,17 @@ enum SnapshotCommands {
             Next, on each other machine, before you start any node: gwnode snapshot restore FILE --config NODE-FILE --token \(token)\(keySource.option) --yes
 
             """)
-        return .success
     }
 
     /// Returns the token of a restore. A new one ends with the voters' IDs, so that a node file with other peers is
     /// refused at once, and not only when its node starts.
-    private static func restoreToken(_ given: String?, for voters: [NodeID], in configPath: String) throws(CommandError)
-        -> String
-    {
+    private func restoreToken(for voters: [NodeID]) throws(CommandError) -> String {
         guard !voters.isEmpty else {
             throw CommandError(
                 .failure, "\(configPath) lists no peers; delete it, and restore with `gwnode init --from BACKUP`")
         }
         let ids = voters.map(\.description)
-        guard let given else {
+        guard let given = token else {
             return "\(String(UInt64.random(in: 1...UInt64.max), radix: 16))@\(ids.joined(separator: ","))"
         }
         let parts = given.split(separator: "@")
@@ -122,28 +193,10 @@ enum SnapshotCommands {
             "the first machine was restored with the peers \(expected.joined(separator: ", ")), but \(configPath) lists "
                 + "\(ids.joined(separator: ", ")); all node files must list the same peers; nothing was changed")
     }
-
-    private static func decoded(_ bytes: [UInt8], from source: String) throws(CommandError) -> SnapshotArchive {
-        do throws(SnapshotArchive.ArchiveError) { return try SnapshotArchive(decoding: bytes) } catch {
-            throw CommandError(.failure, "\(source): \(error)")
-        }
-    }
-
-    private static func summary(of archive: SnapshotArchive) -> String {
-        let keys = counted(archive.keyCount, "key")
-        return printable(
-            "configuration \(archive.revision) and \(keys) of cluster \(archive.cluster), taken \(archive.takenAt)")
-    }
 }
 
-extension BackupKeySource {
-    /// The option with which the other nodes are restored in the same way.
-    fileprivate var option: String {
-        switch self {
-        case .automatic: ""
-        case .passphraseFile: " --passphrase-file FILE"
-        case .keyFile: " --encryption-key FILE"
-        case .withoutKey: " --without-key"
-        }
-    }
+private func summary(of archive: SnapshotArchive) -> String {
+    let keys = counted(archive.keyCount, "key")
+    return printable(
+        "configuration \(archive.revision) and \(keys) of cluster \(archive.cluster), taken \(archive.takenAt)")
 }

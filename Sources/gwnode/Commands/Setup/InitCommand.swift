@@ -8,29 +8,88 @@ import Raft
 import State
 import TLS
 
-/// Implements `gwnode init`, which founds a cluster of one voter in the data directory.
-struct InitCommand {
+/// Founds a cluster of one voter in the data directory.
+struct InitCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "init", section: .run,
+        options: [
+            .value(
+                "--address", "IP[:PORT]",
+                "The virtual address, which must be unused, and its HTTP port. Default port: 80."),
+            .list("--to", "HOST:PORT[,...]", "Servers to forward requests to."),
+            .value("--cluster", "NAME", "Name of the cluster. Default: main."),
+            .value(
+                "--without-quorum", "release|hold", "With hold, two machines are enough for failover. Default: release."
+            ),
+            .value("--timing", "PROFILE", "Failure detection: fast, lan, calm, cautious or wan. Default: lan."),
+            .value("--token-file", "FILE", "Use the join token in FILE, or - for standard input. Default: a new one."),
+            .value("--from", "BACKUP", "Restore this backup instead of starting with a new configuration."),
+        ] + BackupKeySource.options
+            + MachineOptions.syntax(defaultRaft: "its address in the virtual address's network"),
+        summary: "Creates a cluster on this machine.",
+        details: """
+            Writes the node file, creates the cluster's CA and encryption key, starts the service, and prints the \
+            `gwnode join` command for the other machines. Its token admits two machines within an hour. It is safe to \
+            run the command again.
+
+            Use --from only if no node of the old cluster is left. Changes made after the backup are lost.
+            """,
+        examples: [
+            ("gwnode init --address 192.0.2.10 --to 192.0.2.21:8080,192.0.2.22:8080", "On the first machine"),
+            ("gwnode init --from gwnode.snapshot", "After losing all machines"),
+        ])
+
+    private enum Source {
+        case new(cluster: String, address: SocketAddress, backends: [HostPort], WithoutQuorumPolicy)
+        case backup(String, BackupKeySource)
+    }
+
     private static let author = "gwnode init"
     private static let startTimeout = Nanoseconds.seconds(60)
 
-    private let options: InitOptions
-    private let installation: NodeInstallation
+    private let source: Source
+    private let timing: FailoverTimingProfile
+    private let tokenPath: String?
+    private let machine: MachineOptions
 
-    init(_ options: InitOptions) throws(CommandError) {
-        self.options = options
-        installation = try NodeInstallation(directory: options.machine.directory)
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (source, timing) = (try Self.source(arguments), try arguments.choice("--timing") ?? .lan)
+        (tokenPath, machine) = (arguments.value("--token-file"), try .init(arguments))
+    }
+
+    private static func source(_ arguments: ParsedArguments) throws(UsageError) -> Source {
+        if let backup = arguments.value("--from") {
+            if let option = ["--address", "--to", "--cluster", "--without-quorum"].first(where: arguments.has) {
+                throw UsageError("\(option) cannot be used with --from, because the backup has that setting")
+            }
+            return .backup(backup, try BackupKeySource(arguments))
+        }
+        if let option = BackupKeySource.options.map(\.name).first(where: arguments.has) {
+            throw UsageError("\(option) needs --from BACKUP")
+        }
+        guard let address = try arguments.address("--address", defaultPort: 80) else {
+            throw UsageError("init needs --address IP, an unused address in this machine's network, or --from BACKUP")
+        }
+        var backends: [HostPort] = []
+        for backend in try (arguments.items("--to") ?? []).map(ProxyCommand.target) where !backends.contains(backend) {
+            backends.append(backend)
+        }
+        return .new(
+            cluster: try arguments.name("--cluster") ?? "main", address: address, backends: backends,
+            try arguments.choice("--without-quorum") ?? .release)
     }
 
     func run() throws(CommandError) {
-        if let node = try installation.existingNode() { return try resume(node) }
-        let token = try options.tokenPath.map(JoinToken.init(file:)) ?? .random()
-        let origin = try Origin(options.source)
+        let installation = try NodeInstallation(directory: machine.directory)
+        if let node = try installation.existingNode() { return try resume(node, installation) }
+        let token = try tokenPath.map(JoinToken.init(file:)) ?? .random()
+        let origin = try Origin(source)
         let gateway = origin.gateway
         let outline = ClusterOutline(
-            name: origin.cluster, timing: options.timing, virtualAddresses: gateway?.virtualAddresses ?? [],
+            name: origin.cluster, timing: timing, virtualAddresses: gateway?.virtualAddresses ?? [],
             listeners: Dictionary((gateway?.listeners ?? []).map { ($0.name, $0.port) }) { first, _ in first })
         let settings = try GeneratedNodeFile(
-            for: outline, options.machine, source: nil, network: try .current(), hostName: GeneratedNodeFile.hostName)
+            for: outline, machine, source: nil, network: try .current(), hostName: GeneratedNodeFile.hostName)
         let member = settings.member(origin.state.cluster.unusedNodeID)
         let (text, node) = try installation.render(settings, id: member.id)
         if let conflicts = gateway.map(node.conflicts(with:)), !conflicts.isEmpty, origin.backup == nil {
@@ -52,11 +111,11 @@ struct InitCommand {
         try installation.start(node, within: Self.startTimeout)
         var document = NewJoinTokenDocument(token, record, address: member.raft)
         // The operator already has such a token, and the output of an unattended run ends up in logs.
-        if options.tokenPath != nil { document.token = "--token-file FILE" }
-        Terminal.write(TrustCommands.instructions(for: document))
+        if tokenPath != nil { document.token = "--token-file FILE" }
+        Terminal.write(JoinTokensCreateCommand.instructions(for: document))
     }
 
-    private func resume(_ node: NodeConfiguration) throws(CommandError) {
+    private func resume(_ node: NodeConfiguration, _ installation: NodeInstallation) throws(CommandError) {
         Terminal.write("\(node.node.name) is already a node of cluster \(node.cluster); nothing was changed.\n")
         try installation.start(node, within: Self.startTimeout)
         let selection = installation.directory == nil ? "" : " --config \(printable(installation.nodeFile))"
@@ -114,7 +173,7 @@ struct InitCommand {
         /// The CA of the backup. Keeping it spares the clients of the remote admin API a new certificate.
         var authority: ClusterAuthority?
 
-        init(_ source: InitOptions.Source) throws(CommandError) {
+        init(_ source: Source) throws(CommandError) {
             let raise = ClusterStateCommand.raiseLevel(TrustChange.requirement.level, author: author, at: .now())
             switch source {
             case .new(let name, let address, let backends, let policy):

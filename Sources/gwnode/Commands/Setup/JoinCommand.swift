@@ -7,19 +7,78 @@ import Raft
 import State
 import TLS
 
-/// Implements `gwnode join`. The machine's key identifies it to the cluster, so every step can be repeated.
-struct JoinCommand {
+struct JoinCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "join", section: .run, operands: "HOST[:PORT] [TOKEN]", operandCount: 1...2,
+        options: [
+            .value("--token-file", "FILE", "Read the token from FILE, or - for standard input."),
+            .value("--replace", "NODE", "Remove this member, which must be down, in the same step."),
+            .flag("--witness", "Vote, but serve no clients and hold no address."),
+            .value("--timeout", "DURATION", "Time to wait for the cluster. Default: 5m."),
+        ] + MachineOptions.syntax(defaultRaft: "the one from which it reaches HOST"),
+        summary: "Adds this machine to a cluster.",
+        details: """
+            HOST is any node of the cluster. `gwnode init` and `gwnode join-tokens create` print the token. The command \
+            writes the node file, starts the service, waits until the node has caught up, and says whether failover \
+            works. It is safe to run it again, even after an interruption.
+
+            Other users of this machine can see a token on the command line; --token-file avoids that.
+            """,
+        examples: [
+            ("gwnode join 192.0.2.11 --token-file token", "On each further machine"),
+            ("gwnode join 192.0.2.11 --token-file token --replace gw2", "On the replacement for gw2"),
+        ])
+
+    enum TokenSource {
+        case argument(JoinToken)
+        case file(String)
+    }
+
+    let host: HostPort
+    let token: TokenSource
+    let replaces: String?
+    let isWitness: Bool
+    let timeout: Nanoseconds
+    let machine: MachineOptions
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        // The operands are not quoted in errors, because one of them is a secret.
+        let (text, port) = (arguments.operands[0], MachineOptions.defaultRaftPort)
+        guard JoinToken(parsing: text) == nil,
+            let host = IPAddress(text).map({ HostPort(SocketAddress(ip: $0, port: port)) }) ?? HostPort(parsing: text)
+                ?? HostPort(parsing: "\(text):\(port)")
+        else { throw UsageError("the first argument must be the address of a node, such as 192.0.2.11") }
+        switch (arguments.operands.dropFirst().first, arguments.value("--token-file")) {
+        case (nil, let path?): token = .file(path)
+        case (CommandLineFileIO.standardStream, nil): token = .file(CommandLineFileIO.standardStream)
+        case (let text?, nil):
+            guard let value = JoinToken(parsing: text) else {
+                throw UsageError(
+                    "this is not a join token; copy all of it, or run `gwnode join-tokens create` on a node")
+            }
+            token = .argument(value)
+        case _: throw UsageError("join needs either TOKEN or --token-file; `gwnode join-tokens create` prints a token")
+        }
+        (self.host, replaces, isWitness) = (host, try arguments.name("--replace"), arguments.has("--witness"))
+        (timeout, machine) = (.seconds(UInt64(try arguments.seconds("--timeout") ?? 300)), try .init(arguments))
+    }
+
+    func run() throws(CommandError) { try JoinProcedure(self).run() }
+}
+
+/// Joins a cluster. The machine's key identifies it to the cluster, so every step can be repeated.
+private struct JoinProcedure {
     private static let attemptTimeout = Nanoseconds.seconds(20)
     private static let connectTimeout = Nanoseconds.seconds(3)
     private static let retryInterval = Nanoseconds.milliseconds(500)
     /// A follower may not have applied a token that was just created.
     private static let unknownTokenAttempts = 4
 
-    private let options: JoinOptions
+    private let options: JoinCommand
     private let installation: NodeInstallation
     private let deadline: Instant
 
-    init(_ options: JoinOptions) throws(CommandError) {
+    init(_ options: JoinCommand) throws(CommandError) {
         self.options = options
         installation = try NodeInstallation(directory: options.machine.directory)
         deadline = .now() + options.timeout

@@ -4,19 +4,31 @@ import Node
 import Posix
 import State
 
-/// Implements `gwnode join-tokens` and `gwnode members secure`.
-enum TrustCommands {
-    private static let rotationTimeout = Nanoseconds.seconds(60)
+struct JoinTokensCreateCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "join-tokens create", section: .joinTokens,
+        options: OptionSyntax.access + [
+            .value("--uses", "N", "Number of machines that can join, 1 to 64. Default: 2."),
+            .value("--ttl", "DURATION", "Time until the token expires. Default: 1h."), .format,
+        ],
+        summary: "Creates a token for `gwnode join`.",
+        details: "The token is shown only once. A machine that joins receives all of the cluster's secrets.",
+        examples: [("gwnode join-tokens create --uses 1 --ttl 10m", "Admit one machine within ten minutes")])
 
-    static func createToken(
-        _ client: ClusterAdminClient, _ request: JoinTokenRequestDocument, _ format: OutputFormat
-    ) throws(CommandError) {
-        let token = try client.send(
-            expecting: NewJoinTokenDocument.self, .post("/v1/join-tokens", MemberCommands.encoded(request)))
-        switch format {
-        case .json: Terminal.write(bytes: AdminResponse.json(token).body)
-        case .table: Terminal.write(instructions(for: token))
-        }
+    private let options: CommonOptions
+    private let request: JoinTokenRequestDocument
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        request = JoinTokenRequestDocument(
+            uses: try arguments.number("--uses", in: JoinTokenRecord.Limit.uses),
+            ttlSeconds: try arguments.seconds("--ttl"))
+        options = try CommonOptions(arguments)
+    }
+
+    func run() throws(CommandError) {
+        let client = try options.access.makeClient()
+        let token = try client.send(expecting: NewJoinTokenDocument.self, .post("/v1/join-tokens", json: request))
+        options.format.write(token, or: Self.instructions(for: token))
     }
 
     static func instructions(for token: NewJoinTokenDocument) -> String {
@@ -29,51 +41,56 @@ enum TrustCommands {
 
             """
     }
+}
 
-    static func listTokens(_ client: ClusterAdminClient, _ format: OutputFormat) throws(CommandError) {
-        let document = try client.send(expecting: JoinTokensDocument.self, .get("/v1/join-tokens"))
-        guard format == .table else { return Terminal.write(bytes: AdminResponse.json(document).body) }
-        guard !document.tokens.isEmpty else { return Terminal.write("no valid join tokens\n") }
-        var table = TextTable(columns: [.left, .right, .left])
-        table.add(["ID", "USES LEFT", "EXPIRES"].map { .init($0, .heading) })
-        for token in document.tokens {
-            table.add([.init(token.id), .init("\(token.usesLeft)"), .init(token.expiresAt)])
-        }
-        Terminal.write(table.lines(coloured: Terminal.isColoured).map { $0 + "\n" }.joined())
+struct JoinTokensListCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "join-tokens list", section: .joinTokens,
+        options: OptionSyntax.access + [.format], summary: "Lists the join tokens that are still valid.")
+
+    private let options: CommonOptions
+
+    init(_ arguments: ParsedArguments) throws(UsageError) { options = try CommonOptions(arguments) }
+
+    func run() throws(CommandError) {
+        let document = try options.get(JoinTokensDocument.self, at: "/v1/join-tokens")
+        let rows = document.tokens.map { [$0.id, "\($0.usesLeft)", $0.expiresAt] }
+        let table = TextTable(["ID", "USES LEFT", "EXPIRES"], rows, rightAligned: [1])
+        options.format.write(document, or: rows.isEmpty ? "no valid join tokens\n" : table.text)
+    }
+}
+
+struct JoinTokensRevokeCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "join-tokens revoke", section: .joinTokens,
+        operands: "ID", operandCount: 1...1, options: OptionSyntax.access, summary: "Revokes a join token.",
+        details: "Nodes that have joined with it stay in the cluster.",
+        examples: [("gwnode join-tokens revoke 5f3a0c11d2b7e946", "Revoke a token from the list")])
+
+    private let access: AdminClientOptions
+    private let id: JoinToken.ID
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        guard let id = JoinToken.ID(parsing: arguments.operands[0]) ?? JoinToken(parsing: arguments.operands[0])?.id
+        else { throw UsageError("this is not the ID of a join token; see `gwnode join-tokens list`") }
+        (access, self.id) = (try .init(arguments), id)
     }
 
-    static func revokeToken(_ client: ClusterAdminClient, _ id: JoinToken.ID) throws(CommandError) {
-        _ = try client.send(.delete("/v1/join-tokens/\(id)"))
+    func run() throws(CommandError) {
+        try access.makeClient().send(.delete("/v1/join-tokens/\(id)"))
         Terminal.write("join token \(id) was revoked\n")
     }
+}
 
-    static func secure(_ client: ClusterAdminClient, rotates: Bool) throws(CommandError) {
-        let before = try client.send(expecting: AuthorityDocument.self, .get("/v1/ca"))
-        if before.rotation == nil {
-            guard before.certificate == nil || rotates else {
-                return Terminal.write("the cluster already has its own CA; --rotate replaces it\n")
-            }
-            let down = try client.status().nodes.filter { !$0.alive }.map(\.name).joined(separator: ", ")
-            guard down.isEmpty else {
-                throw CommandError(.failure, "all members must take part; start or remove \(down) first")
-            }
-            _ = try client.send(.post("/v1/ca/rotate", []))
-        }
-        var latest = before
-        let deadline = Instant.now() + rotationTimeout
-        while latest.certificate == before.certificate {
-            guard Instant.now() < deadline else {
-                let waiting =
-                    latest.waitingFor.isEmpty ? "" : " and waits for \(latest.waitingFor.joined(separator: ", "))"
-                throw CommandError(.failure, "the change has started\(waiting); see `gwnode status`")
-            }
-            sleep(for: .milliseconds(100))
-            latest = (try? client.send(expecting: AuthorityDocument.self, .get("/v1/ca"))) ?? latest
-        }
-        Terminal.write(
-            before.certificate == nil
-                ? "all nodes use TLS with the cluster's own CA; to add a machine, run `gwnode join-tokens create`\n"
-                : "all nodes use the new CA; clients of the remote admin API need the new tls/ca.crt from a data directory\n"
-        )
-    }
+struct JoinTokensGenerateCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "join-tokens generate", section: .joinTokens,
+        summary: "Prints a token for a cluster that does not exist yet.",
+        details:
+            "Pass it to both `gwnode init` and `gwnode join`, so that all machines can be set up at the same time.",
+        examples: [("gwnode join-tokens generate > token", "Prepare a token for cloud-init")])
+
+    init(_: ParsedArguments) {}
+
+    func run() { Terminal.write(JoinToken.random().text + "\n") }
 }

@@ -12,7 +12,6 @@ import State
 struct NodeInstallation {
     private static let serviceNodeFile = "/etc/gwnode/node.json5"
     private static let serviceDataDirectory = "/var/lib/gwnode"
-    private static let serviceSocket = "/run/gwnode/admin.sock"
 
     /// The directory given with `--directory`, or nil for the service.
     let directory: String?
@@ -98,7 +97,7 @@ struct NodeInstallation {
     func render(_ settings: GeneratedNodeFile, id: NodeID) throws(CommandError) -> (text: [UInt8], NodeConfiguration) {
         let text = settings.text(
             id: id, dataDirectory: directory == nil ? dataDirectory : "data",
-            adminSocket: directory == nil ? Self.serviceSocket : "admin.sock")
+            adminSocket: directory == nil ? AdminClientOptions.serviceSocket : "admin.sock")
         do throws(ConfigurationProblems) {
             return (Array(text.utf8), try NodeConfiguration.read(Array(text.utf8), file: nodeFile))
         } catch { throw CommandError(.failure, lines: error.problems.map(\.description)) }
@@ -113,7 +112,8 @@ struct NodeInstallation {
     }
 
     func client() throws(CommandError) -> ClusterAdminClient {
-        try AdminClientOptions(addresses: nil, configPath: nodeFile).makeClient(.init(), singleNode: true)
+        try AdminClientOptions(addresses: nil, configPath: nodeFile).makeClient(
+            singleNode: true, ignoresUserToken: true)
     }
 
     /// Starts the service and reports whether failover works, or prints how to start the node.

@@ -5,16 +5,35 @@ import Model
 import Node
 import Posix
 
-enum UpgradeCommand {
+struct UpgradeCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "upgrade", section: .run, options: OptionSyntax.access,
+        summary: "Upgrades a running node without dropping connections.",
+        details: """
+            Install the new binary over the old one, then run this command on the same machine. The new process takes \
+            over the listeners, idle connections, virtual addresses and leadership. The old process finishes WebSockets \
+            and requests in flight; upgradeTimeout limits that time.
+
+            The command returns once the new process has served for two seconds. If the upgrade fails, the old version \
+            keeps serving, and the command prints the reason and exits with 1. SIGUSR2 starts an upgrade too.
+            """,
+        examples: [
+            ("gwnode upgrade --config /etc/gwnode/node.json5", "Run on each node after installing the new version")
+        ])
+
     private static let signalTimeout = Nanoseconds.seconds(30)
     /// The time for the new process to find its quorum, which a node that had none before never does.
     private static let quorumTimeout = Nanoseconds.seconds(5)
 
-    /// - Parameter nodeFile: The node file, if the client's credentials are those that it names.
-    static func run(_ client: ClusterAdminClient, nodeFile: String?) throws(CommandError) -> ExitCode {
+    private let access: AdminClientOptions
+
+    init(_ arguments: ParsedArguments) throws(UsageError) { access = try AdminClientOptions(arguments) }
+
+    func run() throws(CommandError) {
+        let client = try access.makeClient(singleNode: true)
         let node: NodeDocument
         do { node = try client.send(expecting: NodeDocument.self, .get("/v1/node")) } catch {
-            guard let nodeFile, try signalNode(of: nodeFile) else { throw error }
+            guard let nodeFile = access.credentialsFile, try signalNode(of: nodeFile) else { throw error }
             return try awaitNewCredentials(client)
         }
         Terminal.writeNotice(
@@ -25,12 +44,11 @@ enum UpgradeCommand {
             "process \(result.pid) of version \(result.to) has taken over; consensus paused for \(pause) ms; "
                 + "\(result.connectionsHandedOver) connections moved, \(result.connectionsLeft) finish in the old process\n"
         )
-        return .success
     }
 
     /// Asks the running node to upgrade without the admin API, which does not know the file's new credentials yet.
     /// Returns false if the node does not run on this machine, or this user may not signal it.
-    private static func signalNode(of nodeFile: String) throws(CommandError) -> Bool {
+    private func signalNode(of nodeFile: String) throws(CommandError) -> Bool {
         let bytes = try CommandLineFileIO.readConfiguration(nodeFile, as: .node)
         guard let node = try? NodeConfiguration.read(bytes, file: nodeFile),
             let pid = RunningNodeFinder.process(of: node.dataDirectory)
@@ -38,16 +56,16 @@ enum UpgradeCommand {
         return kill(pid, SIGUSR2) == 0
     }
 
-    private static func awaitNewCredentials(_ client: ClusterAdminClient) throws(CommandError) -> ExitCode {
+    private func awaitNewCredentials(_ client: ClusterAdminClient) throws(CommandError) {
         Terminal.writeNotice("the running node does not accept the node file's credentials; upgrading it by SIGUSR2")
-        let deadline = Instant.now() + signalTimeout
+        let deadline = Instant.now() + Self.signalTimeout
         while true {
             do {
                 let node = try client.send(expecting: NodeDocument.self, .get("/v1/node"))
-                _ = try client.wait(quorumTimeout) { _ in true }
+                _ = try client.wait(Self.quorumTimeout) { _ in true }
                 Terminal.write(
                     "process \(node.pid) of version \(node.version) has taken over, with the new credentials\n")
-                return .success
+                return
             } catch {
                 guard Instant.now() < deadline else {
                     throw CommandError(

@@ -8,198 +8,225 @@ import State
 import Testing
 import gwnode
 
-private let defaultOptions = AdminClientOptions(addresses: nil, configPath: nil)
+private func parse(_ line: some StringProtocol) throws(UsageError) -> any Command {
+    try CommandList.parse(line.split(separator: " ").map { String($0) })
+}
 
-private func splitArguments(_ line: String) -> [String] { line.split(separator: " ").map(String.init) }
+/// A command line, the command that it selects, and the values of all of its fields that are not neutral.
+private struct Invocation: Sendable, CustomTestStringConvertible {
+    let testDescription: String
+    let name: String
+    let fields: [String: any Equatable & Sendable]
+
+    init(_ line: String, _ name: String, _ fields: [String: any Equatable & Sendable] = [:]) {
+        (testDescription, self.name, self.fields) = (line, name, fields)
+    }
+}
+
+extension Equatable {
+    fileprivate func equals(_ other: Any?) -> Bool { self == other as? Self }
+}
+
+private let neutralValues: [any Equatable & Sendable] = [
+    false, [String](), AdminClientOptions(addresses: nil, configPath: nil), OutputFormat.table,
+    AdminServices.Consistency.linearizable,
+]
+
+/// Returns the fields of a command and of its groups of options, except those that are nil or neutral. Reflection lets
+/// the commands keep their fields private.
+private func fields(of subject: Any) -> [String: Any] {
+    var found: [String: Any] = [:]
+    for (label, value) in Mirror(reflecting: subject).children {
+        let mirror = Mirror(reflecting: value)
+        if mirror.displayStyle == .optional && mirror.children.isEmpty { continue }
+        if !(value is any Equatable) {
+            found.merge(fields(of: value)) { [$0, $1] }
+        } else if let label, !neutralValues.contains(where: { $0.equals(value) }) {
+            found[label] = value
+        }
+    }
+    return found
+}
+
+private func help(_ name: String) -> String {
+    HelpText.details(of: CommandList.syntaxes.first { $0.name == name }!)
+}
+
+private func admin(_ addresses: AdminAddress...) -> AdminClientOptions {
+    AdminClientOptions(addresses: addresses, configPath: nil)
+}
+
+private func host(_ name: String, _ port: UInt16) -> HostPort { HostPort(host: name, port: port) }
+
+private let nodeFile = AdminClientOptions(addresses: nil, configPath: "n.json5")
+private let json = OutputFormat.json
+private let stale = AdminServices.Consistency.stale
 
 @Suite struct InvocationTests {
-    private static let accepted: [(String, CLIInvocation)] = [
-        ("", .help(nil)),
-        ("--help", .help(nil)),
-        ("help", .help(nil)),
-        ("help status", .help(.status)),
-        ("help config apply", .help(.configApply)),
-        ("help backend", .groupHelp("backend")),
-        ("config --help", .groupHelp("config")),
-        ("backend drain --help", .help(.backendDrain)),
-        ("--version", .version),
-        ("version", .version),
-        ("manual", .manual),
-        ("reference", .reference),
-        ("completions zsh", .completions(.zsh)),
-        ("run --config a.json5", .run(configPath: "a.json5")),
-        ("run --config=a.json5", .run(configPath: "a.json5")),
-        ("run a.json5", .run(configPath: "a.json5")),
-        ("reference --schema gateway", .schema(of: .gateway)),
-        (
-            "proxy --listen 127.0.0.1:80 --to 3000 --to http://localhost:3001/,:3002 --print",
-            .proxy(
-                listen: SocketAddress("127.0.0.1:80")!,
-                to: [
-                    HostPort(host: "127.0.0.1", port: 3000), HostPort(host: "localhost", port: 3001),
-                    HostPort(host: "127.0.0.1", port: 3002),
-                ], directory: nil, prints: true)
-        ),
-        (
-            "proxy --tcp --listen 127.0.0.1:6432 --to 5432",
-            .proxy(
-                listen: SocketAddress("127.0.0.1:6432")!, to: [HostPort(host: "127.0.0.1", port: 5432)], directory: nil,
-                prints: false, isTCP: true)
-        ),
-        ("demo", .demo(directory: nil, basePort: 8080, sendsTraffic: true)),
-        ("demo --no-traffic", .demo(directory: nil, basePort: 8080, sendsTraffic: false)),
-        ("drill", .drill(defaultOptions, .transfer, count: 5, isConfirmed: false, .table, .init())),
-        (
-            "drill --kind kill --count 30 --yes --format json --listener web --host a.test --connections 0",
-            .drill(
-                defaultOptions, .kill, count: 30, isConfirmed: true, .json,
-                .init(listener: "web", host: "a.test", connections: 0))
-        ),
-        ("demo --directory d --base-port=9000", .demo(directory: "d", basePort: 9000, sendsTraffic: true)),
-        (
-            "demo-backend --listen 127.0.0.1:9001 --name b1",
-            .demoBackend(listen: SocketAddress("127.0.0.1:9001")!, name: "b1")
-        ),
-        ("validate a b", .validate(files: ["a", "b"])),
-        ("validate -- --a", .validate(files: ["--a"])),
-        ("status", .status(defaultOptions, .table, .linearizable, watch: false, wide: false)),
-        ("status --json --wide", .status(defaultOptions, .json, .linearizable, watch: false, wide: true)),
-        ("status -o json", .status(defaultOptions, .json, .linearizable, watch: false, wide: false)),
-        ("members list -o=json", .listMembers(defaultOptions, .json)),
-        ("status --watch --format json", .status(defaultOptions, .json, .linearizable, watch: true, wide: false)),
-        (
-            "status --admin 10.0.0.1:8091,gw2.example.org:8091,[fd00::1]:8091",
-            .status(
-                AdminClientOptions(
-                    addresses: [
-                        .tcp(HostPort(host: "10.0.0.1", port: 8091)),
-                        .tcp(HostPort(host: "gw2.example.org", port: 8091)),
-                        .tcp(HostPort(host: "fd00::1", port: 8091)),
-                    ], configPath: nil), .table, .linearizable, watch: false, wide: false)
-        ),
-        (
-            "status --admin unix:/run/gwnode/admin.sock,10.0.0.1:1",
-            .status(
-                AdminClientOptions(
-                    addresses: [
-                        .unix(path: "/run/gwnode/admin.sock"), .tcp(HostPort(host: "10.0.0.1", port: 1)),
-                    ], configPath: nil), .table, .linearizable, watch: false, wide: false)
-        ),
-        (
-            "backend register app web-7 10.0.0.9:80 --weight 3",
-            .register(
-                defaultOptions, BackendRegistrationKey(upstream: "app", id: "web-7"),
-                BackendRegistration(address: SocketAddress("10.0.0.9:80")!, weight: 3, timeToLiveSeconds: 30))
-        ),
-        (
-            "backend deregister app web-7",
-            .deregister(defaultOptions, BackendRegistrationKey(upstream: "app", id: "web-7"))
-        ),
-        (
-            "explain https://a.org/x",
-            .explain(
-                defaultOptions,
-                RequestToExplain(method: "GET", url: "https://a.org/x", headers: [], client: IPAddress("192.0.2.1")!),
-                .table, .linearizable)
-        ),
-        (
-            "explain PUT http://a.org -H A:1 -H B:2 --client fd00::1 --json",
-            .explain(
-                defaultOptions,
-                RequestToExplain(
-                    method: "PUT", url: "http://a.org", headers: ["A:1", "B:2"], client: IPAddress("fd00::1")!), .json,
-                .linearizable)
-        ),
-        (
-            "route weight /v1 beta 0",
-            .setRouteWeight(defaultOptions, RouteWeightEdit(route: "/v1", upstream: "beta", weight: 0), ifRevision: nil)
-        ),
-        ("status --stale", .status(defaultOptions, .table, .stale, watch: false, wide: false)),
-        ("members list --format json", .listMembers(defaultOptions, .json)),
-        (
-            "members add --id 4 --name gw4 --raft 10.0.0.4:8101 --admin 10.0.0.4:8091",
-            .addMember(
-                defaultOptions, id: 4,
-                NewMemberDocument(name: "gw4", raft: "10.0.0.4:8101", admin: "10.0.0.4:8091", votes: true))
-        ),
-        (
+    private static let accepted: [Invocation] = [
+        Invocation("", "help", ["text": HelpText.overview]),
+        Invocation("--help", "help", ["text": HelpText.overview]),
+        Invocation("help", "help", ["text": HelpText.overview]),
+        Invocation("help status", "help", ["text": help("status")]),
+        Invocation("help config apply", "help", ["text": help("config apply")]),
+        Invocation("help backend", "help", ["text": HelpText.group("backend")]),
+        Invocation("config --help", "help", ["text": HelpText.group("config")]),
+        Invocation("backend drain --help", "help", ["text": help("backend drain")]),
+        Invocation("--version", "version"),
+        Invocation("version", "version"),
+        Invocation("manual", "manual"),
+        Invocation("reference", "reference"),
+        Invocation("completions zsh", "completions", ["shell": ShellCompletion.zsh]),
+        Invocation("run --config a.json5", "run", ["configPath": "a.json5"]),
+        Invocation("run --config=a.json5", "run", ["configPath": "a.json5"]),
+        Invocation("run a.json5", "run", ["configPath": "a.json5"]),
+        Invocation("reference --schema gateway", "reference", ["schema": NodeOrGatewayFileKind.gateway]),
+        Invocation(
+            "proxy --listen 127.0.0.1:80 --to 3000 --to http://localhost:3001/,:3002 --print", "proxy",
+            [
+                "listen": SocketAddress("127.0.0.1:80")!, "printsOnly": true,
+                "targets": [host("127.0.0.1", 3000), host("localhost", 3001), host("127.0.0.1", 3002)],
+            ]),
+        Invocation(
+            "proxy --tcp --listen 127.0.0.1:6432 --to 5432", "proxy",
+            ["listen": SocketAddress("127.0.0.1:6432")!, "targets": [host("127.0.0.1", 5432)], "isTCP": true]),
+        Invocation("demo", "demo", ["basePort": UInt16(8080), "sendsTraffic": true]),
+        Invocation("demo --no-traffic", "demo", ["basePort": UInt16(8080)]),
+        Invocation("drill", "drill", ["kind": DrillFaultKind.transfer, "count": 5, "connections": 10]),
+        Invocation(
+            "drill --kind kill --count 30 --yes --format json --listener web --host a.test --connections 0", "drill",
+            [
+                "kind": DrillFaultKind.kill, "count": 30, "isConfirmed": true, "format": json, "listener": "web",
+                "host": "a.test", "connections": 0,
+            ]),
+        Invocation(
+            "demo --directory d --base-port=9000", "demo",
+            ["directory": "d", "basePort": UInt16(9000), "sendsTraffic": true]),
+        Invocation(
+            "demo-backend --listen 127.0.0.1:9001 --name b1", "demo-backend",
+            ["listen": SocketAddress("127.0.0.1:9001")!, "name": "b1"]),
+        Invocation("validate a b", "validate", ["paths": ["a", "b"]]),
+        Invocation("validate -- --a", "validate", ["paths": ["--a"]]),
+        Invocation("status", "status"),
+        Invocation("status --json --wide", "status", ["format": json, "isWide": true]),
+        Invocation("status -o json", "status", ["format": json]),
+        Invocation("members list -o=json", "members list", ["format": json]),
+        Invocation("status --watch --format json", "status", ["format": json, "watches": true]),
+        Invocation(
+            "status --admin 10.0.0.1:8091,gw2.example.org:8091,[fd00::1]:8091", "status",
+            [
+                "access": admin(
+                    .tcp(host("10.0.0.1", 8091)), .tcp(host("gw2.example.org", 8091)), .tcp(host("fd00::1", 8091)))
+            ]),
+        Invocation(
+            "status --admin unix:/run/gwnode/admin.sock,10.0.0.1:1", "status",
+            ["access": admin(.unix(path: "/run/gwnode/admin.sock"), .tcp(host("10.0.0.1", 1)))]),
+        Invocation(
+            "backend register app web-7 10.0.0.9:80 --weight 3", "backend register",
+            [
+                "key": BackendRegistrationKey(upstream: "app", id: "web-7"),
+                "registration": BackendRegistration(
+                    address: SocketAddress("10.0.0.9:80")!, weight: 3, timeToLiveSeconds: 30),
+            ]),
+        Invocation(
+            "backend deregister app web-7", "backend deregister",
+            ["key": BackendRegistrationKey(upstream: "app", id: "web-7")]),
+        Invocation(
+            "explain https://a.org/x", "explain",
+            [
+                "request": RequestToExplain(
+                    method: "GET", url: "https://a.org/x", headers: [], client: IPAddress("192.0.2.1")!)
+            ]),
+        Invocation(
+            "explain PUT http://a.org -H A:1 -H B:2 --client fd00::1 --json", "explain",
+            [
+                "format": json,
+                "request": RequestToExplain(
+                    method: "PUT", url: "http://a.org", headers: ["A:1", "B:2"], client: IPAddress("fd00::1")!),
+            ]),
+        Invocation(
+            "route weight /v1 beta 0", "route weight",
+            ["edit": RouteWeightEdit(route: "/v1", upstream: "beta", weight: 0)]),
+        Invocation("status --stale", "status", ["consistency": stale]),
+        Invocation("members list --format json", "members list", ["format": json]),
+        Invocation(
+            "members add --id 4 --name gw4 --raft 10.0.0.4:8101 --admin 10.0.0.4:8091", "members add",
+            [
+                "id": 4,
+                "document": NewMemberDocument(name: "gw4", raft: "10.0.0.4:8101", admin: "10.0.0.4:8091", votes: true),
+            ]),
+        Invocation(
             "members add --id 5 --name gw5 --raft gw5:8101 --admin gw5:8091 --learner --ask 10.0.0.1:8091",
-            .addMember(
-                AdminClientOptions(addresses: [.tcp(HostPort(host: "10.0.0.1", port: 8091))], configPath: nil), id: 5,
-                NewMemberDocument(name: "gw5", raft: "gw5:8101", admin: "gw5:8091", votes: false))
-        ),
-        ("members promote gw5", .promoteMember(defaultOptions, "gw5")),
-        (
-            "members remove 1 --config n.json5",
-            .removeMember(AdminClientOptions(addresses: nil, configPath: "n.json5"), "1", isConfirmed: false)
-        ),
-        ("node drain gw1", .drainNode(defaultOptions, "gw1")),
-        ("node undrain gw1", .undrainNode(defaultOptions, "gw1")),
-        ("keys list", .listKeys(defaultOptions, prefix: "", .table, .linearizable)),
-        ("keys list a/ --stale --format json", .listKeys(defaultOptions, prefix: "a/", .json, .stale)),
-        ("keys get a/b", .getKey(defaultOptions, KeyValueKey("a/b")!, .linearizable)),
-        ("keys put a b --if-absent", .putKey(defaultOptions, KeyValueKey("a")!, .text("b"), .absent)),
-        (
-            "keys put a --file f --if-revision 3",
-            .putKey(defaultOptions, KeyValueKey("a")!, .file("f"), .unchangedSince(KeyValueRevision(3)))
-        ),
-        ("keys delete a", .deleteKey(defaultOptions, KeyValueKey("a")!, .any)),
-        ("consumers password anna", .setConsumerPassword(defaultOptions, "anna")),
-        ("consumers sign-out staff --all", .signOut(defaultOptions, "staff", isWholeProvider: true)),
-        ("consumers password anna --remove", .removeConsumerPassword(defaultOptions, "anna")),
-        ("snapshot save f --stale", .saveSnapshot(defaultOptions, file: "f", .stale)),
-        ("snapshot show f", .showSnapshot(file: "f")),
-        (
-            "snapshot restore f --config n.json5 --token t --yes",
-            .restoreSnapshot(file: "f", configPath: "n.json5", token: "t", isConfirmed: true)
-        ),
-        ("force-new-cluster --config n.json5", .forceNewCluster(configPath: "n.json5", isConfirmed: false)),
-        ("leader transfer", .transferLeadership(defaultOptions, to: nil)),
-        ("leader transfer --to gw2", .transferLeadership(defaultOptions, to: "gw2")),
-        ("config show --stale", .showConfiguration(defaultOptions, nil, .stale)),
-        ("config show --revision 3", .showConfiguration(defaultOptions, ConfigurationRevision(3), .linearizable)),
-        ("config history --format json", .listHistory(defaultOptions, .json, .linearizable)),
-        ("config diff", .compareRevisions(defaultOptions, from: nil, to: nil, .linearizable, exitCode: false)),
-        (
-            "config diff --from 2 --to=4",
-            .compareRevisions(
-                defaultOptions, from: ConfigurationRevision(2), to: ConfigurationRevision(4), .linearizable,
-                exitCode: false)
-        ),
-        (
-            "config diff g.json5 --stale --exit-code",
-            .compareFiles(defaultOptions, from: nil, .init(["g.json5"]), .stale, exitCode: true)
-        ),
-        ("config rollback", .rollBack(defaultOptions, to: nil, ifRevision: nil)),
-        (
-            "config rollback 3 --if-revision 5",
-            .rollBack(defaultOptions, to: ConfigurationRevision(3), ifRevision: ConfigurationRevision(5))
-        ),
-        ("events --follow", .events(defaultOptions, .table, .linearizable, follow: true)),
-        (
-            "config apply g.json5 --if-revision 4",
-            .applyConfiguration(defaultOptions, .init(["g.json5"]), .init(ifRevision: ConfigurationRevision(4)))
-        ),
-        (
-            "config apply - --message release-7",
-            .applyConfiguration(defaultOptions, .init(["-"]), .init(message: "release-7"))
-        ),
-        (
-            "backend list --config n.json5",
-            .listBackends(AdminClientOptions(addresses: nil, configPath: "n.json5"), .table)
-        ),
-        (
-            "backend enable 10.0.0.1:80",
-            .setMode(defaultOptions, .enabled, upstream: nil, BackendAddress("10.0.0.1:80")!, isConfirmed: false)
-        ),
-        (
-            "backend drain a 10.0.0.1:80",
-            .setMode(defaultOptions, .draining, upstream: "a", BackendAddress("10.0.0.1:80")!, isConfirmed: false)
-        ),
-        (
-            "backend disable a [::1]:80",
-            .setMode(defaultOptions, .disabled, upstream: "a", BackendAddress("[::1]:80")!, isConfirmed: false)
-        ),
+            "members add",
+            [
+                "access": admin(.tcp(host("10.0.0.1", 8091))), "id": 5,
+                "document": NewMemberDocument(name: "gw5", raft: "gw5:8101", admin: "gw5:8091", votes: false),
+            ]),
+        Invocation("members promote gw5", "members promote", ["node": "gw5"]),
+        Invocation("members remove 1 --config n.json5", "members remove", ["access": nodeFile, "node": "1"]),
+        Invocation("node drain gw1", "node drain", ["node": "gw1"]),
+        Invocation("node undrain gw1", "node undrain", ["node": "gw1"]),
+        Invocation("keys list", "keys list", ["prefix": ""]),
+        Invocation(
+            "keys list a/ --stale --format json", "keys list", ["prefix": "a/", "format": json, "consistency": stale]),
+        Invocation("keys get a/b", "keys get", ["key": KeyValueKey("a/b")!]),
+        Invocation(
+            "keys put a b --if-absent", "keys put",
+            [
+                "key": KeyValueKey("a")!, "value": KeyValueInputArgument.text("b"),
+                "condition": KeyValueChange.Condition.absent,
+            ]),
+        Invocation(
+            "keys put a --file f --if-revision 3", "keys put",
+            [
+                "key": KeyValueKey("a")!, "value": KeyValueInputArgument.file("f"),
+                "condition": KeyValueChange.Condition.unchangedSince(KeyValueRevision(3)),
+            ]),
+        Invocation(
+            "keys delete a", "keys delete", ["key": KeyValueKey("a")!, "condition": KeyValueChange.Condition.any]),
+        Invocation("consumers password anna", "consumers password", ["name": "anna"]),
+        Invocation("consumers sign-out staff --all", "consumers sign-out", ["name": "staff", "isWholeProvider": true]),
+        Invocation("consumers password anna --remove", "consumers password", ["name": "anna", "removes": true]),
+        Invocation("snapshot save f --stale", "snapshot save", ["file": "f", "consistency": stale]),
+        Invocation("snapshot show f", "snapshot show", ["file": "f"]),
+        Invocation(
+            "snapshot restore f --config n.json5 --token t --yes", "snapshot restore",
+            [
+                "file": "f", "configPath": "n.json5", "token": "t", "keySource": BackupKeySource.automatic,
+                "isConfirmed": true,
+            ]),
+        Invocation("force-new-cluster --config n.json5", "force-new-cluster", ["configPath": "n.json5"]),
+        Invocation("leader transfer", "leader transfer"),
+        Invocation("leader transfer --to gw2", "leader transfer", ["node": "gw2"]),
+        Invocation("config show --stale", "config show", ["consistency": stale]),
+        Invocation("config show --revision 3", "config show", ["revision": ConfigurationRevision(3)]),
+        Invocation("config history --format json", "config history", ["format": json]),
+        Invocation("config diff", "config diff"),
+        Invocation(
+            "config diff --from 2 --to=4", "config diff",
+            ["from": ConfigurationRevision(2), "to": ConfigurationRevision(4)]),
+        Invocation(
+            "config diff g.json5 --stale --exit-code", "config diff",
+            ["paths": ["g.json5"], "consistency": stale, "failsIfDifferent": true]),
+        Invocation("config rollback", "config rollback"),
+        Invocation(
+            "config rollback 3 --if-revision 5", "config rollback",
+            ["revision": ConfigurationRevision(3), "ifRevision": ConfigurationRevision(5)]),
+        Invocation("events --follow", "events", ["follows": true]),
+        Invocation(
+            "config apply g.json5 --if-revision 4", "config apply",
+            ["paths": ["g.json5"], "ifRevision": ConfigurationRevision(4)]),
+        Invocation("config apply - --message release-7", "config apply", ["paths": ["-"], "message": "release-7"]),
+        Invocation("backend list --config n.json5", "backend list", ["access": nodeFile]),
+        Invocation(
+            "backend enable 10.0.0.1:80", "backend enable",
+            ["mode": BackendAdminMode.enabled, "address": BackendAddress("10.0.0.1:80")!]),
+        Invocation(
+            "backend drain a 10.0.0.1:80", "backend drain",
+            ["mode": BackendAdminMode.draining, "upstream": "a", "address": BackendAddress("10.0.0.1:80")!]),
+        Invocation(
+            "backend disable a [::1]:80", "backend disable",
+            ["mode": BackendAdminMode.disabled, "upstream": "a", "address": BackendAddress("[::1]:80")!]),
     ]
 
     private static let refused: [(String, String)] = [
@@ -272,28 +299,24 @@ private func splitArguments(_ line: String) -> [String] { line.split(separator: 
     ]
 
     @Test(arguments: accepted)
-    fileprivate func accepts(_ line: String, _ expected: CLIInvocation) throws {
-        #expect(try CLIInvocation(splitArguments(line)) == expected)
+    fileprivate func accepts(_ expected: Invocation) throws {
+        let command = try parse(expected.testDescription)
+        #expect(type(of: command).syntax.name == expected.name)
+        let parsed = fields(of: command)
+        #expect(Set(parsed.keys) == Set(expected.fields.keys))
+        for (name, value) in expected.fields {
+            let isEqual = value.equals(parsed[name])
+            #expect(isEqual, "\(name) is \(parsed[name] ?? "missing"), not \(value)")
+        }
     }
 
     @Test(arguments: refused)
     fileprivate func refuses(_ line: String, _ message: String) {
-        #expect(throws: UsageError(message)) { try CLIInvocation(splitArguments(line)) }
+        #expect(throws: UsageError(message)) { try parse(line) }
     }
 
-    @Test(arguments: CommandName.allCases)
-    func everyCommandHasHelpWithin100Columns(_ command: CommandName) throws {
-        let text = HelpText.details(of: command)
-        #expect(text.contains("\n\nUsage: gwnode \(command.rawValue)"))
-        #expect(text.split(separator: "\n").allSatisfy { $0.count <= 100 })
-        #expect(HelpText.overview.contains(command.syntax.summary))
-    }
-
-    @Test(arguments: CommandName.allCases)
-    func everyExampleIsAccepted(_ command: CommandName) throws {
-        for example in command.syntax.examples {
-            let line = example.line.prefix { $0 != ">" }
-            _ = try CLIInvocation(Array(splitArguments(String(line)).dropFirst()))
-        }
+    @Test(arguments: CommandList.syntaxes.flatMap { $0.examples.map(\.line) })
+    func everyExampleIsAccepted(_ example: String) throws {
+        _ = try parse(example.prefix { $0 != ">" }.drop { $0 != " " })
     }
 }

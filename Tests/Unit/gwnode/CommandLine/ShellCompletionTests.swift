@@ -23,9 +23,9 @@ import gwnode
 
     @Test(arguments: ShellCompletion.allCases) func scriptsContainAllCommandsAndOptions(shell: ShellCompletion) {
         let script = shell.script
-        for command in CommandName.allCases {
+        for command in CommandList.syntaxes {
             for word in command.words { #expect(script.contains(word)) }
-            for option in command.syntax.options { #expect(script.contains(option.name.dropFirst(2))) }
+            for option in command.options { #expect(script.contains(option.name.dropFirst(2))) }
         }
     }
 
@@ -34,8 +34,8 @@ import gwnode
         for line in ManualPage.text.split(separator: "\n") where line.hasPrefix(".") {
             #expect(macros.contains(String(line.prefix { $0 != " " })), "\(line)")
         }
-        for command in CommandName.allCases {
-            #expect(ManualPage.text.contains(".SS gwnode \(command.rawValue.replacing("-", with: "\\-"))"))
+        for command in CommandList.syntaxes {
+            #expect(ManualPage.text.contains(".SS gwnode \(command.name.replacing("-", with: "\\-"))"))
         }
     }
 

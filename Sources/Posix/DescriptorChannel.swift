@@ -40,12 +40,12 @@ public final class DescriptorChannel: Sendable {
                 clinux_send_descriptors(descriptor.raw, bytes, bytes.count, descriptors, descriptors.count)
             }
             if count == bytes.count { return true }
-            guard count < 0, errno == EAGAIN, wait(for: POLLOUT, until: deadline) else { return false }
+            guard count < 0, errno == EAGAIN, wait(for: .write, until: deadline) else { return false }
         }
     }
 
     public func receive(until deadline: Instant) -> ReceiveResult {
-        guard wait(for: POLLIN, until: deadline) else { return .timedOut }
+        guard wait(for: .read, until: deadline) else { return .timedOut }
         var bytes = [UInt8](repeating: 0, count: Self.maxBytes)
         var descriptors = [Int32](repeating: -1, count: Self.maxDescriptors)
         var descriptorCount = 0
@@ -56,9 +56,7 @@ public final class DescriptorChannel: Sendable {
         return count < 0 && errno == EAGAIN ? .timedOut : .closed
     }
 
-    private func wait(for events: Int32, until deadline: Instant) -> Bool {
-        var pollFD = pollfd(fd: descriptor.raw, events: Int16(events), revents: 0)
-        let remaining = deadline == .distantFuture ? -1 : (deadline - Instant.now()).milliseconds.rounded(.up)
-        return retryingOnInterrupt { poll(&pollFD, 1, Int32(clamping: Int(remaining))) } > 0
+    private func wait(for events: EpollEvents, until deadline: Instant) -> Bool {
+        !Poll.wait(for: descriptor.raw, events, until: deadline).isEmpty
     }
 }

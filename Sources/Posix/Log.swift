@@ -119,9 +119,8 @@ public enum Log {
     private static func start() {
         guard case .success(let wake) = wake else { return }
         _ = try? Thread(name: "log", stackBytes: 256 << 10) {
-            var poll = pollfd(fd: wake.descriptor, events: Int16(POLLIN), revents: 0)
             while true {
-                _ = Glibc.poll(&poll, 1, -1)
+                wake.wait()
                 _ = wake.drain()
                 writeQueued()
             }
@@ -160,8 +159,7 @@ public enum Log {
     }
 
     private static func waitUntilWritable() -> Bool {
-        var pollFD = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)
-        while poll(&pollFD, 1, 100) <= 0 {
+        while Poll.wait(for: STDERR_FILENO, .write, until: .now() + .milliseconds(100)).isEmpty {
             if Instant.now().nanoseconds >= flushDeadline.load(ordering: .relaxed) { return false }
         }
         return true

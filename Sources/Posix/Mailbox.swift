@@ -69,11 +69,7 @@ public final class Mailbox<Message: Sendable>: Sendable {
     }
 
     /// Blocks until a message is waiting or `deadline` passes. Spurious wakeups are possible.
-    public func wait(until deadline: Instant = .distantFuture) {
-        var pollFD = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        let timeout = deadline == .distantFuture ? -1 : min((deadline - .now()).milliseconds.rounded(.up), 60_000)
-        _ = poll(&pollFD, 1, Int32(timeout))
-    }
+    public func wait(until deadline: Instant = .distantFuture) { Poll.wait(for: descriptor, until: deadline) }
 
     /// Removes and returns all waiting messages in the order in which they were posted.
     public func drain() -> [Message] {

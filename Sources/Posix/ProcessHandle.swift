@@ -27,8 +27,6 @@ public final class ProcessHandle: Sendable {
     }
 
     public func waitForExit(until deadline: Instant) -> Bool {
-        var pollFD = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
-        let remaining = Int32(clamping: Int((deadline - Instant.now()).milliseconds.rounded(.up)))
-        return retryingOnInterrupt { poll(&pollFD, 1, remaining) } > 0
+        !Poll.wait(for: descriptor.raw, until: deadline).isEmpty
     }
 }

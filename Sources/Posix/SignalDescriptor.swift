@@ -22,8 +22,7 @@ public struct SignalDescriptor: ~Copyable, Sendable {
 
     /// Waits for a signal and consumes it. Returns false if none arrives in time.
     public borrowing func waitForSignal(withinMilliseconds timeout: Int32) -> Bool {
-        var pollFD = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
-        return poll(&pollFD, 1, timeout) > 0 && next() != nil
+        !Poll.wait(for: raw, until: .now() + .milliseconds(UInt64(timeout))).isEmpty && next() != nil
     }
 
     /// Consumes and returns the next pending signal, or returns nil if there is none.

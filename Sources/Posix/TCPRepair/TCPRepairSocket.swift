@@ -172,8 +172,7 @@ public final class TCPRepairSocket {
 
     /// Whether the peer has half-closed the connection, which may have been before it was restored.
     public static func hasReceivedFIN(_ raw: Int32) -> Bool {
-        var entry = pollfd(fd: raw, events: Int16(EPOLLRDHUP.rawValue), revents: 0)
-        return retryingOnInterrupt { poll(&entry, 1, 0) } == 1 && entry.revents & entry.events != 0
+        Poll.wait(for: raw, .peerClosed, until: .zero).contains(.peerClosed)
     }
 
     /// Destroys the connection of `raw` without notifying the peer, even if other descriptors refer to it.

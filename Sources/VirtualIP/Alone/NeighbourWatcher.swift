@@ -75,10 +75,7 @@ package final class NeighbourWatcher: Sendable {
         var watched: [IPAddress] = []
         var nextRefresh = Instant.zero
         while true {
-            var polls = (links.values.map(\.descriptor) + [wake.raw]).map {
-                pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
-            }
-            _ = poll(&polls, nfds_t(polls.count), -1)
+            Poll.wait(forInput: links.values.map(\.descriptor) + [wake.raw])
             wake.clear()
             for link in links.values { link.receive(record) }
             let (addresses, outgoing, isStopping, hasHeard) = state.withLock { state in

@@ -28,11 +28,9 @@ package enum TCPPortProbe {
         }
         let deadline = Instant.now() + timeout
         while !pending.isEmpty, Instant.now() < deadline {
-            var polls = pending.map { pollfd(fd: $0.socket, events: Int16(POLLOUT), revents: 0) }
-            polls.append(pollfd(fd: interruption, events: Int16(POLLIN), revents: 0))
-            _ = poll(&polls, nfds_t(polls.count), Int32((deadline - .now()).milliseconds.rounded(.up)))
-            if polls[pending.count].revents != 0 { return nil }
-            for index in pending.indices.reversed() where polls[index].revents != 0 {
+            let ready = Poll.wait(for: pending.map { ($0.socket, .write) } + [(interruption, .read)], until: deadline)
+            if !ready[pending.count].isEmpty { return nil }
+            for index in pending.indices.reversed() where !ready[index].isEmpty {
                 let (endpoint, socket) = pending.remove(at: index)
                 if case let code = Socket.pendingError(socket), code != 0 { failures[endpoint] = code }
                 close(socket)

@@ -33,7 +33,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     private static let lifetimeRenewalInterval = Nanoseconds.seconds(1)
     private static let reattachInterval = Nanoseconds.seconds(1)
     private static let maxLocalRouteWait = Nanoseconds.milliseconds(500)
-    private static let localRoutePollMicroseconds: UInt32 = 50
+    private static let localRoutePollInterval = Nanoseconds.microseconds(50)
     /// The time allowed for the last admitted client to get its response from a fast backend, before the lease expires
     /// and the kernel drops its packets.
     private static let lastExchangeAllowance = Nanoseconds.milliseconds(2)
@@ -203,8 +203,8 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     private func waitForLocalRoute(to address: IPAddress, leaseEnd: Instant) {
         let now = Instant.now()
         let deadline = now + min(Nanoseconds((leaseEnd - now).count / 2), Self.maxLocalRouteWait)
-        while (try? netlink.isLocal(address, interface: attachment.interface)) == false, Instant.now() < deadline {
-            usleep(Self.localRoutePollMicroseconds)
+        sleep(until: deadline, checkingEvery: Self.localRoutePollInterval) {
+            (try? netlink.isLocal(address, interface: attachment.interface)) != false
         }
     }
 

@@ -14,7 +14,7 @@ struct AbstractSocketLock: ~Copyable {
     private static let listenBacklog: Int32 = 4096
     /// How long a terminated process may take to release the lock.
     static let defaultTimeout = Nanoseconds.seconds(2)
-    private static let retryMilliseconds: ClosedRange<Int32> = 3...7
+    private static let retryMilliseconds: ClosedRange<UInt64> = 3...7
     /// Separates the lock's name from a random suffix. Interface names cannot contain this character.
     private static let separator = ":"
 
@@ -48,7 +48,7 @@ struct AbstractSocketLock: ~Copyable {
                 return
             }
             if hasTimedOut { return nil }
-            _ = poll(nil, 0, .random(in: Self.retryMilliseconds))
+            sleep(for: .milliseconds(.random(in: Self.retryMilliseconds)))
         }
     }
 

@@ -101,8 +101,6 @@ package final class ReleaseNoticeListener: Sendable {
 
     /// Blocks until the socket is readable. Returns false if the listener should stop.
     private static func wait(_ socket: Int32, _ stop: Int32) -> Bool {
-        var polls = [socket, stop].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-        _ = poll(&polls, nfds_t(polls.count), -1)
-        return polls[1].revents == 0
+        Poll.wait(forInput: [socket, stop])[1].isEmpty
     }
 }

@@ -71,12 +71,8 @@ final class VirtualIPGuardEventLoop {
         while true {
             let next = turn(.now())
             if isFinished { return orphans }
-            var polls = [channel.raw, timer.raw, linkChanged.event.raw].map {
-                pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
-            }
-            if gatewayExitedAt != nil { polls[0].fd = -1 }
             timer.arm(at: next)
-            _ = poll(&polls, nfds_t(polls.count), -1)
+            Poll.wait(forInput: [gatewayExitedAt == nil ? channel.raw : -1, timer.raw, linkChanged.event.raw])
             timer.clear()
             linkChanged.event.clear()
             receiveCommands()

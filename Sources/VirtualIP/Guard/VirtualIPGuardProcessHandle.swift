@@ -34,7 +34,7 @@ enum VirtualIPGuardProcessHandle: Sendable {
         case .child(let process):
             while Instant.now() < deadline {
                 if let status = process.poll() { return "\(status)" }
-                _ = poll(nil, 0, 1)
+                sleep(for: .milliseconds(1))
             }
             process.signal(SIGKILL)
             return "\(process.wait())"

@@ -33,7 +33,7 @@ extension VirtualIPGuardSupervisor {
     /// Waits for `delay` and starts a guard process. Returns true if one is running or no longer needed, and false if
     /// the start failed.
     private func tryStart(after delay: Nanoseconds) -> Bool {
-        _ = poll(nil, 0, Int32(delay.milliseconds))
+        sleep(for: delay)
         if state.withLock({ $0.isStopping }) { return true }
         do throws(VirtualIPError) {
             try start()
@@ -119,11 +119,9 @@ extension VirtualIPGuardSupervisor {
     ) -> MessageFromVirtualIPGuard? {
         var buffer = [UInt8](repeating: 0, count: MessageToVirtualIPGuard.Limit.maxBytes)
         while true {
-            var polls = [raw, event, interfaceLock?.raw ?? -1].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-            let timeout = deadline == .distantFuture ? -1 : Int32((deadline - Instant.now()).milliseconds.rounded(.up))
-            let ready = retryingOnInterrupt { poll(&polls, nfds_t(polls.count), timeout) }
-            guard ready > 0, polls[1].revents == 0 else { return nil }
-            if polls[2].revents != 0 { interfaceLock?.drainOwnerQueries() }
+            let ready = Poll.wait(forInput: [raw, event, interfaceLock?.raw ?? -1], until: deadline)
+            guard ready.contains(where: { !$0.isEmpty }), ready[1].isEmpty else { return nil }
+            if !ready[2].isEmpty { interfaceLock?.drainOwnerQueries() }
             let count = retryingOnInterrupt { recv(raw, &buffer, buffer.count, Int32(MSG_DONTWAIT)) }
             if count < 0 && errno == EAGAIN { continue }
             guard count > 0 else { return nil }

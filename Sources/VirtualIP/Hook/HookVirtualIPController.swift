@@ -57,7 +57,7 @@ package final class HookVirtualIPController: VirtualIPController {
         while !isClear, Instant.now() < deadline {
             for completion in runner.takeCompletions() { _ = handleCompletion(completion, at: .now()) }
             advance(at: .now())
-            _ = poll(nil, 0, 5)
+            sleep(for: .milliseconds(5))
         }
     }
 

@@ -87,17 +87,13 @@ final class VirtualIPHookRunner: Sendable {
         var runs: [RunningHook] = []
         var isStopping = false
         while !isStopping || !runs.isEmpty {
-            var polls = [pollfd(fd: requests.descriptor, events: Int16(POLLIN), revents: 0)]
-            for run in runs {
-                polls.append(pollfd(fd: run.pidfd.raw, events: Int16(POLLIN), revents: 0))
-                polls.append(pollfd(fd: run.captured.descriptor, events: Int16(POLLIN), revents: 0))
-            }
-            _ = retryingOnInterrupt { poll(&polls, nfds_t(polls.count), -1) }
-            for (index, run) in runs.enumerated() where polls[2 + 2 * index].revents != 0 {
+            let ready = Poll.wait(
+                forInput: [requests.descriptor] + runs.flatMap { [$0.pidfd.raw, $0.captured.descriptor] })
+            for (index, run) in runs.enumerated() where !ready[2 + 2 * index].isEmpty {
                 run.captured.read()
             }
             var finished: Set<ObjectIdentifier> = []
-            for (index, run) in runs.enumerated() where polls[1 + 2 * index].revents != 0 {
+            for (index, run) in runs.enumerated() where !ready[1 + 2 * index].isEmpty {
                 finish(run)
                 finished.insert(ObjectIdentifier(run))
             }

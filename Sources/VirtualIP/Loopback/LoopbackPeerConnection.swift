@@ -107,8 +107,8 @@ final class WatchedLoopbackPeer {
             switch channel.receive() {
             case .wouldBlock: return nil
             case .closed:
-                var entry = pollfd(fd: retirement?.raw ?? -1, events: Int16(POLLIN), revents: 0)
-                return entry.fd >= 0 && poll(&entry, 1, 0) == 0 ? .died(leading: term) : .retired
+                guard let retirement = retirement?.raw else { return .retired }
+                return Poll.wait(for: retirement, until: .zero).isEmpty ? .died(leading: term) : .retired
             case .datagram(let bytes, let descriptors):
                 if let sockets = handle(bytes, descriptors) { return .listening(sockets) }
             }

@@ -37,7 +37,7 @@ package final class LoopbackPeerLink: Sendable {
         var isStopping = false
     }
 
-    private static let intervalMilliseconds: Int32 = 100
+    private static let interval = Nanoseconds.milliseconds(100)
 
     private let state = Lock(State())
     private let wake: WakeEvent
@@ -123,8 +123,7 @@ package final class LoopbackPeerLink: Sendable {
                 update(&watchers, cluster, deliver)
             }
             let descriptors = [listener.raw, wake.raw] + watched.map(\.peer.channel.raw)
-            var polls = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-            _ = poll(&polls, nfds_t(polls.count), Self.intervalMilliseconds)
+            Poll.wait(forInput: descriptors, until: .now() + Self.interval)
             wake.clear()
         }
     }

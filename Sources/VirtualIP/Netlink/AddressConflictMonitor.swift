@@ -52,11 +52,7 @@ package final class AddressConflictMonitor: Sendable {
         while true {
             let (isStopping, deadline) = state.withLock { ($0.isStopping, $0.detector.nextDeadline) }
             if isStopping { return }
-            let timeout = deadline == .distantFuture ? -1 : Int32((deadline - .now()).milliseconds.rounded(.up))
-            var polls = [packetSocket.raw, icmpv6Socket ?? -1, wake.raw].map {
-                pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
-            }
-            _ = poll(&polls, nfds_t(polls.count), timeout)
+            Poll.wait(forInput: [packetSocket.raw, icmpv6Socket ?? -1, wake.raw], until: deadline)
             wake.clear()
             let before = conflicts
             while let (bytes, _, sender) = packetSocket.receive(into: &buffer) {

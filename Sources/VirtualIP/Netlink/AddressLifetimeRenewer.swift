@@ -1,4 +1,3 @@
-import Glibc
 import Posix
 import Synchronization
 
@@ -75,8 +74,7 @@ final class AddressLifetimeRenewer: Sendable {
 
     private func renewWhenDue() {
         while true {
-            var pollEntry = pollfd(fd: renewalDue.raw, events: Int16(POLLIN), revents: 0)
-            _ = poll(&pollEntry, 1, -1)
+            Poll.wait(for: renewalDue.raw)
             if isStopping.load(ordering: .acquiring) { return }
             renewalDue.clear()
             for address in state.withLock({ $0.held }) { renew(address) }

@@ -99,14 +99,10 @@ package final class LinkMonitor: Sendable {
     }
 
     private static func watch(_ socket: consuming NetlinkSocket, _ shared: Shared) {
-        var polls = [
-            pollfd(fd: socket.raw, events: Int16(POLLIN), revents: 0),
-            pollfd(fd: shared.stop.raw, events: Int16(POLLIN), revents: 0),
-        ]
         while true {
-            _ = poll(&polls, nfds_t(polls.count), -1)
-            if polls[1].revents != 0 { return }
-            guard polls[0].revents != 0 else { continue }
+            let ready = Poll.wait(forInput: [socket.raw, shared.stop.raw])
+            if !ready[1].isEmpty { return }
+            if ready[0].isEmpty { continue }
             do throws(SystemError) {
                 for event in try socket.receive("watch the interface") { shared.handle(event) }
             } catch {

@@ -11,7 +11,7 @@ import Synchronization
 package final class RoutedPacketForwarder: Sendable {
     /// The room that a socket needs for the SYNs of one move, which are forwarded all at once.
     package static let socketBufferBytes = HandoverPacketRelayBuffer.Limit.maxBytes
-    private static let pollMilliseconds: Int32 = 1
+    private static let pollInterval = Nanoseconds.milliseconds(1)
     private static let packetsPerTurn = 256
 
     private struct State {
@@ -74,7 +74,7 @@ package final class RoutedPacketForwarder: Sendable {
     /// Blocks until the forwarding has ended.
     package func finish() {
         endMove()
-        while state.withLock({ $0.isRunning }) { _ = poll(nil, 0, 10) }
+        while state.withLock({ $0.isRunning }) { sleep(for: .milliseconds(10)) }
     }
 
     /// Accepts a packet from an earlier holder. It is passed on if the address has left this node as well.
@@ -88,8 +88,7 @@ package final class RoutedPacketForwarder: Sendable {
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
         var isRunning = true
         while isRunning {
-            var entry = pollfd(fd: capture.raw, events: Int16(POLLIN), revents: 0)
-            _ = poll(&entry, 1, Self.pollMilliseconds)
+            Poll.wait(for: capture.raw, until: .now() + Self.pollInterval)
             var due: [RoutedDepartures.Delivery] = []
             isRunning = state.withLock { state in
                 for _ in 0..<Self.packetsPerTurn {

@@ -69,10 +69,10 @@ final class DNSExchange {
     /// Blocks until the response is complete.
     func response(within timeout: Nanoseconds) throws(Failure) -> DNSMessage {
         let deadline = Instant.now() + timeout
-        while case let now = Instant.now(), now < deadline {
-            var entry = pollfd(fd: socket.raw, events: Int16(unsent.isEmpty ? POLLIN : POLLOUT), revents: 0)
-            let milliseconds = Int32(clamping: (deadline - now).count / 1_000_000 + 1)
-            if poll(&entry, 1, milliseconds) > 0, let message = try advance() { return message }
+        while Instant.now() < deadline {
+            if !Poll.wait(for: socket.raw, interest, until: deadline).isEmpty, let message = try advance() {
+                return message
+            }
         }
         throw Failure("no answer")
     }

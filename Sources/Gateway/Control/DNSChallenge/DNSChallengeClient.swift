@@ -1,4 +1,3 @@
-import Glibc
 import HTTP
 import Model
 import Posix
@@ -14,7 +13,7 @@ package struct DNSChallengeError: Error, Equatable, CustomStringConvertible {
 /// Publishes and removes the TXT records of dns-01 challenges. Every call blocks, and may be repeated without harm.
 package struct DNSChallengeClient: Sendable {
     private static let updateTimeout = Nanoseconds.seconds(15)
-    private static let hookPollMilliseconds: Int32 = 20
+    private static let hookPollInterval = Nanoseconds.milliseconds(20)
     /// Many providers' APIs replace all values of a name at once, so concurrent hooks would lose each other's values.
     private static let hookLock = Lock(())
 
@@ -105,7 +104,7 @@ package struct DNSChallengeClient: Sendable {
                         let lastLine = outcome.output.last.map { ": \($0.prefix(200))" } ?? ""
                         return outcome.hasSucceeded ? nil : outcome.text + lastLine
                     }
-                    poll(nil, 0, Self.hookPollMilliseconds)
+                    sleep(for: Self.hookPollInterval)
                 }
             } catch { return "\(error); \(error.hint)" }
         }

@@ -51,9 +51,8 @@ public struct HTTPClientConnection {
     }
 
     private func isReady(by instant: Instant) -> Bool {
-        var entries = [socket.pollEntry] + (cancellation.map { [$0.pollEntry] } ?? [])
-        let count = nfds_t(entries.count)
-        return retryingOnInterrupt { poll(&entries, count, pollTimeout(until: instant)) } > 0
-            && entries.dropFirst().allSatisfy { $0.revents == 0 }
+        let ready = Poll.wait(
+            for: [(socket.descriptor, socket.interest), (cancellation?.descriptor ?? -1, .read)], until: instant)
+        return !ready[0].isEmpty && ready[1].isEmpty
     }
 }

@@ -3,7 +3,7 @@ import Posix
 import TLS
 
 /// A non-blocking client connection, with or without TLS, for gwnode's own requests: health checks, drills, CLI
-/// commands and requests to web servers. The caller polls `pollEntry` and continues when the socket is ready.
+/// commands and requests to web servers. The caller waits for `interest` and continues when the socket is ready.
 public final class HTTPClientSocket {
     enum EOFKind {
         /// The server closed the connection cleanly. With TLS this requires a close_notify alert, because anyone on the
@@ -55,10 +55,7 @@ public final class HTTPClientSocket {
 
     public var descriptor: Int32 { socket.raw }
 
-    public var pollEntry: pollfd {
-        let events = isConnected ? POLLIN | (unsent.isEmpty ? 0 : POLLOUT) : POLLOUT
-        return pollfd(fd: socket.raw, events: Int16(events), revents: 0)
-    }
+    public var interest: EpollEvents { !isConnected ? .write : unsent.isEmpty ? .read : [.read, .write] }
 
     public var isAtEOF: Bool { eof != nil }
 

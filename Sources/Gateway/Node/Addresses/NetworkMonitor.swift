@@ -60,8 +60,7 @@ final class NetworkMonitor: Sendable {
     private func run() {
         var portFailures: [SocketAddress: Int] = [:]
         var reported: Set<String> = []
-        var entry = pollfd(fd: stopping.raw, events: Int16(POLLIN), revents: 0)
-        while retryingOnInterrupt({ poll(&entry, 1, Int32(Self.interval.milliseconds)) }) == 0 {
+        while Poll.wait(for: stopping.raw, until: .now() + Self.interval).isEmpty {
             guard let view = view.current, var netlink = try? NetlinkSocket(), let present = try? netlink.addresses()
             else { continue }
             let addresses = dataPlane.configuration?.virtualAddresses ?? []

@@ -25,7 +25,7 @@ enum ControlLoop {
     static let tickInterval = Nanoseconds.milliseconds(250)
     /// The sleep after a control loop iteration that handled events, which lets further events accumulate into one
     /// batch.
-    static let batchDelayMilliseconds: Int32 = 2
+    static let batchDelay = Nanoseconds.milliseconds(2)
 
     /// Runs the control loop until it receives `Event.stop`.
     static func run(
@@ -71,7 +71,7 @@ enum ControlLoop {
             scaling.update()
             if hasChanges { notifyWatchers() }
             // Sleep briefly, so that thousands of changes per second are batched into a few hundred loop iterations.
-            if !events.isEmpty { _ = poll(nil, 0, batchDelayMilliseconds) }
+            if !events.isEmpty { sleep(for: batchDelay) }
         }
     }
 }

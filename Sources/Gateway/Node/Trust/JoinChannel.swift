@@ -44,7 +44,7 @@ package final class JoinChannel {
             throw Failure(description: SystemError.message(for: error.code))
         }
         self.init(FileDescriptor(owning: raw), deadline: deadline)
-        try wait(for: POLLOUT)
+        try wait(for: .write)
         let code = Socket.pendingError(socket.raw)
         guard code == 0 else { throw Failure(description: SystemError.message(for: code)) }
     }
@@ -134,7 +134,7 @@ package final class JoinChannel {
     private func read(upTo limit: Int) throws(Failure) -> [UInt8] {
         var buffer = [UInt8](repeating: 0, count: limit)
         while true {
-            try wait(for: POLLIN)
+            try wait(for: .read)
             let count = retryingOnInterrupt { recv(socket.raw, &buffer, limit, Int32(MSG_DONTWAIT)) }
             if count > 0 { return Array(buffer[..<count]) }
             if count == 0 { throw Failure(description: "the other side closed the connection") }
@@ -145,7 +145,7 @@ package final class JoinChannel {
     private func write(_ bytes: [UInt8]) throws(Failure) {
         var remaining = bytes[...]
         while !remaining.isEmpty {
-            try wait(for: POLLOUT)
+            try wait(for: .write)
             let count = remaining.withUnsafeBytes {
                 Glibc.send(socket.raw, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL | MSG_DONTWAIT))
             }
@@ -154,10 +154,8 @@ package final class JoinChannel {
         }
     }
 
-    private func wait(for events: Int32) throws(Failure) {
-        var entry = pollfd(fd: socket.raw, events: Int16(events), revents: 0)
-        let now = Instant.now()
-        guard now < deadline, retryingOnInterrupt({ poll(&entry, 1, Int32((deadline - now).milliseconds)) }) > 0 else {
+    private func wait(for events: EpollEvents) throws(Failure) {
+        guard Instant.now() < deadline, !Poll.wait(for: socket.raw, events, until: deadline).isEmpty else {
             throw Failure(description: "timed out")
         }
     }

@@ -8,7 +8,7 @@ import VirtualIP
 
 /// The new process's side of an upgrade, in which this process takes over from the old one.
 extension GatewayNode {
-    private static let pollIntervalMilliseconds: Int32 = 2
+    private static let pollInterval = Nanoseconds.milliseconds(2)
     /// How long the new process of an in-place upgrade must serve before the old process may discard the state that it
     /// keeps for a rollback.
     private static let probationPeriod = UpgradeStateMachine.Timeout.verifying / 2
@@ -22,9 +22,7 @@ extension GatewayNode {
         let thread = try StartupError.wrap { () throws(SystemError) in
             try Posix.Thread(name: "take-over", stackBytes: 1 << 20) { [self] in
                 let renewalDeadline = Instant.now() + Self.renewalTimeout
-                while !isFullyServing(inherited, renewalsUntil: renewalDeadline) {
-                    _ = poll(nil, 0, Self.pollIntervalMilliseconds)
-                }
+                while !isFullyServing(inherited, renewalsUntil: renewalDeadline) { sleep(for: Self.pollInterval) }
                 oldProcess.send(.serving)
                 workers.closeUnusedInherited()
                 receiveConnections(from: oldProcess)

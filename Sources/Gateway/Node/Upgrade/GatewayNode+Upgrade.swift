@@ -88,12 +88,10 @@ extension GatewayNode {
     private var certificateBlockerAfterReload: String? {
         let now = Instant.now()
         reloadCertificates()
-        while dataPlane.withState({ $0.certificatesReadAt < now }) {
-            if Instant.now() - now > Self.certificateReloadTimeout {
-                return "reading the certificates timed out; try again"
-            }
-            _ = poll(nil, 0, 2)
+        let hasReloaded = sleep(until: now + Self.certificateReloadTimeout, checkingEvery: .milliseconds(2)) {
+            dataPlane.withState { $0.certificatesReadAt >= now }
         }
+        guard hasReloaded else { return "reading the certificates timed out; try again" }
         return dataPlane.withState { $0.fallbackProblem }.map {
             "\($0); the new process could not load it: fix it first"
         }
@@ -110,7 +108,7 @@ extension GatewayNode {
         // left to do.
         let earliestExit = Instant.now() + .seconds(1)
         driver.transferRemainingConnections()
-        while Instant.now() < earliestExit { _ = poll(nil, 0, 10) }
+        sleep(for: earliestExit - .now())
         setUpgradeState(.done)
     }
 

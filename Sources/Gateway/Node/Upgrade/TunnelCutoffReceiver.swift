@@ -42,7 +42,7 @@ struct TunnelCutoffReceiver {
                 channel = nil
             }
         }
-        _ = poll(nil, 0, Int32((deadline - Instant.now()).milliseconds))
+        sleep(for: deadline - .now())
         return false
     }
 

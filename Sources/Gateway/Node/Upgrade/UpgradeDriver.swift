@@ -11,7 +11,7 @@ final class UpgradeDriver {
     /// The minimum time that must remain of the extended lease on the virtual addresses when an in-place upgrade starts
     /// to switch to the new process.
     private static let minRemainingGrant = Nanoseconds.milliseconds(1500)
-    private static let pollIntervalMilliseconds: Int32 = 1
+    private static let pollInterval = Nanoseconds.milliseconds(1)
     /// The interval at which idle client connections are handed to the new process of an upgrade during the first
     /// `fastTransferPeriod`.
     private static let fastTransferInterval = Nanoseconds.milliseconds(2)
@@ -173,7 +173,7 @@ final class UpgradeDriver {
             if node.view.current?.raft.hasLeases(beyond: .now() + Self.minRemainingGrant) == true {
                 return events.append(.pauseGranted)
             }
-            _ = poll(nil, 0, Self.pollIntervalMilliseconds)
+            sleep(for: Self.pollInterval)
         }
         events.append(
             .pauseDenied(

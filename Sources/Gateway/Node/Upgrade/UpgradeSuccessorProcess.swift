@@ -65,7 +65,7 @@ package final class UpgradeSuccessorProcess {
             switch launcher.poll() {
             case .exited(status: 0): return "the new process ended"
             case let end?: return "the new process ended with \(end)"
-            case nil: _ = poll(nil, 0, 1)
+            case nil: sleep(for: .milliseconds(1))
             }
         }
         return "the new process does not respond"

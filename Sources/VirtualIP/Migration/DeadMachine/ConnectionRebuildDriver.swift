@@ -8,7 +8,7 @@ struct ConnectionRebuildDriver: ~Copyable {
     /// How long to wait for a client to retransmit its unacknowledged bytes. A later retransmission would be too late
     /// to be useful.
     private static let retransmissionTimeout = Nanoseconds.milliseconds(300)
-    private static let pollMilliseconds: Int32 = 2
+    private static let pollInterval = Nanoseconds.milliseconds(2)
     /// The maximum size of an IPv4 header plus a TCP header.
     private static let maxHeaderBytes = 120
     /// The raw sockets also get all segments of the connections that already continue, which must not delay the others.
@@ -167,11 +167,10 @@ struct ConnectionRebuildDriver: ~Copyable {
     /// Blocks until a client's TCP segment arrives, the next probe is due or `other` is reached. While retransmissions
     /// are awaited, it waits only for a short polling interval.
     private func wait(atMostUntil other: Instant?) {
-        var timeout = Self.pollMilliseconds
+        var end = Instant.now() + Self.pollInterval
         if awaitingData.isEmpty, let deadline = [rebuild.nextDeadline, tunnels.nextDeadline].compactMap(\.self).min() {
-            timeout = Int32((min(deadline, other ?? deadline) - .now()).milliseconds.rounded(.up))
+            end = min(deadline, other ?? deadline)
         }
-        var polls = sockets.values.map { pollfd(fd: $0.raw, events: Int16(POLLIN), revents: 0) }
-        _ = poll(&polls, nfds_t(polls.count), timeout)
+        Poll.wait(forInput: sockets.values.map(\.raw), until: end)
     }
 }

@@ -9,7 +9,7 @@ import Synchronization
 package final class GuardDescriptorStore: Sendable {
     /// How often the guard process closes its duplicates of client sockets that the gateway has closed. Such a socket
     /// lingers until then, but its FIN is sent at once.
-    private static let sweepMilliseconds: Int32 = 100
+    private static let sweepInterval = Nanoseconds.milliseconds(100)
 
     private struct StoredSocket {
         var descriptor: Int32
@@ -33,8 +33,8 @@ package final class GuardDescriptorStore: Sendable {
 
     private func run() {
         while !isStopping.load(ordering: .acquiring) {
-            var pollEntry = pollfd(fd: channel.raw, events: Int16(POLLIN), revents: 0)
-            _ = poll(&pollEntry, 1, stored.withLock { $0.isEmpty } ? -1 : Self.sweepMilliseconds)
+            let isIdle = stored.withLock { $0.isEmpty }
+            Poll.wait(for: channel.raw, until: isIdle ? .distantFuture : .now() + Self.sweepInterval)
             let isConnected = stored.withLock { stored in
                 let isConnected = receiveDescriptors(&stored)
                 if isConnected { sweep(&stored) }

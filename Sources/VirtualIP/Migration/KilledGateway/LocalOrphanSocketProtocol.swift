@@ -34,7 +34,7 @@ enum LocalOrphanSocketProtocol {
 /// The Unix socket on which a killed gateway's guard process offers the surviving client connections to a restarted
 /// gateway on the same machine.
 final class LocalOrphanSocketServer: Sendable {
-    private static let sendTimeoutMilliseconds: Int32 = 1000
+    private static let sendTimeout = Nanoseconds.seconds(1)
 
     private let listener: FileDescriptor
     private let client = Lock<VirtualIPGuardChannel?>(nil)
@@ -105,9 +105,8 @@ final class LocalOrphanSocketServer: Sendable {
     private func send(_ bytes: [UInt8], passing descriptors: [Int32]) -> Bool {
         guard let client = client.withLock({ $0 }) else { return false }
         while !client.send(bytes, passing: descriptors) {
-            var pollEntry = pollfd(fd: client.raw, events: Int16(POLLOUT), revents: 0)
-            let isReady = errno == EAGAIN && poll(&pollEntry, 1, Self.sendTimeoutMilliseconds) == 1
-            guard isReady, Int32(pollEntry.revents) & POLLOUT != 0 else { return false }
+            guard errno == EAGAIN, Poll.wait(for: client.raw, .write, until: .now() + Self.sendTimeout).contains(.write)
+            else { return false }
         }
         return true
     }

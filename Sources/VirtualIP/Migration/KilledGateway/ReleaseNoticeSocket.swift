@@ -33,8 +33,7 @@ package final class ReleaseNoticeSocket: Sendable {
 
     /// Blocks until one of the UDP sockets or `others` is readable, or `timeout` elapses.
     func wait(within timeout: Nanoseconds, or others: [Int32]) {
-        var polls = ([ipv4.raw, ipv6 ?? -1] + others).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-        _ = poll(&polls, nfds_t(polls.count), Int32(timeout.milliseconds.rounded(.up)))
+        Poll.wait(forInput: [ipv4.raw, ipv6 ?? -1] + others, until: .now() + timeout)
     }
 
     func receive() -> ([UInt8], SocketAddress)? {

@@ -95,10 +95,8 @@ package final class HandoverPacketRelay: Sendable {
         var relayBuffer = makeBuffer()
         // The buffer fits the largest possible IP packet.
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
-        while let remaining = endPeriodIfExpired(&relayBuffer) {
-            var polls = [socket.raw, wake.raw].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-            _ = poll(&polls, nfds_t(polls.count), remaining == .zero ? -1 : Int32(remaining.milliseconds.rounded(.up)))
-            if polls[1].revents != 0 { wake.clear() }
+        while let deadline = endPeriodIfExpired(&relayBuffer) {
+            if !Poll.wait(forInput: [socket.raw, wake.raw], until: deadline)[1].isEmpty { wake.clear() }
             // Reload the shared state on every wakeup, because a packet may arrive before the wake event that announces
             // new addresses to relay.
             let state = state.withLock { state in
@@ -133,19 +131,18 @@ package final class HandoverPacketRelay: Sendable {
         if others.isEmpty { state.endsAt = .now() } else { state.addresses = others }
     }
 
-    /// Stops capturing and resets `relayBuffer` once the time for relaying packets has run out. Returns the time left,
-    /// zero if the relay is idle, or nil if the thread should exit.
-    private func endPeriodIfExpired(_ relayBuffer: inout HandoverPacketRelayBuffer) -> Nanoseconds? {
-        state.withLock { state -> Nanoseconds? in
-            guard !state.addresses.isEmpty else { return state.isStopping ? nil : .zero }
-            let remaining = state.endsAt - Instant.now()
-            if remaining > .zero { return remaining }
+    /// Stops capturing and resets `relayBuffer` once the time for relaying packets has run out. Returns when that
+    /// will be, `distantFuture` if the relay is idle, or nil if the thread should exit.
+    private func endPeriodIfExpired(_ relayBuffer: inout HandoverPacketRelayBuffer) -> Instant? {
+        state.withLock { state -> Instant? in
+            guard !state.addresses.isEmpty else { return state.isStopping ? nil : .distantFuture }
+            if Instant.now() < state.endsAt { return state.endsAt }
             try? socket.startCapture(0)
             state.addresses = []
             state.scope = .newConnections
             state.awaitsConnections = false
             relayBuffer = makeBuffer()
-            return state.isStopping ? nil : .zero
+            return state.isStopping ? nil : .distantFuture
         }
     }
 

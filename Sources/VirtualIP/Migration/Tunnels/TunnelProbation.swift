@@ -1,4 +1,3 @@
-import Glibc
 import Posix
 
 /// Restores a dead machine's tunnels, and holds back those in which an end has yet to retransmit what the other lacks.
@@ -74,7 +73,6 @@ struct TunnelProbation: ~Copyable {
     }
 
     private static func isReadable(_ descriptor: Int32) -> Bool {
-        var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        return poll(&entry, 1, 0) == 1
+        !Poll.wait(for: descriptor, until: .zero).isEmpty
     }
 }

@@ -1,5 +1,5 @@
-import Glibc
 import HTTP
+import Posix
 
 /// One test request of a failover drill. Its response accumulates in the socket's `input`.
 struct DrillExchange {
@@ -19,8 +19,7 @@ struct DrillExchange {
 
     /// Does what is possible without blocking.
     mutating func advance() throws(HTTPClientError) {
-        var awaited = socket.pollEntry
-        guard poll(&awaited, 1, 0) > 0 else { return }
+        if Poll.wait(for: socket.descriptor, socket.interest, until: .zero).isEmpty { return }
         if let request = unsentRequest {
             guard try socket.continueConnecting() else { return }
             unsentRequest = nil

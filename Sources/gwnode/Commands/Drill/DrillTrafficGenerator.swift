@@ -1,6 +1,5 @@
 import CLinux
 import Control
-import Glibc
 import HTTP
 import Posix
 import Synchronization
@@ -71,9 +70,7 @@ final class DrillTrafficGenerator: Sendable {
     }
 
     private static func wait(for pending: [PendingRequest], until due: Instant) {
-        var polls = pending.map(\.exchange.socket.pollEntry)
-        let remaining = (due - Instant.now()).count
-        _ = poll(&polls, nfds_t(polls.count), Int32((remaining + 999_999) / 1_000_000))
+        Poll.wait(for: pending.map { ($0.exchange.socket.descriptor, $0.exchange.socket.interest) }, until: due)
     }
 
     private func advance(_ pending: inout [PendingRequest], _ fields: borrowing HeaderFieldTable) {

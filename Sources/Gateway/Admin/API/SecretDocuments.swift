@@ -103,7 +103,7 @@ package struct NewEncryptionKeyDocument: Codable, Sendable {
 }
 
 /// The body of `POST /v1/snapshot`.
-package struct PassphraseDocument: Codable, Sendable, JSONSchemaAnnotated {
+package struct PassphraseRequest: Codable, Sendable, JSONSchemaAnnotated {
     package var passphrase: String
 
     package init(passphrase: String) { self.passphrase = passphrase }

@@ -39,7 +39,7 @@ struct SnapshotSaveCommand: Command {
         var request = AdminClientRequest.get("/v1/snapshot", [], consistency)
         if let passphraseFile {
             let passphrase = try SecretInput.read("passphrase", from: passphraseFile, isNew: true)
-            request = .post(request.target, json: PassphraseDocument(passphrase: passphrase))
+            request = .post(request.target, json: PassphraseRequest(passphrase: passphrase))
         }
         let response = try client.send(request)
         let archive: SnapshotArchive

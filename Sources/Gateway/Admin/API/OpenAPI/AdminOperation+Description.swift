@@ -74,7 +74,7 @@ extension AdminOperation {
         case .exportSnapshot:
             .init(
                 tag: .cluster, summary: "A backup that includes the encryption key, sealed with a passphrase.",
-                parameters: [.stale], body: .document(PassphraseDocument.self),
+                parameters: [.stale], body: .document(PassphraseRequest.self),
                 response: .text("application/octet-stream"), errorStatuses: OpenAPIOperation.readErrorStatuses)
         case .listSecrets: .readOperation(.secrets, "All secrets, without their values.", SecretsDocument.self)
         case .putSecret: .secretChange("Sets a secret.", .secret, body: .document(SecretDocument.self))

@@ -130,7 +130,7 @@ extension JSONSchemaDeriver {
         .init("Listeners", ListenersDocument.self), .init("RateLimits", RateLimitsDocument.self),
         .init("Secret", SecretDocument.self), .init("Secrets", SecretsDocument.self),
         .init("CertificateBundle", CertificateBundleDocument.self),
-        .init("Certificates", StoredCertificatesDocument.self), .init("Passphrase", PassphraseDocument.self),
+        .init("Certificates", StoredCertificatesDocument.self), .init("Passphrase", PassphraseRequest.self),
         .init("EncryptionKey", EncryptionKeyDocument.self), .init("NewEncryptionKey", NewEncryptionKeyDocument.self),
         .init("Status", StatusDocument.self), .init("Upstream", StatusDocument.Upstream.self),
         .init("Upgrade", UpgradeDocument.self), .init("Version", VersionDocument.self),

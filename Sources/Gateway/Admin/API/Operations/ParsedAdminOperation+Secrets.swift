@@ -44,7 +44,7 @@ extension ParsedAdminOperation {
     }
 
     static func snapshotExport(_ request: AdminRequest) throws(Rejection) -> SecretOperation {
-        let document = try decodeBody(PassphraseDocument.self, in: request, example: "{\"passphrase\": \"…\"}")
+        let document = try decodeBody(PassphraseRequest.self, in: request, example: "{\"passphrase\": \"…\"}")
         let length = PassphraseSealedKeys.passphraseLength
         guard length.contains(document.passphrase.unicodeScalars.count) else {
             throw rejection(400, "invalid passphrase", "use \(length.lowerBound) to \(length.upperBound) characters")

@@ -37,15 +37,6 @@ package struct PathPattern: Hashable, Sendable, CustomStringConvertible {
     /// The segments that precede `{rest}`, which are all except a trailing slash.
     package var prefixSegments: ArraySlice<Segment> { segments.dropLast(segments.last == .literal("") ? 1 : 0) }
 
-    /// Returns the pattern with each literal segment transformed.
-    package func mappingLiterals(_ transform: (String) -> String) -> PathPattern {
-        var pattern = self
-        for case (let index, .literal(let text)) in segments.enumerated() {
-            pattern.segments[index] = .literal(transform(text))
-        }
-        return pattern
-    }
-
     package var description: String {
         segments.map { segment in
             switch segment {

@@ -1,18 +1,18 @@
 import Model
 
-/// Fuzzes a JSON5 document. Positions must lie where error messages and edits expect them, and `StrictJSON` must agree
+/// Fuzzes a JSON5 document. Positions must lie where error messages and edits expect them, and `JSONValue` must agree
 /// on every input that is JSON, and on the JSON that is written.
 func fuzzJSON5(_ input: [UInt8]) {
     let value: JSON5Value
     do throws(JSON5SyntaxError) { value = try JSON5Parser.parse(input) } catch {
         check(0...input.count ~= error.offset, "the error lies outside the document")
-        return check(StrictJSON(input) == nil, "valid JSON is refused: \(error)")
+        return check(JSONValue(input) == nil, "valid JSON is refused: \(error)")
     }
     checkPositions(of: value, in: input)
     let json = Array(value.jsonText.utf8)
     check((try? JSON5Parser.parse(json))?.jsonText == value.jsonText, "the value changes when it is read again")
-    if let strict = StrictJSON(input) { check(value.equals(strict), "StrictJSON reads another value") }
-    check(StrictJSON(json).map(value.equals) ?? value.hasDuplicateKeys, "the written JSON has another value")
+    if let strict = JSONValue(input) { check(value.equals(strict), "JSONValue reads another value") }
+    check(JSONValue(json).map(value.equals) ?? value.hasDuplicateKeys, "the written JSON has another value")
 }
 
 private func checkPositions(of value: JSON5Value, in input: [UInt8]) {
@@ -42,7 +42,7 @@ extension JSON5Value {
         return children.contains(where: \.hasDuplicateKeys)
     }
 
-    fileprivate func equals(_ other: StrictJSON) -> Bool {
+    fileprivate func equals(_ other: JSONValue) -> Bool {
         switch (content, other) {
         case (.null, .null): true
         case (.boolean(let left), .boolean(let right)): left == right

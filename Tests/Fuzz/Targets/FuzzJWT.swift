@@ -5,8 +5,8 @@ import Model
 /// at the offset in the first byte.
 func fuzzJWT(_ bytes: [UInt8]) {
     checkToken(bytes)
-    if let value = StrictJSON(bytes) {
-        check(StrictJSON(Array(value.text.utf8))?.text == value.text, "JSON changes when it is written and read again")
+    if let value = JSONValue(bytes) {
+        check(JSONValue(Array(value.text.utf8))?.text == value.text, "JSON changes when it is written and read again")
     }
     guard let first = bytes.first else { return }
     let text = bytes.dropFirst()

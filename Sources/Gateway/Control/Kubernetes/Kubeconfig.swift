@@ -9,7 +9,7 @@ enum Kubeconfig {
 
     /// The settings of one cluster or user.
     private struct Section {
-        let value: StrictJSON
+        let value: JSONValue
         let file: String
 
         /// Programs write an unset key as null or with an empty value.
@@ -36,7 +36,7 @@ enum Kubeconfig {
     static func access(_ settings: KubeconfigSettings) throws(KubernetesError) -> KubernetesAccess {
         let bytes = try KubernetesAccess.read(settings.path)
         do throws(KubernetesError) {
-            let root = Section(value: try StrictJSON(yaml: bytes), file: settings.path)
+            let root = Section(value: try JSONValue(yaml: bytes), file: settings.path)
             let contexts = names(of: "context", in: root)
             guard let name = settings.context ?? root["current-context"] ?? (contexts.count == 1 ? contexts[0] : nil)
             else {

@@ -21,7 +21,7 @@ package enum KubernetesRequestFailure: Error, Equatable, Sendable {
     case failed(String)
 
     /// - Parameter body: The API's `Status` object, if it has sent one.
-    init(status: Int, _ body: StrictJSON?) {
+    init(status: Int, _ body: JSONValue?) {
         let message = body?["message"]?.string.map { ": " + printable($0.truncated(toBytes: 220)) } ?? ""
         self =
             switch status {
@@ -106,7 +106,7 @@ package struct KubernetesListWatch: Sendable {
         while isWatching, let end = rest.firstIndex(of: UInt8(ascii: "\n")) {
             let line = input + rest[..<end]
             (input, rest) = ([], rest[(end + 1)...])
-            if !line.isEmpty, try apply(event: StrictJSON(line)) { hasChanged = true }
+            if !line.isEmpty, try apply(event: JSONValue(line)) { hasChanged = true }
         }
         input += rest
         guard input.count <= (isWatching ? Limit.eventBytes : Limit.pageBytes) else {
@@ -124,7 +124,7 @@ package struct KubernetesListWatch: Sendable {
             return false
         }
         // Whatever else answers with a 200, such as a proxy's login page, must not count as an empty list.
-        guard let page = StrictJSON(input), page["kind"]?.string == "\(query.resource.rawValue)List",
+        guard let page = JSONValue(input), page["kind"]?.string == "\(query.resource.rawValue)List",
             let items = page["items"], let version = Self.token("resourceVersion", of: page)
         else { throw .failed("its response is not a list of \(query.resource.rawValue)s") }
         for item in items.elements { _ = try store(item, isDeleted: false) }
@@ -135,7 +135,7 @@ package struct KubernetesListWatch: Sendable {
     /// Starts over with a list. Call this after every failure.
     package mutating func reset() { self = KubernetesListWatch(query) }
 
-    private mutating func apply(event: StrictJSON?) throws(KubernetesRequestFailure) -> Bool {
+    private mutating func apply(event: JSONValue?) throws(KubernetesRequestFailure) -> Bool {
         let (type, object) = (event?["type"]?.string, event?["object"] ?? .null)
         if type == "ERROR", case .number(let code) = object["code"], let status = Int(code) {
             throw KubernetesRequestFailure(status: status, object)
@@ -147,7 +147,7 @@ package struct KubernetesListWatch: Sendable {
         return type == "BOOKMARK" ? false : try store(object, isDeleted: type == "DELETED")
     }
 
-    private mutating func store(_ json: StrictJSON, isDeleted: Bool) throws(KubernetesRequestFailure) -> Bool {
+    private mutating func store(_ json: JSONValue, isDeleted: Bool) throws(KubernetesRequestFailure) -> Bool {
         guard let name = Self.token("name", of: json) else { throw .failed("it sent an object without a name") }
         let parsed = isDeleted ? nil : KubernetesObject(json, of: query.resource)
         let object = parsed.flatMap { query.services.contains($0.service) ? $0 : nil }
@@ -159,7 +159,7 @@ package struct KubernetesListWatch: Sendable {
         return true
     }
 
-    private static func token(_ key: String, of object: StrictJSON) -> String? {
+    private static func token(_ key: String, of object: JSONValue) -> String? {
         object["metadata"]?[key]?.string.flatMap { 1...Limit.tokenBytes ~= $0.utf8.count ? $0 : nil }
     }
 }

@@ -23,7 +23,7 @@ package struct KubernetesObject: Equatable, Sendable {
     private(set) var hasHostNames = false
 
     /// Returns nil for an object that belongs to no Service.
-    init?(_ json: StrictJSON, of resource: KubernetesResource) {
+    init?(_ json: JSONValue, of resource: KubernetesResource) {
         let (name, ports) =
             switch resource {
             case .endpointSlices: (json["metadata"]?["labels"]?["kubernetes.io/service-name"], json["ports"])
@@ -40,7 +40,7 @@ package struct KubernetesObject: Equatable, Sendable {
     }
 
     /// The API defines only the first address of an endpoint, and an absent `ready` or `serving` as true.
-    private mutating func add(_ endpoint: StrictJSON) {
+    private mutating func add(_ endpoint: JSONValue) {
         guard let ip = endpoint["addresses"]?.elements.first?.string.flatMap({ IPAddress($0) }), !ip.isUnspecified,
             !ip.isMulticast
         else { return }

@@ -32,22 +32,22 @@ package struct JWT: Sendable {
         self.signature = signature
     }
 
-    private static func decode(_ text: some Collection<UInt8>) -> StrictJSON? {
-        Base64.url.decode(text).flatMap { StrictJSON($0) }
+    private static func decode(_ text: some Collection<UInt8>) -> JSONValue? {
+        Base64.url.decode(text).flatMap { JSONValue($0) }
     }
 }
 
 /// The claims set of a JWT (RFC 7519 section 4).
 package struct JWTClaims: Sendable {
-    private let members: [[UInt8]: StrictJSON]
+    private let members: [[UInt8]: JSONValue]
 
     /// Returns nil unless the value is an object.
-    package init?(_ value: StrictJSON) {
+    package init?(_ value: JSONValue) {
         guard case .object(let members) = value else { return nil }
         self.members = members
     }
 
-    private init(members: [[UInt8]: StrictJSON]) { self.members = members }
+    private init(members: [[UInt8]: JSONValue]) { self.members = members }
 
     /// Returns these claims, and those of `other` that they lack.
     package func supplemented(by other: JWTClaims) -> JWTClaims {
@@ -56,9 +56,9 @@ package struct JWTClaims: Sendable {
 
     /// Returns a claim by name, or a nested claim by a dotted path such as `realm_access.roles`. Names may contain dots
     /// themselves, so the longest name is tried first at each level.
-    package subscript(name: String) -> StrictJSON? { Self.find(Array(name.utf8)[...], in: members) }
+    package subscript(name: String) -> JSONValue? { Self.find(Array(name.utf8)[...], in: members) }
 
-    private static func find(_ path: ArraySlice<UInt8>, in members: [[UInt8]: StrictJSON]) -> StrictJSON? {
+    private static func find(_ path: ArraySlice<UInt8>, in members: [[UInt8]: JSONValue]) -> JSONValue? {
         if let value = members[Array(path)] { return value }
         for dot in path.indices.reversed() where path[dot] == UInt8(ascii: ".") {
             guard case .object(let inner)? = members[Array(path[..<dot])] else { continue }
@@ -89,8 +89,8 @@ package struct JWTClaims: Sendable {
     /// Returns a claim as the value of a header: scalars are joined by commas, and anything with an object is JSON.
     package func headerValue(_ name: String) -> String {
         switch self[name] {
-        case .object(let members)?: StrictJSON.object(members).text
-        case .array(let elements)? where elements.contains(where: \.isObject): StrictJSON.array(elements).text
+        case .object(let members)?: JSONValue.object(members).text
+        case .array(let elements)? where elements.contains(where: \.isObject): JSONValue.array(elements).text
         case _: strings(name).joined(separator: ",")
         }
     }
@@ -102,7 +102,7 @@ package struct JWTClaims: Sendable {
     package static func defaultSeparators(of name: String) -> String { isScope(name) ? " ," : "" }
 }
 
-extension StrictJSON {
+extension JSONValue {
     fileprivate var isObject: Bool {
         if case .object = self { true } else { false }
     }

@@ -31,22 +31,26 @@ package struct JWTKeyDocument: Sendable {
             if usable.isEmpty, let defect { throw defect }
             return
         }
-        let value: JSON5Value
-        do throws(JSON5SyntaxError) { value = try JSON5Parser.parse(text) } catch {
-            // The parser's message quotes the input, which may contain a secret key.
-            throw JWTVerificationKeyError("not a JWK set: invalid JSON at byte \(error.offset)")
-        }
-        if case .array(let elements)? = value.member("keys")?.value.content {
+        let value = if let strict = JSONValue(text) { strict } else { try Self.parseJSON5(text) }
+        if case .array(let elements)? = value["keys"] {
             for element in elements { add { document throws(JWTVerificationKeyError) in try document.jwk(element) } }
-        } else if value.member("kty") != nil {
+        } else if value["kty"] != nil {
             add { document throws(JWTVerificationKeyError) in try document.jwk(value) }
-        } else if case .object(let members) = value.content, !members.isEmpty,
-            members.allSatisfy({ $0.value.text?.hasPrefix("-----BEGIN ") == true })
+        } else if case let members = value.members, !members.isEmpty,
+            members.allSatisfy({ $0.value.string?.hasPrefix("-----BEGIN ") == true })
         {
             needsThirdLevel = true
-            for member in members { addKeys(inPEM: Array((member.value.text ?? "").utf8), id: member.key) }
+            for member in members { addKeys(inPEM: Array((member.value.string ?? "").utf8), id: member.name) }
         } else {
             throw JWTVerificationKeyError("not a JWK set: it has no `keys` array")
+        }
+    }
+
+    /// Operators write keys in JSON5, and an issuer's document may have a byte order mark or repeat a name.
+    private static func parseJSON5(_ text: [UInt8]) throws(JWTVerificationKeyError) -> JSONValue {
+        do throws(JSON5SyntaxError) { return JSONValue(json5: try JSON5Parser.parse(text)) } catch {
+            // The parser's message quotes the input, which may contain a secret key.
+            throw JWTVerificationKeyError("not a JWK set: invalid JSON at byte \(error.offset)")
         }
     }
 
@@ -93,23 +97,23 @@ package struct JWTKeyDocument: Sendable {
 
     /// Parses a JWK (RFC 7517 section 4). Returns nil if the key is not for signatures or has an unsupported type or
     /// algorithm.
-    private mutating func jwk(_ key: JSON5Value) throws(JWTVerificationKeyError) -> JWTVerificationKey? {
-        if let use = key.text("use"), use != "sig" { return nil }
-        if case .array(let operations)? = key.member("key_ops")?.value.content,
-            !operations.contains(where: { $0.text == "verify" })
+    private mutating func jwk(_ key: JSONValue) throws(JWTVerificationKeyError) -> JWTVerificationKey? {
+        if let use = key["use"]?.string, use != "sig" { return nil }
+        if case .array(let operations)? = key["key_ops"],
+            !operations.contains(where: { $0 == "verify" })
         {
             hasKeyForOtherOperations = true
             return nil
         }
-        let (id, algorithm) = (key.text("kid"), key.text("alg").flatMap { JWTAlgorithm(rawValue: $0) })
-        if algorithm == nil, key.text("alg") != nil { return nil }
-        if key.text("kty") == "oct" {
+        let (id, algorithm) = (key["kid"]?.string, key["alg"]?.string.flatMap { JWTAlgorithm(rawValue: $0) })
+        if algorithm == nil, key["alg"]?.string != nil { return nil }
+        if key["kty"]?.string == "oct" {
             return try JWTVerificationKey(secret: try bytes("k", of: key), id: id, algorithm: algorithm)
         }
         let publicKey: [UInt8]?
-        if key.member("n") == nil, key.member("x") == nil, case .array(let chain)? = key.member("x5c")?.value.content {
+        if key["n"] == nil, key["x"] == nil, case .array(let chain)? = key["x5c"] {
             needsThirdLevel = true
-            publicKey = chain.first?.text.flatMap(Self.decode).flatMap(Self.publicKey(ofCertificate:))
+            publicKey = chain.first?.string.flatMap(Self.decode).flatMap(Self.publicKey(ofCertificate:))
         } else {
             guard let parameters = try parameters(of: key) else { return nil }
             // Go through DER, so that a JWK gets the same checks as a key from PEM or from another node.
@@ -130,26 +134,26 @@ package struct JWTKeyDocument: Sendable {
         return JWTVerificationKey.derEncoding(of: key)
     }
 
-    private mutating func parameters(of key: JSON5Value) throws(JWTVerificationKeyError) -> PublicKeyParameters? {
-        switch key.text("kty") {
+    private mutating func parameters(of key: JSONValue) throws(JWTVerificationKeyError) -> PublicKeyParameters? {
+        switch key["kty"]?.string {
         case "RSA": return .rsa(modulus: try bytes("n", of: key), exponent: try bytes("e", of: key))
         case "EC":
             let coordinateBytes = ["P-256": 32, "P-384": 48, "P-521": 66]
-            guard let curve = key.text("crv"), let length = coordinateBytes[curve] else { return nil }
+            guard let curve = key["crv"]?.string, let length = coordinateBytes[curve] else { return nil }
             let (x, y) = (try bytes("x", of: key), try bytes("y", of: key))
             guard x.count == length, y.count == length else {
                 throw JWTVerificationKeyError("`x` or `y` of an EC key has the wrong length")
             }
             return .ellipticCurve(curve, x: x, y: y)
         case "OKP":
-            guard let curve = key.text("crv"), curve == "Ed25519" || curve == "Ed448" else { return nil }
+            guard let curve = key["crv"]?.string, curve == "Ed25519" || curve == "Ed448" else { return nil }
             return .edwards(curve, key: try bytes("x", of: key))
         case _: return nil
         }
     }
 
-    private mutating func bytes(_ name: String, of key: JSON5Value) throws(JWTVerificationKeyError) -> [UInt8] {
-        guard let text = key.text(name), let bytes = Self.decode(text), !bytes.isEmpty else {
+    private mutating func bytes(_ name: String, of key: JSONValue) throws(JWTVerificationKeyError) -> [UInt8] {
+        guard let text = key[name]?.string, let bytes = Self.decode(text), !bytes.isEmpty else {
             throw JWTVerificationKeyError("a key has no valid `\(name)`")
         }
         if Base64.url.decode(text.utf8) == nil { needsThirdLevel = true }
@@ -160,12 +164,4 @@ package struct JWTKeyDocument: Sendable {
     private static func decode(_ text: String) -> [UInt8]? {
         Base64.standard.decode(text.utf8) ?? Base64.url.decode(text.utf8.prefix { $0 != UInt8(ascii: "=") })
     }
-}
-
-extension JSON5Value {
-    fileprivate var text: String? {
-        if case .string(let text) = content { text } else { nil }
-    }
-
-    fileprivate func text(_ name: String) -> String? { member(name)?.value.text }
 }

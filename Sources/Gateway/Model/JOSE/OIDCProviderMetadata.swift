@@ -33,7 +33,7 @@ package struct OIDCProviderMetadata: Sendable {
 
     /// Parses the document from `location`, which must be that of the issuer that it names (section 4.3).
     package init(_ bytes: [UInt8], from location: String) throws(IssuerError) {
-        guard let document = StrictJSON(bytes), let issuer = document["issuer"]?.string else {
+        guard let document = JSONValue(bytes), let issuer = document["issuer"]?.string else {
             throw IssuerError("\(location) is not a discovery document")
         }
         guard Self.location(of: issuer).equalsExactly(location) else {

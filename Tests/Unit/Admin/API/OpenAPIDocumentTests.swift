@@ -48,8 +48,8 @@ import Testing
         let endpoint = operation.endpoint
         let description = try #require(Self.document["paths"]?[endpoint.template]?["\(endpoint.method)"])
         #expect(description["operationId"] == .string(operation.rawValue))
-        let responses = try #require(description["responses"]?.members)
-        #expect(responses.keys.contains { $0.hasPrefix("2") } && responses["400"] != nil)
+        let responses = try #require(description["responses"])
+        #expect(responses.members.contains { $0.name.hasPrefix("2") } && responses["400"] != nil)
         let declared = (description["parameters"]?.elements ?? []).filter { $0["in"] == "path" }.map { $0["name"] }
         let inTemplate = endpoint.template.split(separator: "/").filter { $0.hasPrefix("{") }.map {
             JSONValue.string(String($0.dropFirst().dropLast()))
@@ -59,7 +59,7 @@ import Testing
 
     @Test func nothingElseIsDescribed() throws {
         let paths = try #require(Self.document["paths"]?.members)
-        #expect(paths.values.reduce(0) { $0 + ($1.members?.count ?? 0) } == AdminOperation.allCases.count)
+        #expect(paths.reduce(0) { $0 + $1.value.members.count } == AdminOperation.allCases.count)
     }
 
     @Test func everyReferenceResolvesAndEverySchemaIsReferenced() throws {
@@ -67,10 +67,10 @@ import Testing
         var references: Set<String> = []
         func collect(_ value: JSONValue) {
             if case .string(let name)? = value["$ref"] { references.insert(name) }
-            for part in value.members?.values.map(\.self) ?? value.elements ?? [] { collect(part) }
+            for part in value.members.map(\.value) + value.elements { collect(part) }
         }
         collect(Self.document)
-        #expect(references == Set(schemas.keys.map { "#/components/schemas/\($0)" }))
+        #expect(references == Set(schemas.map { "#/components/schemas/\($0.name)" }))
     }
 
     /// Schemas are derived by running each type's decoder without input. This test spot-checks the results.
@@ -94,16 +94,4 @@ import Testing
             return String(decoding: body, as: UTF8.self).contains("/v1/openapi.json")
         }
     }
-}
-
-extension JSONValue {
-    fileprivate var members: [String: JSONValue]? {
-        if case .object(let members) = self { members } else { nil }
-    }
-
-    fileprivate var elements: [JSONValue]? {
-        if case .array(let elements) = self { elements } else { nil }
-    }
-
-    fileprivate subscript(_ key: String) -> JSONValue? { members?[key] }
 }

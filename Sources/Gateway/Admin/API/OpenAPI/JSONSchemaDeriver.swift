@@ -59,19 +59,18 @@ extension JSONSchemaAnnotated {
 
 extension JSONValue {
     fileprivate func annotated(_ details: [String: [String: JSONValue]]) -> JSONValue {
-        guard case .object(var schema) = self, case .object(var properties) = schema["properties"] else { return self }
+        guard var properties = self["properties"] else { return self }
         for (name, detail) in details {
             guard let property = properties[name] else { preconditionFailure("there is no property \(name)") }
-            properties[name] = property.with(detail)
+            properties = properties.with([name: property.with(detail)])
         }
-        schema["properties"] = .object(properties)
-        return .object(schema)
+        return with(["properties": properties])
     }
 
     /// The nullable form of this schema. For example, the type `"string"` becomes `["string", "null"]`.
     fileprivate var orNull: JSONValue {
-        guard case .object(let schema) = self, case .string(let type) = schema["type"] else { return self }
-        guard case .array(let words) = schema["enum"] else { return with(["type": [.string(type), "null"]]) }
+        guard let type = self["type"]?.string else { return self }
+        guard case .array(let words) = self["enum"] else { return with(["type": [.string(type), "null"]]) }
         return with(["type": [.string(type), "null"], "enum": .array(words + [.null])])
     }
 }
@@ -109,7 +108,7 @@ private final class SchemaRecordingDecoder: Decoder {
         if let single { return single }
         let required = properties.keys.filter { !optional.contains($0) }.sorted()
         return [
-            "type": "object", "properties": .object(properties),
+            "type": "object", "properties": JSONValue(members: properties),
             "required": .array(required.map { .string($0) }),
         ]
     }

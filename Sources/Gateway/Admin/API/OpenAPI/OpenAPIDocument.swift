@@ -25,9 +25,9 @@ package enum OpenAPIDocument {
             "servers": [["url": "/"]],
             "tags": .array(OpenAPIOperation.Tag.allCases.map { ["name": .string($0.rawValue)] }),
             "security": [["token": []], [:]],
-            "paths": .object(paths),
+            "paths": JSONValue(members: paths),
             "components": [
-                "schemas": .object(JSONSchemaDeriver.all),
+                "schemas": JSONValue(members: JSONSchemaDeriver.all),
                 "securitySchemes": ["token": ["type": "http", "scheme": "bearer"]],
             ],
         ]
@@ -49,7 +49,7 @@ package enum OpenAPIDocument {
                 "required": .boolean(body.isRequired), "content": [body.contentType: ["schema": body.schema]],
             ]
         }
-        return .object(members)
+        return JSONValue(members: members)
     }
 
     private static func describe(_ parameter: OpenAPIOperation.Parameter) -> JSONValue {
@@ -66,7 +66,7 @@ package enum OpenAPIDocument {
         if response.mayBeJSON { content["application/json"] = ["schema": ["type": "object"]] }
         var success: JSONValue = [
             "description": .string(AdminResponse.reasonPhrase(response.status)),
-            "content": .object(content),
+            "content": JSONValue(members: content),
         ]
         if response.hasEntityTag {
             let tag: JSONValue = ["description": "The revision, in quotes.", "schema": ["type": "string"]]
@@ -81,7 +81,7 @@ package enum OpenAPIDocument {
                 ],
             ]
         }
-        return .object(responses)
+        return JSONValue(members: responses)
     }
 }
 

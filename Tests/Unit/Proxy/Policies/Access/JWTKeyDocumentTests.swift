@@ -25,13 +25,22 @@ import Testing
     }
 
     @Test(arguments: [
+        #"{"keys":[KEY]}"#, "\u{feff}{\"keys\":[KEY]}", #"{"keys":[KEY],"keys":[]}"#,
+        "{keys: [KEY,], size: Infinity} // ours",
+    ])
+    func readsKeysFromJSONAndJSON5(form: String) throws {
+        let text = form.split(separator: "KEY").joined(separator: TestIssuer(id: "a").jwk)
+        #expect(try JWTKeyDocument(Array(text.utf8)).keys.hasKey(named: "a"))
+    }
+
+    @Test(arguments: [
         "", "{a:1}", "[1,]", "01", "1.", "+1", "0x1", "NaN", "[1]//", #""\x41""#, #""\ud800""#, "\"\t\"", "\u{feff}1",
         #"{"a":1,"\u0061":2}"#, String(repeating: "[", count: 10_000),
     ])
-    func strictJSONRefuses(text: String) { #expect(StrictJSON(Array(text.utf8)) == nil) }
+    func strictJSONRefuses(text: String) { #expect(JSONValue(Array(text.utf8)) == nil) }
 
     @Test func strictJSONWritesWhatItReads() {
         let text = #" { "b" : [ -0.5e+3 , true , null , [ ] ] , "a" : "\ud83d\ude00\n\"\/" } "#
-        #expect(StrictJSON(Array(text.utf8))?.text == #"{"a":"\ud83d\ude00\u000a\"/","b":[-0.5e+3,true,null,[]]}"#)
+        #expect(JSONValue(Array(text.utf8))?.text == #"{"a":"\ud83d\ude00\u000a\"/","b":[-0.5e+3,true,null,[]]}"#)
     }
 }

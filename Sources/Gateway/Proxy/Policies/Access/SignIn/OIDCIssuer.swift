@@ -85,7 +85,7 @@ struct OIDCCodeExchange {
         }
     }
 
-    private func requestTokens(_ parameters: [(name: String, value: String)]) throws(SignInError) -> StrictJSON {
+    private func requestTokens(_ parameters: [(name: String, value: String)]) throws(SignInError) -> JSONValue {
         var (form, fields) = (parameters, [("Content-Type", "application/x-www-form-urlencoded")])
         if let secret = settings.clientSecret?.value, !issuer.metadata.takesSecretInBody {
             let pair = [settings.clientID, secret].map { SignInRequest.escaped($0.utf8, as: .queryParameter) }
@@ -96,7 +96,7 @@ struct OIDCCodeExchange {
         }
         let response = try send(
             HTTPClientRequest(.post, issuer.tokenEndpoint, fields: fields, body: Array(SignInRequest.form(form).utf8)))
-        let document = StrictJSON(response.body)
+        let document = JSONValue(response.body)
         if response.status == 200, let document { return document }
         let code = document?["error"]?.string
         let detail = "\(issuer.tokenEndpoint) returned \(response.status) \(quoted(code ?? ""))"
@@ -140,7 +140,7 @@ struct OIDCCodeExchange {
         let response = try send(HTTPClientRequest(.get, endpoint, fields: [("Authorization", "Bearer \(accessToken)")]))
         // `email_verified` is optional, and some issuers do not let every client use UserInfo.
         if !lacksClaim, [401, 403, 404].contains(response.status) { return claims }
-        guard response.status == 200, let more = StrictJSON(response.body).flatMap({ JWTClaims($0) }) else {
+        guard response.status == 200, let more = JSONValue(response.body).flatMap({ JWTClaims($0) }) else {
             throw .problem(.issuerFailed, "\(endpoint) returned \(response.status) and no claims in JSON")
         }
         guard let subject = claims["sub"]?.string, more["sub"]?.string?.equalsExactly(subject) == true else {

@@ -1,7 +1,7 @@
 import CYAML
 import Model
 
-extension StrictJSON {
+extension JSONValue {
     /// Reads the first document of a YAML or JSON text. Every scalar except null becomes a string.
     init(yaml bytes: [UInt8]) throws(KubernetesError) {
         self = try bytes.withUnsafeBufferPointer { bytes throws(KubernetesError) in
@@ -31,14 +31,14 @@ private struct YAMLConverter {
     /// Aliases can repeat a node any number of times, so the size of the text does not bound that of the result.
     private var remainingBytes = 16 << 20
 
-    mutating func value(of index: Int32, depth: Int) throws(KubernetesError) -> StrictJSON {
+    mutating func value(of index: Int32, depth: Int) throws(KubernetesError) -> JSONValue {
         guard let node = yaml_document_get_node(&document, index)?.pointee else { return .null }
         remainingBytes -= 64 + (node.type == YAML_SCALAR_NODE ? node.data.scalar.length : 0)
         guard depth < Self.maxDepth, remainingBytes > 0 else {
             throw KubernetesError("it is nested too deeply, or its aliases repeat too much")
         }
         if node.type == YAML_SEQUENCE_NODE {
-            var elements: [StrictJSON] = []
+            var elements: [JSONValue] = []
             let items = node.data.sequence.items
             for item in items.start..<items.top { elements.append(try value(of: item.pointee, depth: depth + 1)) }
             return .array(elements)
@@ -49,8 +49,8 @@ private struct YAMLConverter {
         return scalar.style == YAML_PLAIN_SCALAR_STYLE && Self.nullSpellings.contains(text) ? .null : .string(text)
     }
 
-    private mutating func mapping(_ node: yaml_node_t, depth: Int) throws(KubernetesError) -> StrictJSON {
-        var members: [[UInt8]: StrictJSON] = [:]
+    private mutating func mapping(_ node: yaml_node_t, depth: Int) throws(KubernetesError) -> JSONValue {
+        var members: [[UInt8]: JSONValue] = [:]
         let pairs = node.data.mapping.pairs
         for pair in pairs.start..<pairs.top {
             let key = try value(of: pair.pointee.key, depth: depth).string ?? ""

@@ -14,28 +14,24 @@ import VirtualIP
 package final class GatewayNode: Sendable {
     /// The time that in-flight requests get to finish when the node stops.
     private static let drainTimeout = Nanoseconds.seconds(30)
+    private static let takeOverPollInterval = Nanoseconds.milliseconds(2)
+    /// How long the new process of an in-place upgrade must serve before the old process may discard the state that it
+    /// keeps for a rollback.
+    private static let probationPeriod = UpgradeStateMachine.Timeout.verifying / 2
+    /// How long the new process of an in-place upgrade waits for TLS listeners whose certificate files are just being
+    /// renewed. After that it takes over without those listeners, which is better than serving none.
+    private static let renewalTimeout = UpgradeStateMachine.Timeout.switching / 2
 
-    let configuration: NodeConfiguration
-    let view: SharedClusterStateView
-    let dataPlane: DataPlaneState
-    let workers: WorkerPool
-    let prober: HealthProber
-    let names: DNSResolverThread
-    let raft: RaftNode<GatewayRaftApplication>
-    let mover: VirtualIPMover
+    let context: NodeContext
     let migration: ConnectionMigration?
-    let limits: RateLimitController
-    private let requests: RequestQueryController
     let admin: AdminListeners
     let notices: ReleaseNoticeListener?
     private let loopbackLink: LoopbackPeerLink?
     private let network: NetworkMonitor?
     /// Set only with the provider `routed`. The consensus thread owns it, and the guard exits when it is freed.
     private nonisolated(unsafe) weak var routeController: (any VirtualIPController)?
-    private let events: Mailbox<ControlLoop.Event>
     private let control: Posix.Thread
     private let failure = Lock<RaftNodeError?>(nil)
-    let configPath: String
     /// The path of the executable when this process started. An in-place upgrade runs whichever file is at this path by
     /// then.
     let programPath: String
@@ -53,15 +49,12 @@ package final class GatewayNode: Sendable {
         _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?,
         oldProcess: UpgradePredecessorProcess?
     ) throws(StartupError) {
-        configPath = path
         programPath = installedPath() ?? ""
         isProvenFlag = Atomic(oldProcess == nil)
-        let upgrades = UpgradeTrigger()
         let events = try StartupError.wrap { () throws(SystemError) in
             try Mailbox<ControlLoop.Event>(capacity: ControlLoop.mailboxCapacity)
         }
         let adminCredentials = try AdminListeners.Credentials(configuration)
-        let renewals = SharedRegistrationRenewals()
         let view = SharedClusterStateView { events.post(.viewChanged) }
         let migrationSetup = try ConnectionMigrationSetup(configuration)
         let limits = try StartupError.wrap { () throws(SystemError) in
@@ -132,43 +125,26 @@ package final class GatewayNode: Sendable {
             }
         }
 
-        self.configuration = configuration
-        self.requests = requests
-        self.view = view
-        self.dataPlane = dataPlane
-        self.workers = workers
-        self.prober = prober
-        self.names = names
-        self.raft = raft
-        self.mover = mover
+        let context = NodeContext(
+            configuration: configuration, configPath: path, seed: seed, isUpgrade: inherited != nil, events: events,
+            view: view, dataPlane: dataPlane, workers: workers, prober: prober, names: names, raft: raft, mover: mover,
+            limits: limits, requests: requests, descriptorStore: migrationSetup.descriptorStore,
+            addressProblems: addressProblems
+        ) { peers in
+            setGuardPeers?(ReleaseNoticeRecipients(node: configuration.node.id, key: noticeKey, peers: peers))
+        }
+        self.context = context
         self.migration = migration
         self.loopbackLink = loopbackLink
         self.network = network
         routeController = forwarder == nil ? nil : virtualIP
-        self.limits = limits
-        self.events = events
         notices = VirtualAddressSetup.makeNoticeListener(
             on: raft.listenAddress, inheriting: inherited?.notices, view, raft, migration, network, forwarder)
-        let services = NodeAdminServices(
-            configuration, view: view, dataPlane: dataPlane, liveStats: LiveTrafficStatsStore(),
-            traffic: TrafficMonitor(workers, dataPlane), raft: raft,
-            control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
-            upgrades: upgrades, limiter: limits.limiter, requests: requests)
-        let encryptionKeys = EncryptionKeyInbox()
-        let admin = try AdminListeners(configuration, adminCredentials, inheriting: inherited, services.adminServices)
+        let services = NodeAdminServices(context: context, reporter: NodeStatusReporter(context))
+        let admin = try AdminListeners(configuration, adminCredentials, inheriting: inherited, services)
         self.admin = admin
         control = try StartupError.wrap { () throws(SystemError) in
-            try Posix.Thread(name: "control") {
-                GatewayNode.runControl(
-                    configuration, seed, events, view, dataPlane, workers, prober, names, raft, mover, renewals,
-                    services,
-                    migrationSetup.descriptorStore, addressProblems, limits, encryptionKeys,
-                    configPath: path, isUpgrade: inherited != nil, adminCertificate: adminCredentials.remoteCertificate,
-                    notifyWatchers: { admin.notifySubscribers() }
-                ) { peers in
-                    setGuardPeers?(ReleaseNoticeRecipients(node: configuration.node.id, key: noticeKey, peers: peers))
-                }
-            }
+            try Posix.Thread(name: "control") { ControlLoop(context, services.reporter, admin).run() }
         }
         try StartupError.wrap { () throws(SystemError) in
             try limits.start(workers) { message, node in raft.send(peerMessage: message, to: node) }
@@ -181,7 +157,7 @@ package final class GatewayNode: Sendable {
                         on: $0, ownership: ownership, virtualIP: virtualIP, loneHolder: loneHolder,
                         noticeKey: noticeKey, view: view,
                         reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
-                        limits: limits, encryptionKeys: encryptionKeys, workers: workers,
+                        limits: limits, encryptionKeys: context.encryptionKeys, workers: workers,
                         joins: JoinServer(services), requests: requests,
                         timing: RaftTiming(configuration.timing))
                 },
@@ -189,22 +165,27 @@ package final class GatewayNode: Sendable {
         } catch {
             throw StartupError("\(error)")
         }
-        upgrades.setHandler { [weak self] done in
+        context.upgrades.setHandler { [weak self] done in
             guard let self else { return done(.failure(.unavailable("this node is stopping"))) }
             upgrade(done: done)
         }
         if let oldProcess, let inherited { try takeOver(from: oldProcess, inherited) }
     }
 
+    var configuration: NodeConfiguration { context.configuration }
+    var view: SharedClusterStateView { context.view }
+    var dataPlane: DataPlaneState { context.dataPlane }
+    var workers: WorkerPool { context.workers }
+    var raft: RaftNode<GatewayRaftApplication> { context.raft }
+    var mover: VirtualIPMover { context.mover }
     var timing: RaftTiming { RaftTiming(configuration.timing) }
     var hasGuard: Bool { passGuard != nil }
     var isProven: Bool { isProvenFlag.load(ordering: .acquiring) }
-    func markProven() { isProvenFlag.store(true, ordering: .releasing) }
 
     func stopControl() {
         loopbackLink?.stop()
         network?.stop()
-        events.post(blocking: .stop)
+        context.events.post(blocking: .stop)
         control.join()
     }
 
@@ -245,7 +226,7 @@ package final class GatewayNode: Sendable {
     package func stop(finishingWithin timeout: Nanoseconds = GatewayNode.drainTimeout) {
         Log.info("stopping: moving the virtual addresses, then finishing open requests")
         mover.handOverBeforeShutdown()
-        limits.stop()
+        context.limits.stop()
         raft.perform { $0.shutDown() }
         // The guard has to keep announcing a moved address until the routers know its new route.
         withExtendedLifetime(routeController) {
@@ -255,16 +236,78 @@ package final class GatewayNode: Sendable {
             mover.forwarder?.finish()
         }
         stopControl()
-        prober.stop()
-        names.stop()
+        context.prober.stop()
+        context.names.stop()
         notices?.stop()
-        requests.stop()
+        context.requests.stop()
         admin.stop()
     }
 
-    package func reloadCertificates() { _ = events.post(.reloadCertificates) }
+    package func reloadCertificates() { _ = context.events.post(.reloadCertificates) }
 
     /// Reopens the access log file, for log rotation.
     package func reopenLogs() { workers.reopenAccessLog() }
 
+    // MARK: Taking over from the old process of an upgrade
+
+    /// Starts the thread that reports this process's progress in an in-place upgrade to the old process, and receives
+    /// that process's client connections.
+    private func takeOver(from oldProcess: UpgradePredecessorProcess, _ inherited: InheritedNodeState)
+        throws(StartupError)
+    {
+        let thread = try StartupError.wrap { () throws(SystemError) in
+            try Posix.Thread(name: "take-over", stackBytes: 1 << 20) { [self] in
+                let renewalDeadline = Instant.now() + Self.renewalTimeout
+                while !isFullyServing(inherited, renewalsUntil: renewalDeadline) {
+                    sleep(for: Self.takeOverPollInterval)
+                }
+                oldProcess.send(.serving)
+                workers.closeUnusedInherited()
+                receiveConnections(from: oldProcess)
+            }
+        }
+        thread.detach()
+    }
+
+    /// Returns whether this process has fully replaced the old one: it sees a quorum if the old process did, and it
+    /// serves the same listeners. The old process waits only a limited time for this.
+    private func isFullyServing(_ inherited: InheritedNodeState, renewalsUntil renewalDeadline: Instant) -> Bool {
+        guard let raft = view.current?.raft, raft.hasQuorum || !inherited.hadQuorum else { return false }
+        var missing = workers.inherited
+        // A follower is not expected to reopen the old process's listeners on virtual addresses, except on those that
+        // it has borrowed from the leader.
+        let virtual = Set(dataPlane.configuration?.virtualAddresses ?? [])
+        let borrowed = Set(raft.borrowed?.resources.map(IPAddress.init) ?? [])
+        if raft.role != .leader { missing = missing.filter { !virtual.subtracting(borrowed).contains($0.ip) } }
+        if Instant.now() >= renewalDeadline {
+            let settings = dataPlane.withState { $0.settings }
+            missing = missing.filter { settings.settings(at: $0) != nil }
+        }
+        return missing.isEmpty
+    }
+
+    private func receiveConnections(from oldProcess: UpgradePredecessorProcess) {
+        let probationEnd = Instant.now() + Self.probationPeriod
+        while true {
+            let until = isProven ? Instant.distantFuture : probationEnd
+            if let connections = oldProcess.receiveConnections(
+                until: until, adoptTunnels: workers.adoptTunnels, adoptLink: dataPlane.addReplacedProcess)
+            {
+                if connections.isEmpty { break }
+                workers.adoptConnections(connections)
+            }
+            if !isProven, Instant.now() >= probationEnd, view.current?.raft.hasQuorum == true || failureReason == nil {
+                confirmUpgrade(to: oldProcess)
+            }
+        }
+        // The old process has ended, perhaps because it was killed, so the upgrade can no longer be rolled back and
+        // counts as confirmed.
+        if !isProven { confirmUpgrade(to: oldProcess) }
+    }
+
+    private func confirmUpgrade(to oldProcess: UpgradePredecessorProcess) {
+        oldProcess.send(.stable)
+        if let process = oldProcess.preflight.processWithoutCutoffs { dataPlane.addReplacedProcess(.process(process)) }
+        isProvenFlag.store(true, ordering: .releasing)
+    }
 }

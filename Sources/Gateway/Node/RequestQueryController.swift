@@ -10,7 +10,7 @@ import Synchronization
 /// because reading thousands of records would delay the admin API or a Raft heartbeat.
 final class RequestQueryController: Sendable {
     private enum Event: Sendable {
-        case query(RequestQuery, AdminServices.Completion<RequestsDocument>)
+        case query(RequestQuery, AdminCompletion<RequestsDocument>)
         case message([UInt8], from: NodeID)
         case stop
     }
@@ -18,7 +18,7 @@ final class RequestQueryController: Sendable {
     private struct Pending {
         var gathering: RequestGathering
         let deadline: Instant
-        let completion: AdminServices.Completion<RequestsDocument>
+        let completion: AdminCompletion<RequestsDocument>
     }
 
     private static let maxPending = 64
@@ -44,7 +44,7 @@ final class RequestQueryController: Sendable {
         thread.withLock { $0 = started }
     }
 
-    func ask(_ query: RequestQuery, _ completion: @escaping AdminServices.Completion<RequestsDocument>) {
+    func ask(_ query: RequestQuery, _ completion: @escaping AdminCompletion<RequestsDocument>) {
         if !events.post(.query(query, completion)) { completion(.failure(.overloaded)) }
     }
 

@@ -13,7 +13,7 @@ import VirtualIP
 
 /// A fake node for admin API tests. It applies changes locally, without consensus, and records the requests that it
 /// receives.
-final class FakeNode: Sendable {
+final class FakeNode: AdminServices {
     struct FakeStorage {
         var state = ClusterState()
         var modes: [BackendKey: BackendAdminMode] = [:]
@@ -55,11 +55,13 @@ final class FakeNode: Sendable {
     }
 
     let storage = Lock(FakeStorage())
-    let notReadyReason = Lock<String?>(nil)
+    let reasonForNotReady = Lock<String?>(nil)
     /// The cluster view that event stream subscribers receive.
     let view = Lock(Sample.view)
     /// Set this to an empty array to defer the completions of `apply` until `runDeferredCompletions` is called.
     let deferredCompletions = Lock<[@Sendable () -> Void]?>(nil)
+    /// Set this to an empty array to collect the completions of `readState` instead of calling them.
+    let deferredReads = Lock<[@Sendable () -> Void]?>(nil)
 
     static let backend = BackendKey(upstream: "app", address: SocketAddress("10.0.0.1:80")!)
 
@@ -73,167 +75,194 @@ final class FakeNode: Sendable {
 
     private static let sealingKey = SealingKey.random()
 
-    private var secrets: AdminServices.SecretServices {
-        .init(
-            edit: { edit, author, completion in
-                let sealed = SealedSecret(keyID: Self.sealingKey.id, bytes: [])
-                let change: SecretChange.Change =
-                    switch edit {
-                    case .setSecret(let name, _): .setSecret(name, sealed)
-                    case .removeSecret(let name): .removeSecret(name)
-                    case .setCertificate(let name, let bundle): .setCertificate(name, chain: bundle.chain, key: sealed)
-                    case .removeCertificate(let name): .removeCertificate(name)
-                    }
-                let command = ClusterStateCommand.changeSecrets(SecretChange(change, author: author, at: .now()))
-                guard case .refused(let refusal) = self.storage.withLock({ $0.state.apply(command) }) else {
-                    return completion(.success(()))
-                }
-                completion(.failure(.refused(refusal)))
-            },
-            rotateKey: { _, completion in completion(.success(Self.sealingKey.id)) },
-            export: { _, consistency, completion in self.services.snapshot(consistency, completion) })
+    var adminTokens: NamedAdminTokens? { storage.withLock { $0.state.adminTokens } }
+    func isRemoved(_ member: NodeID) -> Bool { member == NodeID(9) }
+    func notReadyReason() -> String? { reasonForNotReady.withLock { $0 } }
+    func metrics() -> NodeMetrics { Sample.metrics() }
+    func live() -> EventStreamClusterSnapshot { view.withLock { $0 } }
+    func servedFiles() -> AssembledConfiguration? { nil }
+    func remoteAccess() -> RemoteAccessDocument { RemoteAccessDocument(addresses: [], authority: nil) }
+    func flush() {}
+
+    func describeNode() -> NodeDocument {
+        NodeDocument(
+            id: 1, name: "gw1", cluster: "demo", pid: 4711, version: "0.1.0", startedAt: "2026-11-22T13:07:05.123Z")
     }
 
-    var services: AdminServices {
-        AdminServices(
-            status: { consistency, completion in
-                var sources = Sample.sources()
-                sources.isStale = consistency == .stale
-                completion(.success(sources.document()))
-            },
-            node: {
-                NodeDocument(
-                    id: 1, name: "gw1", cluster: "demo", pid: 4711, version: "0.1.0",
-                    startedAt: "2026-11-22T13:07:05.123Z")
-            },
-            access: access,
-            notReadyReason: { self.notReadyReason.withLock { $0 } },
-            metrics: { Sample.metrics() },
-            live: { self.view.withLock { $0 } },
-            readState: { _, completion in completion(.success(self.storage.withLock { $0.state })) },
-            validate: { $0.files.filter { $0.source.contains("bad") }.map { "\($0.displayName):1:1: x: bad; good" } },
-            servedFiles: { nil }, explain: ExplanationDocument.explainer { .none },
-            apply: { upload, completion in self.apply(upload, completion) },
-            setMode: { key, mode, _, completion in
-                guard key == Self.backend else { return completion(.failure(.refused(.unknownBackend(key)))) }
-                self.storage.withLock { $0.modes[key] = mode }
-                completion(.success(()))
-            },
-            selectBackend: { _, completion in completion(.success(())) },
-            changeMember: { change, _, completion in
-                self.storage.withLock { $0.memberRequests.append(change.request) }
-                if change.request == .remove(NodeID(9)) {
-                    return completion(.failure(.refused(.member(.notMember(NodeID(9))))))
-                }
-                completion(.success(()))
-            },
-            trust: trust,
-            transferLeadership: { transfer, completion in
-                self.storage.withLock { $0.transferTargets.append(transfer.target) }
-                if transfer.target == NodeID(3) {
-                    return completion(.failure(.refused(.member(.unreachable(NodeID(3))))))
-                }
-                completion(.success(()))
-            },
-            upgrade: { completion in completion(.failure(.upgrade("nothing is installed"))) },
-            orderAddresses: { _, completion in completion(.failure(.notPossible("the cluster has a quorum"))) },
-            keys: keys,
-            registrations: registrations,
-            changeConsumer: { change, completion in
-                switch self.storage.withLock({ $0.state.apply(.changeConsumer(change)) }) {
-                case .refused(let refusal): completion(.failure(.refused(refusal)))
-                case .unchanged, .applied, .configured, .keyChanged: completion(.success(()))
-                }
-            },
-            signOut: { change, completion in
-                _ = self.storage.withLock { $0.state.apply(.signOut(change)) }
-                completion(.success(()))
-            },
-            importConsumers: { change, completion in
-                _ = self.storage.withLock { $0.state.apply(.importConsumers(change)) }
-                completion(.success(()))
-            },
-            purgeCache: { change, completion in
-                _ = self.storage.withLock { $0.state.apply(.purgeCache(change)) }
-                completion(.success(()))
-            },
-            snapshot: { _, completion in
-                let state = self.storage.withLock { storage in
-                    var state = ReplicatedState()
-                    (state.cluster, state.keys) = (storage.state, storage.keys)
-                    return state
-                }
-                completion(
-                    .success(
-                        try! SnapshotArchive(
-                            of: state, through: LogIndex(17), term: Term(3), cluster: "demo", by: NodeID(1),
-                            at: WallTime(millisecondsSince1970: 0))))
-            }, secrets: secrets,
-            requests: { query, completion in
-                self.storage.withLock { $0.requestQueries.append(query) }
-                completion(.success(RequestGathering(query).document))
-            },
-            flush: {})
+    func status(_ consistency: Consistency, _ completion: @escaping AdminCompletion<StatusDocument>) {
+        var sources = Sample.sources()
+        sources.isStale = consistency == .stale
+        completion(.success(sources.document()))
     }
 
-    private var access: AdminServices.AccessServices {
-        AdminServices.AccessServices(
-            tokens: { self.storage.withLock { $0.state.adminTokens } }, isRemoved: { $0 == NodeID(9) },
-            change: { change, completion in
-                if case .refused(let refusal) = self.storage.withLock({ $0.state.apply(.changeAdminToken(change)) }) {
-                    return completion(.failure(.refused(refusal)))
-                }
-                completion(.success(()))
-            }, remoteAccess: { RemoteAccessDocument(addresses: [], authority: nil) })
+    func requests(_ query: RequestQuery, _ completion: @escaping AdminCompletion<RequestsDocument>) {
+        storage.withLock { $0.requestQueries.append(query) }
+        completion(.success(RequestGathering(query).document))
     }
 
-    private var trust: TrustServices {
-        TrustServices(
-            createToken: { uses, lifetime, _, completion in
-                let token = JoinToken.random()
-                let record = try! JoinTokenRecord(
-                    token, sealedWith: .random(), uses: uses, lifetimeSeconds: lifetime, at: .now())
-                completion(.success(NewJoinTokenDocument(token, record, address: "10.0.0.1:8101")))
-            }, change: { _, completion in completion(.success(())) })
+    func readState(_ consistency: Consistency, _ completion: @escaping AdminCompletion<ClusterState>) {
+        let state = storage.withLock { $0.state }
+        let isDeferred = deferredReads.withLock { reads in
+            reads?.append { completion(.success(state)) }
+            return reads != nil
+        }
+        if !isDeferred { completion(.success(state)) }
     }
 
-    private var registrations: AdminServices.RegistrationServices {
-        AdminServices.RegistrationServices(
-            put: { key, registration, completion in
-                let change = BackendRegistrationChange(
-                    key: key, registration: registration, at: WallTime(millisecondsSince1970: 0))
-                switch self.storage.withLock({ $0.state.apply(.register(change)) }) {
-                case .refused(let refusal): completion(.failure(.refused(refusal)))
-                case .unchanged: completion(.success(true))
-                case .applied, .configured, .keyChanged: completion(.success(false))
-                }
-            },
-            remove: { key, completion in
-                let removal = BackendRegistrationRemoval(key: key, at: WallTime(millisecondsSince1970: 0))
-                switch self.storage.withLock({ $0.state.apply(.deregister(removal)) }) {
-                case .refused(let refusal): completion(.failure(.refused(refusal)))
-                case .unchanged, .applied, .configured, .keyChanged: completion(.success(()))
-                }
-            })
+    func snapshot(_ consistency: Consistency, _ completion: @escaping AdminCompletion<SnapshotArchive>) {
+        let state = storage.withLock { storage in
+            var state = ReplicatedState()
+            (state.cluster, state.keys) = (storage.state, storage.keys)
+            return state
+        }
+        let archive = try! SnapshotArchive(
+            of: state, through: LogIndex(17), term: Term(3), cluster: "demo", by: NodeID(1),
+            at: WallTime(millisecondsSince1970: 0))
+        completion(.success(archive))
     }
 
-    private var keys: AdminServices.KeyValueServices {
-        AdminServices.KeyValueServices(
-            read: { key, _, completion in completion(.success(self.storage.withLock { $0.keys.records[key] })) },
-            list: { prefix, _, completion in
-                completion(.success(self.storage.withLock { $0.keys }.listing(prefix: prefix)))
-            },
-            change: { change, completion in
-                switch self.storage.withLock({ $0.keys.apply(change) }) {
-                case .keyChanged(let revision): completion(.success(revision))
-                case .refused(let refusal): completion(.failure(.refused(refusal)))
-                case .applied, .configured, .unchanged: completion(.success(nil))
-                }
-            })
+    func exportSnapshot(
+        passphrase: String, _ consistency: Consistency, _ completion: @escaping AdminCompletion<SnapshotArchive>
+    ) {
+        snapshot(consistency, completion)
     }
 
-    private func apply(
-        _ upload: ConfigurationUpload, _ completion: @escaping AdminServices.Completion<AppliedConfiguration>
+    func validate(_ upload: ConfigurationUpload) -> [String] {
+        upload.files.filter { $0.source.contains("bad") }.map { "\($0.displayName):1:1: x: bad; good" }
+    }
+
+    func explain(
+        _ request: RequestToExplain, _ configuration: GatewayConfiguration, _ consumers: APIConsumers,
+        usableBackends: (String) -> [String]
+    ) -> Result<ExplanationDocument, RequestToExplainError> {
+        let explain = ExplanationDocument.explainer { .none }
+        return explain(request, configuration, consumers, usableBackends)
+    }
+
+    func purgeCache(_ change: CachePurgeChange, _ completion: @escaping AdminCompletion<Void>) {
+        _ = commit(.purgeCache(change))
+        completion(.success(()))
+    }
+
+    func setMode(_ change: BackendModeChange, _ completion: @escaping AdminCompletion<Void>) {
+        guard change.backend == Self.backend else {
+            return completion(.failure(.refused(.unknownBackend(change.backend))))
+        }
+        storage.withLock { $0.modes[change.backend] = change.mode }
+        completion(.success(()))
+    }
+
+    func selectBackend(_ change: BackendSelectionChange, _ completion: @escaping AdminCompletion<Void>) {
+        completion(.success(()))
+    }
+
+    func register(
+        _ key: BackendRegistrationKey, _ registration: BackendRegistration,
+        _ completion: @escaping AdminCompletion<Bool>
+    ) {
+        let change = BackendRegistrationChange(
+            key: key, registration: registration, at: WallTime(millisecondsSince1970: 0))
+        completion(commit(.register(change)).map { $0 == .unchanged })
+    }
+
+    func deregister(_ key: BackendRegistrationKey, _ completion: @escaping AdminCompletion<Void>) {
+        let removal = BackendRegistrationRemoval(key: key, at: WallTime(millisecondsSince1970: 0))
+        completion(commit(.deregister(removal)).map { _ in })
+    }
+
+    func changeConsumer(_ change: APIConsumerChange, _ completion: @escaping AdminCompletion<Void>) {
+        completion(commit(.changeConsumer(change)).map { _ in })
+    }
+
+    func importConsumers(_ change: APIConsumerImport, _ completion: @escaping AdminCompletion<Void>) {
+        _ = commit(.importConsumers(change))
+        completion(.success(()))
+    }
+
+    func signOut(_ change: SignOutChange, _ completion: @escaping AdminCompletion<Void>) {
+        _ = commit(.signOut(change))
+        completion(.success(()))
+    }
+
+    func changeMember(_ change: MemberChangeCommand, isForced: Bool, _ completion: @escaping AdminCompletion<Void>) {
+        storage.withLock { $0.memberRequests.append(change.request) }
+        if change.request == .remove(NodeID(9)) {
+            return completion(.failure(.refused(.member(.notMember(NodeID(9))))))
+        }
+        completion(.success(()))
+    }
+
+    func transferLeadership(_ move: LeadershipTransferRequest, _ completion: @escaping AdminCompletion<Void>) {
+        storage.withLock { $0.transferTargets.append(move.target) }
+        if move.target == NodeID(3) { return completion(.failure(.refused(.member(.unreachable(NodeID(3)))))) }
+        completion(.success(()))
+    }
+
+    func orderAddresses(_ order: LoneHolder.Order, _ completion: @escaping AdminCompletion<Void>) {
+        completion(.failure(.notPossible("the cluster has a quorum")))
+    }
+
+    func upgrade(_ completion: @escaping AdminCompletion<UpgradeDocument>) {
+        completion(.failure(.upgrade("nothing is installed")))
+    }
+
+    func changeAdminToken(_ change: AdminTokenChange, _ completion: @escaping AdminCompletion<Void>) {
+        completion(commit(.changeAdminToken(change)).map { _ in })
+    }
+
+    func createJoinToken(
+        uses: Int, lifetimeSeconds: Int, author: String, _ completion: @escaping AdminCompletion<NewJoinTokenDocument>
+    ) {
+        let token = JoinToken.random()
+        let record = try! JoinTokenRecord(
+            token, sealedWith: .random(), uses: uses, lifetimeSeconds: lifetimeSeconds, at: .now())
+        completion(.success(NewJoinTokenDocument(token, record, address: "10.0.0.1:8101")))
+    }
+
+    func changeTrust(_ change: TrustChange, _ completion: @escaping AdminCompletion<Void>) { completion(.success(())) }
+
+    func editSecrets(_ edit: SecretEdit, by author: String, _ completion: @escaping AdminCompletion<Void>) {
+        let sealed = SealedSecret(keyID: Self.sealingKey.id, bytes: [])
+        let change: SecretChange.Change =
+            switch edit {
+            case .setSecret(let name, _): .setSecret(name, sealed)
+            case .removeSecret(let name): .removeSecret(name)
+            case .setCertificate(let name, let bundle): .setCertificate(name, chain: bundle.chain, key: sealed)
+            case .removeCertificate(let name): .removeCertificate(name)
+            }
+        completion(commit(.changeSecrets(SecretChange(change, author: author, at: .now()))).map { _ in })
+    }
+
+    func rotateEncryptionKey(by author: String, _ completion: @escaping AdminCompletion<UInt64>) {
+        completion(.success(Self.sealingKey.id))
+    }
+
+    func readKey(
+        _ key: KeyValueKey, _ consistency: Consistency, _ completion: @escaping AdminCompletion<KeyValueRecord?>
+    ) {
+        completion(.success(storage.withLock { $0.keys.records[key] }))
+    }
+
+    func listKeys(prefix: String, _ consistency: Consistency, _ completion: @escaping AdminCompletion<KeyValueListing>)
+    {
+        completion(.success(storage.withLock { $0.keys }.listing(prefix: prefix)))
+    }
+
+    func changeKey(_ change: KeyValueChange, _ completion: @escaping AdminCompletion<KeyValueRevision?>) {
+        switch storage.withLock({ $0.keys.apply(change) }) {
+        case .keyChanged(let revision): completion(.success(revision))
+        case .refused(let refusal): completion(.failure(.refused(refusal)))
+        case .applied, .configured, .unchanged: completion(.success(nil))
+        }
+    }
+
+    private func commit(_ command: ClusterStateCommand) -> Result<StateCommandOutcome, AdminError> {
+        let outcome = storage.withLock { $0.state.apply(command) }
+        return if case .refused(let refusal) = outcome { .failure(.refused(refusal)) } else { .success(outcome) }
+    }
+
+    func apply(
+        _ upload: ConfigurationUpload, _ completion: @escaping AdminCompletion<AppliedConfiguration>
     ) {
         let result = storage.withLock { storage -> Result<AppliedConfiguration, AdminError> in
             storage.lastUpload = upload

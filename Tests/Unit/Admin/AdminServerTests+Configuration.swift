@@ -73,13 +73,8 @@ extension AdminServerTests {
     /// Every edit reads the current configuration before any other edit has changed it.
     @Test func appliesAllConcurrentEdits() throws {
         _ = try put("/v1/config", "{ upstreams: [{ name: \"app\", backends: [] }] }")
-        let reads = Lock<[@Sendable () -> Void]>([])
-        var services = node.services
-        let read = services.readState
-        services.readState = { consistency, done in
-            read(consistency) { result in reads.withLock { $0.append { done(result) } } }
-        }
-        let handler = AdminHandler(services: services, allowedHosts: [])
+        node.deferredReads.withLock { $0 = [] }
+        let handler = AdminHandler(services: node, allowedHosts: [])
         let statuses = Lock<[UInt16]>([])
         for number in 1...100 {
             let request = AdminRequest(
@@ -88,9 +83,9 @@ extension AdminServerTests {
             handler.handle(request) { response in statuses.withLock { $0.append(response.status) } }
         }
         while true {
-            let batch = reads.withLock { reads in
+            let batch = node.deferredReads.withLock { reads in
                 defer { reads = [] }
-                return reads
+                return reads ?? []
             }
             if batch.isEmpty { break }
             for complete in batch { complete() }

@@ -20,7 +20,7 @@ import Testing
     init() throws {
         server = try AdminServer(
             .tcp(HostPort(freeAddress())),
-            handler: AdminHandler(services: node.services, allowedHosts: ["gw1.example.org"]))
+            handler: AdminHandler(services: node, allowedHosts: ["gw1.example.org"]))
     }
 
     deinit { server.stop() }
@@ -89,7 +89,7 @@ import Testing
         var next: AdminServer?
         let deadline = Instant.now() + .seconds(10)
         while next == nil, Instant.now() < deadline {
-            next = try? AdminServer(server.endpoint, handler: AdminHandler(services: node.services, allowedHosts: []))
+            next = try? AdminServer(server.endpoint, handler: AdminHandler(services: node, allowedHosts: []))
         }
         #expect(next != nil)
         next?.stop()
@@ -119,7 +119,7 @@ import Testing
     }
 
     @Test func readinessReportsReason() throws {
-        node.notReadyReason.withLock { $0 = "no leader is known" }
+        node.reasonForNotReady.withLock { $0 = "no leader is known" }
         #expect(try exchange(head("GET /readyz")).contains("no leader is known"))
     }
 
@@ -297,7 +297,7 @@ import Testing
     }
 
     @Test func remoteAddressesNeedAToken() {
-        let handler = AdminHandler(services: node.services, allowedHosts: [])
+        let handler = AdminHandler(services: node, allowedHosts: [])
         #expect(throws: AdminServerError.reachableFromOutside(.tcp(HostPort(host: "0.0.0.0", port: 0)))) {
             try AdminServer(.tcp(HostPort(host: "0.0.0.0", port: 0)), handler: handler)
         }

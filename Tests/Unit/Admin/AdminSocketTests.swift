@@ -36,7 +36,7 @@ import Testing
     private func serve(_ permissions: AdminSocketPermissions = .standard) throws(AdminServerError) -> AdminServer {
         try AdminServer(
             .unix(path: path), permissions: permissions,
-            handler: AdminHandler(services: node.services, allowedHosts: []))
+            handler: AdminHandler(services: node, allowedHosts: []))
     }
 
     @Test func createsPrivateSocketAndRemovesItOnStop() throws {

@@ -18,7 +18,7 @@ import Testing
     init() throws {
         server = try AdminServer(
             .tcp(HostPort(host: "127.0.0.1", port: 0)),
-            handler: AdminHandler(services: node.services, allowedHosts: []))
+            handler: AdminHandler(services: node, allowedHosts: []))
     }
 
     deinit { server.stop() }

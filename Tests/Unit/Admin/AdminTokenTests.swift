@@ -69,7 +69,7 @@ import Testing
                 fields: .init(host: "127.0.0.1", authorization: authorization), author: "127.0.0.1")
             let access = AdminAccessControl(
                 fullAccess: .holders(of: try #require(AdminToken(Self.text))), allowedHosts: [],
-                services: FakeNode().services.access)
+                services: FakeNode())
             return try access.admit(request, at: .now())
         }
         for authorization in [nil, "Bearer \(Self.text)x"] {

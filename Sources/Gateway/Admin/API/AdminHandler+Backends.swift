@@ -11,7 +11,8 @@ extension AdminHandler {
         _ backend: BackendKey, _ mode: BackendAdminMode, author: String,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
-        services.setMode(backend, mode, author) { [services] result in
+        services.setMode(BackendModeChange(backend: backend, mode: mode, author: author, at: .now())) {
+            [services] result in
             switch result {
             case .success: respond(.json(BackendModeDocument(mode: mode)))
             case .failure(.refused(.unknownUpstream(let name))):

@@ -5,7 +5,7 @@ extension AdminHandler {
         _ registration: BackendRegistration, as key: BackendRegistrationKey,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
-        services.registrations.put(key, registration) { [services] result in
+        services.register(key, registration) { [services] result in
             if case .failure(.refused(.unknownUpstream(let name))) = result {
                 return services.status(.stale) { status in
                     respond(.unknown(upstream: name, known: (try? status.get())?.upstreams.map(\.name) ?? []))

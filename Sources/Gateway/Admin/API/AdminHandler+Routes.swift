@@ -63,7 +63,7 @@ extension AdminHandler {
         }
     }
 
-    private static func activeFiles(_ state: ClusterState, _ services: AdminServices) throws(Rejection)
+    private static func activeFiles(_ state: ClusterState, _ services: any AdminServices) throws(Rejection)
         -> AssembledConfiguration
     {
         guard state.configuration != nil,
@@ -78,7 +78,7 @@ extension AdminHandler {
     }
 
     private static func configuration(
-        with files: [ConfigurationFile], needsGrant: Bool, _ state: ClusterState, _ services: AdminServices
+        with files: [ConfigurationFile], needsGrant: Bool, _ state: ClusterState, _ services: any AdminServices
     ) throws(Rejection) -> GatewayConfiguration {
         if files.isEmpty { return try activeFiles(state, services).merged }
         var upload = ConfigurationUpload(files: files, author: "")

@@ -11,27 +11,10 @@ package enum TrustOperation: Sendable {
     case rotateAuthority
 }
 
-package struct TrustServices: Sendable {
-    package typealias CreateToken =
-        @Sendable (
-            _ uses: Int, _ lifetimeSeconds: Int, _ author: String,
-            @escaping AdminServices.Completion<NewJoinTokenDocument>
-        ) -> Void
-    package typealias Change = @Sendable (TrustChange, @escaping AdminServices.Completion<Void>) -> Void
-
-    let createToken: CreateToken
-    let change: Change
-
-    package init(createToken: @escaping CreateToken, change: @escaping Change) {
-        self.createToken = createToken
-        self.change = change
-    }
-}
-
 extension AdminHandler {
     func serve(_ operation: TrustOperation, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void) {
         func change(_ action: TrustChange.Action, status: UInt16) {
-            services.trust.change(TrustChange(action, author: author, at: .now())) { result in
+            services.changeTrust(TrustChange(action, author: author, at: .now())) { result in
                 respond(Self.response(result) { .json(AcceptedDocument(accepted: true), status: status) })
             }
         }
@@ -41,7 +24,9 @@ extension AdminHandler {
                 respond(Self.response(result) { .json(JoinTokensDocument($0.trust, at: .now())) })
             }
         case .createToken(let uses, let lifetimeSeconds):
-            services.trust.createToken(uses, lifetimeSeconds, author) { respond(Self.response($0) { .json($0) }) }
+            services.createJoinToken(uses: uses, lifetimeSeconds: lifetimeSeconds, author: author) {
+                respond(Self.response($0) { .json($0) })
+            }
         case .revokeToken(let id): change(.revokeToken(id), status: 200)
         case .readAuthority(let consistency):
             services.readState(consistency) { respond(Self.response($0) { .json(AuthorityDocument($0)) }) }

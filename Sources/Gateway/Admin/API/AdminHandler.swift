@@ -4,7 +4,7 @@ import State
 
 /// Handles admin API requests by calling the node's services.
 package struct AdminHandler: Sendable {
-    let services: AdminServices
+    let services: any AdminServices
     private var access: AdminAccessControl
     private let log = AdminRequestLog()
     let edits = ConfigurationEditQueue()
@@ -12,11 +12,11 @@ package struct AdminHandler: Sendable {
     /// - Parameters:
     ///   - allowedHosts: The lowercase host names under which clients may reach the API.
     ///   - token: The token that gives all rights. If there is none, clients need no token.
-    package init(services: AdminServices, allowedHosts: Set<String>, token: AdminToken? = nil) {
+    package init(services: any AdminServices, allowedHosts: Set<String>, token: AdminToken? = nil) {
         self.services = services
         access = AdminAccessControl(
             fullAccess: token.map { .holders(of: $0) } ?? .everyone, allowedHosts: allowedHosts,
-            services: services.access)
+            services: services)
     }
 
     /// This handler for a listener that admits only named tokens.
@@ -70,10 +70,10 @@ package struct AdminHandler: Sendable {
     ) {
         let author = principal.author
         switch action {
-        case .document: respond(.json(OpenAPIDocument.make(version: services.node().version)))
-        case .version: respond(.json(VersionDocument(services.node())))
+        case .document: respond(.json(OpenAPIDocument.make(version: services.describeNode().version)))
+        case .version: respond(.json(VersionDocument(services.describeNode())))
         case .access(let operation): serve(access: operation, by: principal, respond)
-        case .node: respond(.json(services.node()))
+        case .node: respond(.json(services.describeNode()))
         case .upgrade: services.upgrade { respond(Self.response($0) { .json($0) }) }
         case .status(let consistency): respondWithStatus(consistency, respond) { .json($0) }
         case .health(let consistency):
@@ -109,12 +109,12 @@ package struct AdminHandler: Sendable {
             listRegistrations(in: upstream, consistency, respond)
         case .register(let key, let registration): register(registration, as: key, respond)
         case .deregister(let key):
-            services.registrations.remove(key) { result in
+            services.deregister(key) { result in
                 respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
             }
         case .trust(let operation): serve(operation, author: author, respond)
         case .changeMember(let memberRequest, let isForced):
-            services.changeMember(MemberChangeCommand(memberRequest, author: author, at: .now()), isForced) {
+            services.changeMember(MemberChangeCommand(memberRequest, author: author, at: .now()), isForced: isForced) {
                 respond(Self.response(accepting: $0))
             }
         case .transferLeadership(let target):
@@ -151,11 +151,11 @@ package struct AdminHandler: Sendable {
                 respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
             }
         case .readKey(let key, let consistency):
-            services.keys.read(key, consistency) { result in
+            services.readKey(key, consistency) { result in
                 respond(Self.response(result) { .value(of: key, $0) })
             }
         case .listKeys(let prefix, let consistency):
-            services.keys.list(prefix, consistency) { result in
+            services.listKeys(prefix: prefix, consistency) { result in
                 respond(Self.response(result) { .json(KeysDocument($0)) })
             }
         case .snapshot(let consistency):
@@ -172,7 +172,7 @@ package struct AdminHandler: Sendable {
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         let change = KeyValueChange(key: key, value: value, condition: conditions.first ?? .any, at: .now())
-        services.keys.change(change) { result in
+        services.changeKey(change) { result in
             if case .failure(.refused(.keyConflict)) = result, conditions.count > 1 {
                 self.change(key, to: value, conditions.dropFirst(), respond)
                 return flush()

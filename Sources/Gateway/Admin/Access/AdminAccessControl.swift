@@ -26,10 +26,10 @@ package struct AdminAccessControl: Sendable {
 
     var fullAccess: FullAccess
     private let allowedHosts: Set<String>
-    private let services: AdminServices.AccessServices
+    private let services: any AdminAccessServices
 
     /// - Parameter allowedHosts: The lowercase host names under which clients may reach a listener without a token.
-    package init(fullAccess: FullAccess, allowedHosts: Set<String>, services: AdminServices.AccessServices) {
+    package init(fullAccess: FullAccess, allowedHosts: Set<String>, services: any AdminAccessServices) {
         self.fullAccess = fullAccess
         self.allowedHosts = allowedHosts
         self.services = services
@@ -85,7 +85,7 @@ package struct AdminAccessControl: Sendable {
     }
 
     private func namedToken(_ text: String, at now: WallTime) throws(Rejection) -> NamedAdminToken {
-        guard let tokens = services.tokens() else {
+        guard let tokens = services.adminTokens else {
             throw Rejection(response: .problem(503, "this node is starting and cannot check tokens", isRetryable: true))
         }
         let hint = "make a new one with `gwnode tokens create`"

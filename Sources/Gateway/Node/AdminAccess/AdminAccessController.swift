@@ -13,23 +13,23 @@ final class AdminAccessController {
     private static let tokenSubject = "expiring tokens"
     private static let certificateNotice = Nanoseconds.seconds(14 * 86_400)
 
-    private let services: NodeAdminServices
+    private let context: NodeContext
     private let certificate: ReloadableServerCertificate?
     /// The first event that is not logged yet. Events from before the start of this process are never logged.
     private var nextEvent: UInt64?
     private var nextCheck = Instant.zero
     private var certificateProblem: String?
 
-    init(_ services: NodeAdminServices, certificate: ReloadableServerCertificate?) {
-        self.services = services
+    init(_ context: NodeContext, certificate: ReloadableServerCertificate?) {
+        self.context = context
         self.certificate = certificate
     }
 
     func update() {
-        guard let view = services.view.current, let state = view.served else { return }
+        guard let view = context.view.current, let state = view.served else { return }
         logChanges(in: state.journal)
         let now = Instant.now()
-        services.pendingTokenChanges.complete(inEffectIn: state.adminTokens, at: now)
+        context.pendingTokenChanges.complete(inEffectIn: state.adminTokens, at: now)
         guard now >= nextCheck else { return }
         nextCheck = now + Self.checkInterval
         checkCertificate()
@@ -53,15 +53,15 @@ final class AdminAccessController {
         }
         guard problem != certificateProblem else { return }
         certificateProblem = problem
-        guard let problem else { return services.dataPlane.reportExtension.resolveProblem(Self.certificateSubject) }
+        guard let problem else { return context.dataPlane.reportExtension.resolveProblem(Self.certificateSubject) }
         Log.warning("admin: \(problem)")
-        services.dataPlane.reportExtension.recordProblem(
+        context.dataPlane.reportExtension.recordProblem(
             Self.certificateSubject, .warning, summary: problem,
             effect: "other machines cannot use this node's admin API once the loaded certificate has expired")
     }
 
     private func report(expiring tokens: [(name: String, expiry: WallTime)]) {
-        let report = services.dataPlane.reportExtension
+        let report = context.dataPlane.reportExtension
         guard let first = tokens.first else { return report.resolveProblem(Self.tokenSubject) }
         let others = tokens.count > 1 ? ", and \(tokens.count - 1) more within a week" : ""
         report.recordProblem(

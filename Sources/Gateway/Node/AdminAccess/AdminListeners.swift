@@ -10,12 +10,13 @@ import TLS
 struct AdminListeners: Sendable {
     let local: AdminServer
     private let remote: AdminServer?
+    let remoteCertificate: ReloadableServerCertificate?
 
     /// The tokens and certificates of the admin API. They are read before an upgrade suspends the old process, which
     /// can then continue if one is unusable.
     struct Credentials: Sendable {
         fileprivate let token: AdminToken?
-        let remoteCertificate: ReloadableServerCertificate?
+        fileprivate let remoteCertificate: ReloadableServerCertificate?
 
         init(_ node: NodeConfiguration) throws(StartupError) {
             do throws(AdminTokenError) {
@@ -30,10 +31,11 @@ struct AdminListeners: Sendable {
 
     init(
         _ node: NodeConfiguration, _ credentials: Credentials, inheriting inherited: InheritedNodeState?,
-        _ services: AdminServices
+        _ services: any AdminServices
     ) throws(StartupError) {
         let names = Set(["localhost", node.node.name] + node.peers.compactMap(\.admin.host))
         let handler = AdminHandler(services: services, allowedHosts: names, token: credentials.token)
+        remoteCertificate = credentials.remoteCertificate
         let mutualTLS = try Self.mutualTLS(node)
         do throws(AdminServerError) {
             local = try AdminServer(

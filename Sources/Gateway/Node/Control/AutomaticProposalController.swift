@@ -24,15 +24,9 @@ final class AutomaticProposalController {
     private static let proposalTimeout = Nanoseconds.seconds(2)
     private static let reportExtensionInterval = Nanoseconds.seconds(2)
 
-    private let node: NodeConfiguration
-    private let view: SharedClusterStateView
-    private let dataPlane: DataPlaneState
-    private let seed: SeedConfiguration?
-    private let propose: (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
-    private let takeSample: () -> NodeTrafficInterval?
-    private let publishInfo: ([UInt8]) -> Void
-    private let send: (_ message: [UInt8], _ node: NodeID) -> Void
-    private let membersBelow: (FeatureLevel) -> [String]
+    private let context: NodeContext
+    private let status: NodeStatusReporter
+    private let proposer: AutomaticProposalSubmitter
     private let names: DNSController
     private let kubernetes: KubernetesController
     private let issuerKeys: JWTIssuerKeyController
@@ -47,30 +41,21 @@ final class AutomaticProposalController {
     private var ticketKeySchedule = TicketKeyRotationSchedule()
     private var absences = AbsentNodeTracker()
     private var leases = BackendRegistrationLeases()
-    private let renewals: SharedRegistrationRenewals
+
+    private var node: NodeConfiguration { context.configuration }
+    private var dataPlane: DataPlaneState { context.dataPlane }
 
     init(
-        node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, seed: SeedConfiguration?,
-        renewals: SharedRegistrationRenewals, names: DNSController, kubernetes: KubernetesController,
-        issuerKeys: JWTIssuerKeyController,
-        propose: @escaping (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void,
-        takeSample: @escaping () -> NodeTrafficInterval?, publishInfo: @escaping ([UInt8]) -> Void,
-        send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void, membersBelow: @escaping (FeatureLevel) -> [String]
+        _ context: NodeContext, _ status: NodeStatusReporter, _ proposer: AutomaticProposalSubmitter,
+        names: DNSController, kubernetes: KubernetesController, issuerKeys: JWTIssuerKeyController
     ) {
-        self.node = node
-        self.view = view
-        self.dataPlane = dataPlane
-        self.seed = seed
-        self.renewals = renewals
+        self.context = context
+        self.status = status
+        self.proposer = proposer
         self.names = names
         self.kubernetes = kubernetes
         self.issuerKeys = issuerKeys
-        self.propose = propose
-        self.takeSample = takeSample
-        self.publishInfo = publishInfo
-        self.send = send
-        self.membersBelow = membersBelow
-        reporter = HealthReporter(node: node.node.id)
+        reporter = HealthReporter(node: context.configuration.node.id)
     }
 
     /// The time at which `update` must run again, to propose pending health check results or changed backends.
@@ -85,7 +70,7 @@ final class AutomaticProposalController {
     /// Sends this node's status reports to its peers and makes the Raft proposals that are due. Call after every event
     /// and periodically.
     func update() {
-        guard let view = view.current else { return }
+        guard let view = context.view.current else { return }
         publishReport(view, at: .now())
         publishReportExtension(view, at: .now())
         let others = MemberDirectory(of: view, node).members.map(\.id).filter { $0 != node.node.id }
@@ -97,14 +82,14 @@ final class AutomaticProposalController {
             guard let command = command(kind, view) else { continue }
             pending.insert(kind)
             let pending = pending
-            propose(command, AutomaticProposalController.proposalTimeout) { pending.remove(kind) }
+            proposer.propose(command, timeout: Self.proposalTimeout) { pending.remove(kind) }
         }
         if view.raft.applied != applied { reporter.stateHasChanged = true }
         applied = view.raft.applied
         // Proposals of backend health need no in-flight tracking here, because the health reporter itself waits before
         // it repeats one.
         if let report = reporter.report(comparedWith: view.state, at: .now(), stamp: .now()) {
-            propose(.reportHealth(report), AutomaticProposalController.proposalTimeout) {}
+            proposer.propose(.reportHealth(report), timeout: Self.proposalTimeout) {}
         }
     }
 
@@ -114,8 +99,8 @@ final class AutomaticProposalController {
             return
         }
         let report = NodeReport(
-            of: view, dataPlane: dataPlane, renewals: renewals.serials(at: now), sample: takeSample())
-        if reportSchedule.recordIfWorthSending(report, at: now) { publishInfo(report.encoded()) }
+            of: view, dataPlane: dataPlane, renewals: context.renewals.serials(at: now), sample: status.takeSample())
+        if reportSchedule.recordIfWorthSending(report, at: now) { context.raft.publish(info: report.encoded()) }
     }
 
     /// Sends this node's additional status to all connected peers: immediately if it has changed or a peer has
@@ -128,7 +113,7 @@ final class AutomaticProposalController {
         lastSentExtension = (report, opened)
         nextExtensionSend = now + AutomaticProposalController.reportExtensionInterval
         let message = report.encoded()
-        for peer in view.connected { send(message, peer) }
+        for peer in view.connected { context.raft.send(peerMessage: message, to: peer) }
     }
 
     private func command(_ kind: Kind, _ view: ClusterStateView) -> ClusterStateCommand? {
@@ -138,7 +123,7 @@ final class AutomaticProposalController {
         case .leader: return isLeader ? leaderElectedCommand(view) : nil
         case .virtualAddresses: return addressHolderCommand(view)
         case .level: return isLeader ? raiseLevelCommand(view.state) : nil
-        case .seed: return isLeader && isSeedDue(view.state) ? seed?.command : nil
+        case .seed: return isLeader && isSeedDue(view.state) ? context.seed?.command : nil
         case .expire: return isLeader ? expireRegistrations() : nil
         case .ticketKey: return isLeader ? rotateTicketKeysCommand(view) : nil
         case .stickySecret: return isLeader ? stickySecretCommand(view.state) : nil
@@ -174,16 +159,18 @@ final class AutomaticProposalController {
     }
 
     private func isSeedDue(_ state: ClusterState) -> Bool {
-        state.configuration == nil && (seed?.requiredLevel?.level ?? .released) <= state.level
+        state.configuration == nil && (context.seed?.requiredLevel?.level ?? .released) <= state.level
     }
 
     /// Returns the command that raises the cluster's feature level, if its first configuration needs a higher one.
     /// Reports a problem instead if a member is too old. Later configurations raise the level when they are applied.
     private func raiseLevelCommand(_ state: ClusterState) -> ClusterStateCommand? {
-        guard state.configuration == nil, let seed, let need = seed.requiredLevel, state.level < need.level else {
+        guard state.configuration == nil, let seed = context.seed, let need = seed.requiredLevel,
+            state.level < need.level
+        else {
             return nil
         }
-        let outdatedMembers = membersBelow(need.level)
+        let outdatedMembers = status.sources(of: context.view.current, isStale: true).members(below: need.level)
         let subject = "first configuration"
         guard outdatedMembers.isEmpty else {
             dataPlane.reportExtension.recordProblem(
@@ -202,7 +189,7 @@ final class AutomaticProposalController {
         // Ignore old status reports, or the last report of a dead node would keep renewing the backend registrations
         // that it lists forever.
         let fresh = view.lastReports.values.lazy.filter { now - $0.at <= RecentRegistrationRenewals.retention }
-        let renewed = fresh.flatMap(\.report.renewals) + renewals.serials(at: now)
+        let renewed = fresh.flatMap(\.report.renewals) + context.renewals.serials(at: now)
         leases.updateAsLeader(in: view.raft.term, view.state.registrations, renewed: renewed, now: now)
     }
 

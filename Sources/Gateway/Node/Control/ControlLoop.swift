@@ -1,12 +1,14 @@
-import Glibc
+import Admin
 import Model
 import Posix
+import Proxy
 import Raft
 import State
+import VirtualIP
 
 /// The control thread's event loop. It turns the replicated state and local observations into routing tables for the
 /// workers and targets for the health prober, and makes this node's automatic proposals.
-enum ControlLoop {
+final class ControlLoop {
     enum Event: Sendable {
         /// The consensus thread has published a cluster snapshot with a change of state, role, membership or
         /// connectivity.
@@ -22,26 +24,83 @@ enum ControlLoop {
     static let mailboxCapacity = 16_384
     /// The longest time between two iterations of the control loop, so that status reports are sent and lost Raft
     /// proposals are retried even without events.
-    static let tickInterval = Nanoseconds.milliseconds(250)
+    private static let tickInterval = Nanoseconds.milliseconds(250)
     /// The sleep after a control loop iteration that handled events, which lets further events accumulate into one
     /// batch.
-    static let batchDelay = Nanoseconds.milliseconds(2)
+    private static let batchDelay = Nanoseconds.milliseconds(2)
+
+    private let context: NodeContext
+    private let reporter: NodeStatusReporter
+    private let admin: AdminListeners
+    private let proposer: AutomaticProposalSubmitter
+    private let proposals: AutomaticProposalController
+    private let dataPlane: DataPlaneController
+    private let certificates: ACMECertificateController
+    private let addresses: VirtualIPMemberConflictFilter
+    private let fitness: NodeFitnessController
+    private let members: MembershipController
+    private let scaling: ScalingController
+    private let trust: TrustController
+    private let rollback: RollbackController
+    private let access: AdminAccessController
+
+    /// Creates the controllers. Call this on the control thread, to which they are confined.
+    init(_ context: NodeContext, _ reporter: NodeStatusReporter, _ admin: AdminListeners) {
+        let (node, view, state) = (context.configuration, context.view, context.dataPlane)
+        let (raft, mover, report) = (context.raft, context.mover, state.reportExtension)
+        let wake: @Sendable () -> Void = { context.events.post(.perform {}) }
+        let names = DNSController(context.names, state)
+        let kubernetes = KubernetesController(node, report, wake: wake)
+        let issuerKeys = JWTIssuerKeyController(context.workers.tokenKeys)
+        (self.context, self.reporter, self.admin) = (context, reporter, admin)
+        proposer = AutomaticProposalSubmitter(raft, report)
+        proposals = AutomaticProposalController(
+            context, reporter, proposer, names: names, kubernetes: kubernetes, issuerKeys: issuerKeys)
+        addresses = VirtualIPMemberConflictFilter(node: node, view: view, reportExtension: report) { addresses, ports in
+            context.descriptorStore?.addresses = Set(addresses)
+            raft.perform { $0.serve(addresses: addresses, ports: ports) }
+        }
+        let encryption = EncryptionKeyController(
+            node, configPath: context.configPath, state, context.encryptionKeys, propose: proposer.propose,
+            send: { raft.send(peerMessage: $0, to: $1) })
+        certificates = ACMECertificateController(
+            view: view, reportExtension: report, keys: encryption, tasks: ACMETaskRunner(node) { wake() },
+            propose: proposer.propose)
+        let anycast = AnycastController(node: node, view: view, dataPlane: state, mover: mover)
+        dataPlane = DataPlaneController(
+            node: node, view: view, dataPlane: state, workers: context.workers, prober: context.prober,
+            names: names, kubernetes: kubernetes, issuerKeys: issuerKeys, encryption: encryption,
+            cachePeers: CachePeerTracker(of: node.node.id) {
+                var addresses: [NodeID: SocketAddress] = [:]
+                for peer in raft.status?.peers ?? [] { addresses[peer.id] = addresses[peer.id] ?? peer.resolved }
+                return addresses
+            }, configureVirtualIP: addresses.configure,
+            onConfigurationAdopted: { [proposals, certificates] configuration in
+                proposals.replaceBackends(of: configuration)
+                certificates.adopt(configuration)
+                anycast.adopt(configuration)
+                raft.perform { [policy = configuration.withoutQuorum] in $0.loneHolder.adopt(policy) }
+            })
+        scaling = ScalingController(context, reporter, proposer)
+        members = MembershipController(
+            node: node, view: view, raft: raft, mover: mover, setPeers: context.setGuardPeers)
+        fitness = NodeFitnessController(
+            node: node, view: view, dataPlane: state, mover: mover, addressProblems: context.addressProblems,
+            succession: LeaderEligibilityController(node: node, raft: raft, mover: mover), anycast: anycast
+        ) { nodes in raft.perform { $0.avoid(nodes) } }
+        trust = TrustController(context, proposer)
+        rollback = RollbackController(context)
+        access = AdminAccessController(context, certificate: admin.remoteCertificate)
+    }
 
     /// Runs the control loop until it receives `Event.stop`.
-    static func run(
-        _ mailbox: Mailbox<Event>, _ dataPlane: DataPlaneController, _ proposer: AutomaticProposalSubmitter,
-        _ proposals: AutomaticProposalController,
-        _ members: MembershipController, _ trust: TrustController, _ rollback: RollbackController,
-        _ scaling: ScalingController, _ addresses: VirtualIPMemberConflictFilter, _ fitness: NodeFitnessController,
-        _ limits: RateLimitController,
-        _ certificates: ACMECertificateController, _ services: NodeAdminServices,
-        access: AdminAccessController, notifyWatchers: () -> Void
-    ) {
+    func run() {
+        if context.isUpgrade { dataPlane.waitForQuorum() }
         while true {
-            let deadline = min(proposals.nextDeadline, dataPlane.nextDeadline, services.liveStats.nextDeadline)
-            mailbox.wait(until: min(deadline, .now() + tickInterval))
+            let deadline = min(proposals.nextDeadline, dataPlane.nextDeadline, reporter.nextDeadline)
+            context.events.wait(until: min(deadline, .now() + Self.tickInterval))
             var hasChanges = false
-            let events = mailbox.drain()
+            let events = context.events.drain()
             for event in events {
                 switch event {
                 case .viewChanged: hasChanges = true
@@ -56,22 +115,22 @@ enum ControlLoop {
                     return dataPlane.stop()
                 }
             }
-            limits.update(services.view.current)
+            context.limits.update(context.view.current)
             dataPlane.update()
             certificates.update()
             addresses.update()
             access.update()
             fitness.update()
-            if services.updateLive(hasChanges: hasChanges) { hasChanges = true }
+            if reporter.updateLive(hasChanges: hasChanges) { hasChanges = true }
             proposals.update()
             proposer.update()
             members.update(fitness.succession.eligibility)
             trust.update(members.rosters.adopted)
             rollback.update()
             scaling.update()
-            if hasChanges { notifyWatchers() }
+            if hasChanges { admin.notifySubscribers() }
             // Sleep briefly, so that thousands of changes per second are batched into a few hundred loop iterations.
-            if !events.isEmpty { sleep(for: batchDelay) }
+            if !events.isEmpty { sleep(for: Self.batchDelay) }
         }
     }
 }

@@ -17,7 +17,7 @@ final class RollbackController {
         let hasSucceeded = Atomic(false)
     }
 
-    private let services: NodeAdminServices
+    private let context: NodeContext
     private let configPath: String
     private let file: RollbackFile
     /// The name of the peer that gave the verdict, or nil if there is none.
@@ -27,18 +27,18 @@ final class RollbackController {
     private var read = ReadResult()
     private var nextAttempt = Instant.zero
 
-    init(_ services: NodeAdminServices, configPath: String) {
-        self.services = services
-        self.configPath = configPath.hasPrefix("/") ? configPath : "NODEFILE"
-        file = RollbackFile(dataDirectory: services.node.dataDirectory)
+    init(_ context: NodeContext) {
+        self.context = context
+        configPath = context.configPath.hasPrefix("/") ? context.configPath : "NODEFILE"
+        file = RollbackFile(dataDirectory: context.configuration.dataDirectory)
         intactNode = file.load()
         isSaved = intactNode != nil
     }
 
     func update() {
-        guard let view = services.view.current, let peers = services.raft.status?.peers else { return }
+        guard let view = context.view.current, let peers = context.raft.status?.peers else { return }
         let now = Instant.now()
-        let directory = MemberDirectory(of: view, services.node)
+        let directory = MemberDirectory(of: view, context.configuration)
         let reporters = peers.filter(\.reportsRollback)
         if let reporter = reporters.first {
             intactNode = intactNode ?? directory[reporter.id]?.name ?? "node \(reporter.id)"
@@ -50,7 +50,7 @@ final class RollbackController {
         }
         let isReported = reporters.compactMap(\.lastReceived).contains { now - $0 < Self.silenceTimeout }
         let rollback: LoneHolder.Rollback? = intactNode == nil ? nil : isReported ? .reported : .remembered
-        if rollback != published, services.raft.perform({ $0.loneHolder.setRollback(rollback) }) {
+        if rollback != published, context.raft.perform({ $0.loneHolder.setRollback(rollback) }) {
             published = rollback
         }
         if let intactNode, now >= nextAttempt {
@@ -62,12 +62,12 @@ final class RollbackController {
             directory, view.raft, joinsWithTokens: view.state.trust.authority != nil, configPath: configPath)
         let problems = advice.problems(
             intactNode: intactNode, rolledBackPeers: peers.filter(\.isRolledBack).map(\.id), at: .now())
-        services.dataPlane.reportExtension.update { $0.problems.replace(RollbackAdvice.subject, with: problems) }
+        context.dataPlane.reportExtension.update { $0.problems.replace(RollbackAdvice.subject, with: problems) }
     }
 
     /// A refused node still hears the leader. Only a linearizable read proves that it is accepted and has every commit.
     private func startRead() {
-        services.raft.readBarrier(timeout: Self.retryInterval) { [read] result in
+        context.raft.readBarrier(timeout: Self.retryInterval) { [read] result in
             if case .success = result { read.hasSucceeded.store(true, ordering: .relaxed) }
         }
     }

@@ -27,28 +27,25 @@ final class ScalingController {
         var result: ScalingHookResult?
     }
 
-    private let node: NodeConfiguration
-    private let services: NodeAdminServices
-    private let propose: (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
+    private let context: NodeContext
+    private let reporter: NodeStatusReporter
+    private let proposer: AutomaticProposalSubmitter
     private let pending = InFlightScalingProposals()
     private var evaluators: [String: (policy: ScalingPolicy, evaluator: ScalingEvaluator)] = [:]
     private var leaderSince: (term: Term, at: Instant)?
     private var activeHook: ActiveHook?
     private var nextEvaluation = Instant.zero
 
-    init(
-        node: NodeConfiguration, services: NodeAdminServices,
-        propose: @escaping (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
-    ) {
-        self.node = node
-        self.services = services
-        self.propose = propose
+    init(_ context: NodeContext, _ reporter: NodeStatusReporter, _ proposer: AutomaticProposalSubmitter) {
+        self.context = context
+        self.reporter = reporter
+        self.proposer = proposer
     }
 
     /// Polls the operator's scaling hook if it is running and, on the leader, decides how many backends each upstream
     /// needs. Call after every event and periodically.
     func update() {
-        guard let view = services.view.current else { return }
+        guard let view = context.view.current else { return }
         let now = Instant.now()
         pollHook(view, at: now)
         guard view.raft.role == .leader, view.raft.hasQuorum else {
@@ -71,10 +68,10 @@ final class ScalingController {
     }
 
     private func decide(_ view: ClusterStateView, at now: Instant) {
-        let scaled = (services.dataPlane.configuration?.upstreams ?? []).filter { $0.scaling != nil }
+        let scaled = (context.dataPlane.configuration?.upstreams ?? []).filter { $0.scaling != nil }
         evaluators = evaluators.filter { entry in scaled.contains { $0.name == entry.key } }
         if scaled.isEmpty { return }
-        let sources = services.sources(of: view, isStale: true)
+        let sources = reporter.sources(of: view, isStale: true)
         for upstream in scaled {
             guard let policy = upstream.scaling else { continue }
             let record = view.state.scaling.entries[upstream.name]
@@ -96,8 +93,8 @@ final class ScalingController {
     }
 
     private func startHook(_ view: ClusterStateView, at now: Instant) {
-        guard activeHook == nil, let hook = node.scalingHook, let leaderSince else { return }
-        let configured = services.dataPlane.configuration?.upstreams ?? []
+        guard activeHook == nil, let hook = context.configuration.scalingHook, let leaderSince else { return }
+        let configured = context.dataPlane.configuration?.upstreams ?? []
         for (upstream, record) in view.state.scaling.entries.sorted(by: { $0.value.number < $1.value.number })
         where record.hook == nil && configured.contains(where: { $0.name == upstream && $0.scaling != nil }) {
             let mayStillRun =
@@ -160,7 +157,7 @@ final class ScalingController {
     private func submit(_ command: ClusterStateCommand, about upstream: String) {
         pending.insert(upstream)
         let pending = pending
-        propose(command, Self.proposalTimeout) { pending.remove(upstream) }
+        proposer.propose(command, timeout: Self.proposalTimeout) { pending.remove(upstream) }
     }
 }
 

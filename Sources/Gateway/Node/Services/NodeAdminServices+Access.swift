@@ -1,34 +1,32 @@
 import Admin
+import HTTP
 import Model
 import Posix
 import Raft
 import State
 import TLS
 
+/// Admin tokens, join tokens and the cluster's CA.
 extension NodeAdminServices {
-    var accessServices: AdminServices.AccessServices {
-        AdminServices.AccessServices(
-            tokens: { view.current?.served?.adminTokens },
-            isRemoved: { MemberDirectory(of: view.current, node).removed.contains($0) }, change: changeToken,
-            remoteAccess: remoteAccess)
-    }
+    var adminTokens: NamedAdminTokens? { view.current?.served?.adminTokens }
 
-    private func changeToken(_ change: AdminTokenChange, _ completion: @escaping AdminServices.Completion<Void>) {
+    func isRemoved(_ member: NodeID) -> Bool { MemberDirectory(of: view.current, node).removed.contains(member) }
+
+    func changeAdminToken(_ change: AdminTokenChange, _ completion: @escaping AdminCompletion<Void>) {
         // The feature level must not rise for a change that cannot succeed.
         if case .revoke(let name) = change.change, view.current?.state.level ?? .released < .third {
             return completion(.failure(.refused(.adminToken(.unknown(name)))))
         }
         let requiredLevel = FeatureLevelRequirement(level: .third, feature: "a named token")
-        propose(.changeAdminToken(change), needing: [requiredLevel], by: change.author) { result in
+        commit(.changeAdminToken(change), needing: requiredLevel, by: change.author) { result in
             switch result {
             case .failure(let error): completion(.failure(error))
-            case .success(.refused(let refusal)): completion(.failure(.refused(refusal)))
-            case .success: pendingTokenChanges.add(change) { completion(.success(())) }
+            case .success: context.pendingTokenChanges.add(change) { completion(.success(())) }
             }
         }
     }
 
-    private func remoteAccess() -> RemoteAccessDocument {
+    func remoteAccess() -> RemoteAccessDocument {
         let addresses = MemberDirectory(of: view.current, node).members.compactMap { member -> String? in
             if member.id == node.node.id, let own = node.remoteAdmin?.address, !own.ip.isUnspecified { return "\(own)" }
             return AdminAddress(parsing: member.admin)?.isLocal == false ? member.admin : nil
@@ -38,5 +36,48 @@ extension NodeAdminServices {
             usesNodeCertificate ? node.certificate.flatMap { try? PEMFile.certificates($0.authority) } : nil
         return RemoteAccessDocument(
             addresses: addresses, authority: authorities.map { String(decoding: $0.flatMap(\.pem), as: UTF8.self) })
+    }
+
+    func changeTrust(_ change: TrustChange, _ completion: @escaping AdminCompletion<Void>) {
+        guard change.action == .startRotation else { return proposeTrust(change, completion) }
+        // The key of the new CA will be sealed, so the cluster needs an encryption key first.
+        introduceFirstKey(by: change.author) { result in
+            switch result {
+            case .success: proposeTrust(change, completion)
+            case .failure(let error): completion(.failure(error))
+            }
+        }
+    }
+
+    func createJoinToken(
+        uses: Int, lifetimeSeconds: Int, author: String,
+        _ completion: @escaping AdminCompletion<NewJoinTokenDocument>
+    ) {
+        // Checking this first spares a cluster that was set up by hand a feature level that it has no use for.
+        guard view.current?.raft.hasQuorum != true || view.current?.state.trust.authority != nil else {
+            return completion(.failure(.refused(.trust(.noAuthority))))
+        }
+        withEncryptionKey(by: author) { result in
+            do throws(AdminError) {
+                let (key, token) = (try result.get(), JoinToken.random())
+                guard
+                    let record = try? JoinTokenRecord(
+                        token, sealedWith: key, uses: uses, lifetimeSeconds: lifetimeSeconds, at: .now())
+                else { throw .unavailable("cannot encrypt the token") }
+                let document = NewJoinTokenDocument(token, record, address: node.localPeer.map { "\($0.raft)" } ?? "")
+                proposeTrust(TrustChange(.createToken(record), author: author, at: .now())) {
+                    completion($0.map { document })
+                }
+            } catch { completion(.failure(error)) }
+        }
+    }
+
+    private func proposeTrust(_ change: TrustChange, _ completion: @escaping AdminCompletion<Void>) {
+        if case .revokeToken(let id) = change.action,
+            view.current?.state.level ?? .released < TrustChange.requirement.level
+        {
+            return completion(.failure(.refused(.trust(.unknownToken(id)))))
+        }
+        commit(.changeTrust(change), needing: TrustChange.requirement, by: change.author, completion)
     }
 }

@@ -7,9 +7,9 @@ import State
 
 /// Validates and applies the files that are uploaded through the admin API.
 extension NodeAdminServices {
-    func problems(in upload: ConfigurationUpload) -> [String] {
+    func validate(_ upload: ConfigurationUpload) -> [String] {
         do throws(AdminError) {
-            let (proposal, _) = try validate(upload)
+            let (proposal, _) = try makeProposal(upload)
             return proposal.files.flatMap {
                 secretProblems(in: proposal.ownSettings(of: $0.file), file: $0.file.displayName)
             }
@@ -19,11 +19,21 @@ extension NodeAdminServices {
         }
     }
 
+    func servedFiles() -> AssembledConfiguration? { dataPlane.files }
+
+    func explain(
+        _ request: RequestToExplain, _ configuration: GatewayConfiguration, _ consumers: APIConsumers,
+        usableBackends: (String) -> [String]
+    ) -> Result<ExplanationDocument, RequestToExplainError> {
+        let explain = ExplanationDocument.explainer { dataPlane.withState { $0.consumers } }
+        return explain(request, configuration, consumers, usableBackends)
+    }
+
     func apply(
-        _ upload: ConfigurationUpload, _ completion: @escaping AdminServices.Completion<AppliedConfiguration>
+        _ upload: ConfigurationUpload, _ completion: @escaping AdminCompletion<AppliedConfiguration>
     ) {
         let (proposal, warnings): (ConfigurationProposal, [String])
-        do throws(AdminError) { (proposal, warnings) = try validate(upload) } catch {
+        do throws(AdminError) { (proposal, warnings) = try makeProposal(upload) } catch {
             return completion(.failure(error))
         }
         let (command, needs) = proposal.command(at: .now())
@@ -45,7 +55,7 @@ extension NodeAdminServices {
 
     /// Validates the uploaded files against the running node. Only newly introduced mistakes are errors; those already
     /// in the current configuration are warnings.
-    private func validate(_ upload: ConfigurationUpload) throws(AdminError) -> (
+    private func makeProposal(_ upload: ConfigurationUpload) throws(AdminError) -> (
         ConfigurationProposal, warnings: [String]
     ) {
         let (served, servedFiles) = (dataPlane.configuration, dataPlane.files)

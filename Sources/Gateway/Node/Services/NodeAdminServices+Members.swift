@@ -9,13 +9,13 @@ import State
 /// reach the leader from any node, even if the leader's admin API is unreachable.
 extension NodeAdminServices {
     func changeMember(
-        _ change: MemberChangeCommand, isForced: Bool, _ completion: @escaping AdminServices.Completion<Void>
+        _ change: MemberChangeCommand, isForced: Bool, _ completion: @escaping AdminCompletion<Void>
     ) {
         if let reason = MemberDirectory(of: view.current, node).refusal(for: change.request) {
             return completion(.failure(.refused(.member(reason))))
         }
         if case .remove(let id) = change.request, !isForced {
-            let status = sources(of: view.current, isStale: true, includesLocalBackends: false).document()
+            let status = reporter.sources(of: view.current, isStale: true, includesLocalBackends: false).document()
             if let reason = ClusterAvailability(status).refusal(ofRemoving: id.number) {
                 let noQuorum = AdminError.unavailable("the cluster has no quorum; see `gwnode status`")
                 return completion(.failure(status.quorum ? .refused(.member(reason)) : noQuorum))
@@ -26,10 +26,10 @@ extension NodeAdminServices {
         {
             return completion(.failure(.invalid([reason])))
         }
-        proposeRequest(.changeMember(change), completion)
+        commit(.changeMember(change), completion)
     }
 
-    func moveLeadership(_ move: LeadershipTransferRequest, _ completion: @escaping AdminServices.Completion<Void>) {
+    func transferLeadership(_ move: LeadershipTransferRequest, _ completion: @escaping AdminCompletion<Void>) {
         let current = view.current
         let leader = current?.raft.leader
         if let leader, move.target == leader { return completion(.success(())) }
@@ -44,20 +44,6 @@ extension NodeAdminServices {
         {
             return completion(.failure(.unavailable(reason)))
         }
-        proposeRequest(.transferLeadership(move), completion)
-    }
-
-    private func proposeRequest(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<Void>)
-    {
-        propose(command) { result in
-            completion(
-                result.flatMap { outcome in
-                    switch outcome {
-                    case .applied, .unchanged: .success(())
-                    case .refused(let refusal): .failure(.refused(refusal))
-                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a member change")
-                    }
-                })
-        }
+        commit(.transferLeadership(move), completion)
     }
 }

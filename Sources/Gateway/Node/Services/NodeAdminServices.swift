@@ -1,94 +1,40 @@
 import Admin
-import Glibc
 import Model
 import Posix
-import Proxy
 import Raft
 import State
 
 /// Implements the operations that the admin API performs on this node. All methods may be called from any thread.
-struct NodeAdminServices: Sendable {
+///
+/// This file has the reads and proposals on which the operations in the extensions are built.
+struct NodeAdminServices: AdminServices {
     private static let writeTimeout = Nanoseconds.seconds(5)
     private static let readTimeout = Nanoseconds.seconds(2)
 
-    let node: NodeConfiguration
-    let view: SharedClusterStateView
-    let dataPlane: DataPlaneState
-    let liveStats: LiveTrafficStatsStore
-    let traffic: TrafficMonitor
-    let raft: RaftNode<GatewayRaftApplication>
-    /// Runs a closure on the control thread. Returns false if that thread's mailbox is full.
-    let control: @Sendable (@escaping @Sendable () -> Void) -> Bool
-    /// Returns the workers' aggregated statistics.
-    let statistics: @Sendable () -> ProxyStatistics
-    let renewals: SharedRegistrationRenewals
-    let upgrades: UpgradeTrigger
-    let limiter: RateLimiter
-    let requests: RequestQueryController
-    let startedAt = WallTime.now()
-    let pendingTokenChanges = PendingTokenChanges()
-    /// The time at which this node first saw each of the current problems.
-    let problemStartTimes = ProblemStartTimeTracker()
-    private let gatewayFile: UnappliedConfigEditDetector?
+    let context: NodeContext
+    let reporter: NodeStatusReporter
 
-    init(
-        _ node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState,
-        liveStats: LiveTrafficStatsStore, traffic: TrafficMonitor,
-        raft: RaftNode<GatewayRaftApplication>,
-        control: @escaping @Sendable (@escaping @Sendable () -> Void) -> Bool,
-        statistics: @escaping @Sendable () -> ProxyStatistics, renewals: SharedRegistrationRenewals,
-        upgrades: UpgradeTrigger,
-        limiter: RateLimiter, requests: RequestQueryController
-    ) {
-        self.node = node
-        self.view = view
-        self.dataPlane = dataPlane
-        self.liveStats = liveStats
-        self.traffic = traffic
-        self.raft = raft
-        self.control = control
-        self.statistics = statistics
-        self.renewals = renewals
-        self.upgrades = upgrades
-        self.limiter = limiter
-        self.requests = requests
-        gatewayFile = UnappliedConfigEditDetector(path: node.gatewayFile)
+    var node: NodeConfiguration { context.configuration }
+    var view: SharedClusterStateView { context.view }
+    var dataPlane: DataPlaneState { context.dataPlane }
+    var raft: RaftNode<GatewayRaftApplication> { context.raft }
+
+    func describeNode() -> NodeDocument { reporter.describeNode() }
+    func metrics() -> NodeMetrics { reporter.metrics() }
+    func live() -> EventStreamClusterSnapshot { reporter.live() }
+    func upgrade(_ completion: @escaping AdminCompletion<UpgradeDocument>) {
+        context.upgrades.requestUpgrade(completion)
     }
 
-    /// Checks whether the gateway file on disk has edits that were never applied. Call about once per second on the
-    /// control thread.
-    func compareGatewayFile() {
-        guard let gatewayFile, let view = view.current, view.raft.hasQuorum, let record = view.state.configuration
-        else {
-            return
-        }
-        gatewayFile.compare(with: record, dataPlane.reportExtension)
+    func status(_ consistency: Consistency, _ completion: @escaping AdminCompletion<StatusDocument>) {
+        reporter.status(consistency, completion)
     }
 
-    var adminServices: AdminServices {
-        AdminServices(
-            status: status, node: describe, access: accessServices, notReadyReason: notReadyReason, metrics: metrics,
-            live: live,
-            readState: readState,
-            validate: { problems(in: $0) }, servedFiles: { dataPlane.files },
-            explain: ExplanationDocument.explainer { dataPlane.withState { $0.consumers } },
-            apply: apply, setMode: setMode, selectBackend: { changeBackend(.selectBackend($0), $1) },
-            changeMember: changeMember, trust: trustServices, transferLeadership: moveLeadership,
-            upgrade: upgrades.requestUpgrade,
-            orderAddresses: orderAddresses, keys: keyServices,
-            registrations: registrationServices, changeConsumer: changeConsumer, signOut: signOut,
-            importConsumers: importConsumers,
-            purgeCache: purgeCache,
-            snapshot: snapshot, secrets: secretServices, requests: requests.ask, flush: raft.flushProposals)
+    func requests(_ query: RequestQuery, _ completion: @escaping AdminCompletion<RequestsDocument>) {
+        context.requests.ask(query, completion)
     }
 
-    func describe() -> NodeDocument {
-        NodeDocument(
-            id: node.node.id.number, name: node.node.name, cluster: node.cluster, pid: getpid(),
-            version: gwnodeVersion, startedAt: startedAt.description)
-    }
-
-    private func notReadyReason() -> String? {
+    func notReadyReason() -> String? {
         if node.isWitness { return "this node is a witness and serves no clients" }
         if dataPlane.configuration == nil { return "this node has no gateway configuration yet" }
         if view.current?.isStale == true { return "the cluster's latest changes are not in effect on this node" }
@@ -96,7 +42,7 @@ struct NodeAdminServices: Sendable {
     }
 
     func readState(
-        _ consistency: AdminServices.Consistency, _ completion: @escaping AdminServices.Completion<ClusterState>
+        _ consistency: Consistency, _ completion: @escaping AdminCompletion<ClusterState>
     ) {
         switch consistency {
         case .stale: completion(.success(view.current?.displayed.state ?? ClusterState()))
@@ -104,17 +50,15 @@ struct NodeAdminServices: Sendable {
             // Call the completion on the control thread, because it may process an entire configuration, which would
             // take too long on the consensus thread.
             read(.linearizable, { $0.state.cluster }) { result in
-                if !control({ completion(result) }) {
-                    completion(.failure(.overloaded))
-                }
+                context.complete(completion) { result }
             }
         }
     }
 
     /// Runs `body` on the applied state, on the consensus thread. A linearizable read first waits for a read barrier.
     func read<Value>(
-        _ consistency: AdminServices.Consistency, _ body: @escaping @Sendable (ReplicatedStateMachine) -> Value,
-        _ completion: @escaping AdminServices.Completion<Value>
+        _ consistency: Consistency, _ body: @escaping @Sendable (ReplicatedStateMachine) -> Value,
+        _ completion: @escaping AdminCompletion<Value>
     ) {
         let readNow = { @Sendable in
             let isQueued = raft.perform { host in
@@ -125,7 +69,7 @@ struct NodeAdminServices: Sendable {
         switch consistency {
         case .stale: readNow()
         case .linearizable:
-            raft.readBarrier(timeout: NodeAdminServices.readTimeout) { result in
+            raft.readBarrier(timeout: Self.readTimeout) { result in
                 switch result {
                 case .failure(let error): completion(.failure(AdminError(error)))
                 case .success: readNow()
@@ -134,38 +78,114 @@ struct NodeAdminServices: Sendable {
         }
     }
 
-    private func setMode(
-        _ backend: BackendKey, _ mode: BackendAdminMode, _ author: String,
-        _ completion: @escaping AdminServices.Completion<Void>
+    func readKey(
+        _ key: KeyValueKey, _ consistency: Consistency, _ completion: @escaping AdminCompletion<KeyValueRecord?>
     ) {
-        // Older nodes could not read the command, and the cluster cannot have such a backend yet.
-        guard backend.address.requiredLevel <= view.current?.state.level ?? .released else {
-            return completion(.failure(.refused(.unknownBackend(backend))))
-        }
-        changeBackend(
-            .setBackendMode(BackendModeChange(backend: backend, mode: mode, author: author, at: .now())), completion)
+        read(consistency, { $0.state.keys.records[key] }, completion)
     }
 
-    private func changeBackend(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<Void>) {
-        propose(command) { result in
-            completion(
-                result.flatMap { outcome in
-                    switch outcome {
-                    case .applied, .unchanged: .success(())
-                    case .refused(let refusal): .failure(.refused(refusal))
-                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a change to a backend")
-                    }
-                })
-        }
-    }
-
-    func propose(_ command: ClusterStateCommand, _ completion: @escaping AdminServices.Completion<StateCommandOutcome>)
+    func listKeys(prefix: String, _ consistency: Consistency, _ completion: @escaping AdminCompletion<KeyValueListing>)
     {
+        // The consensus thread only takes a copy of the key-value store. Listing the matching keys could delay a Raft
+        // heartbeat, so that runs on the control thread.
+        read(consistency, { $0.state.keys }) { result in
+            context.complete(completion) { result.map { $0.listing(prefix: prefix) } }
+        }
+    }
+
+    /// Creates a backup of the replicated state. The consensus thread copies the state, and the control thread encodes
+    /// it.
+    func snapshot(
+        _ consistency: Consistency, _ completion: @escaping AdminCompletion<SnapshotArchive>
+    ) {
+        let finish = { @Sendable (log: ReplicatedStateMachine, extraEntries: [LogEntry]) in
+            context.complete(completion) { archive(of: log, and: extraEntries) }
+        }
+        switch consistency {
+        case .linearizable:
+            read(.linearizable, { $0 }) { result in
+                switch result {
+                case .success(let log): finish(log, [])
+                case .failure(let failure): completion(.failure(failure))
+                }
+            }
+        case .stale:
+            // Without a quorum, the node may not know which entries are committed. The backup then includes its entire
+            // Raft log, as `force-new-cluster` does.
+            let isQueued = raft.inspect { host, status, unapplied in
+                finish(host.log, status.hasQuorum ? unapplied.filter { $0.index <= status.commit } : unapplied)
+            }
+            if !isQueued { completion(.failure(.overloaded)) }
+        }
+    }
+
+    private func archive(of applied: ReplicatedStateMachine, and extraEntries: [LogEntry]) -> Result<
+        SnapshotArchive, AdminError
+    > {
+        var log = applied
+        do throws(BinaryDecodingError) {
+            try log.apply(extraEntries)
+            return .success(
+                try SnapshotArchive(
+                    of: log.state, through: log.index, term: view.current?.raft.term ?? .zero, cluster: node.cluster,
+                    by: node.node.id, at: .now()))
+        } catch {
+            return .failure(.unavailable("cannot make a backup that could be restored: \(error.problem)"))
+        }
+    }
+
+    func changeKey(_ change: KeyValueChange, _ completion: @escaping AdminCompletion<KeyValueRevision?>) {
+        propose(.key(change)) { result in
+            completion(result.failingIfRefused.map { if case .keyChanged(let revision) = $0 { revision } else { nil } })
+        }
+    }
+
+    func flush() { raft.flushProposals() }
+
+    /// Proposes a command whose only result is whether it was refused.
+    func commit(_ command: ClusterStateCommand, _ completion: @escaping AdminCompletion<Void>) {
+        propose(command) { completion($0.failingIfRefused.map { _ in }) }
+    }
+
+    func commit(
+        _ command: ClusterStateCommand, needing level: FeatureLevelRequirement, by author: String,
+        _ completion: @escaping AdminCompletion<Void>
+    ) {
+        propose(command, needing: [level], by: author) { completion($0.failingIfRefused.map { _ in }) }
+    }
+
+    /// Proposes `command`, after first raising the cluster's feature level to the highest of `needs` if necessary.
+    func propose(
+        _ command: ClusterStateCommand, needing needs: [FeatureLevelRequirement?], by author: String,
+        _ completion: @escaping AdminCompletion<StateCommandOutcome>
+    ) {
+        let highest = needs.compactMap(\.self).max { $0.level < $1.level }
+        let view = view.current
+        guard let requiredLevel = highest, view?.state.level ?? .released < requiredLevel.level else {
+            return propose(command, completion)
+        }
+        // The feature level can never be lowered, so do not raise it for a command that would be rejected anyway.
+        do throws(BinaryDecodingError) { try raft.validate(command.encoded()) } catch {
+            return completion(.failure(.refused(.beyondLimit(error))))
+        }
+        let outdatedMembers = reporter.sources(of: view, isStale: true).members(below: requiredLevel.level)
+        guard outdatedMembers.isEmpty else {
+            return completion(.failure(.refused(.unsupportedByMembers(requiredLevel, outdatedMembers))))
+        }
+        propose(.raiseLevel(requiredLevel.level, author: author, at: .now())) { result in
+            switch result {
+            case .success(.refused), .failure: completion(result)
+            case .success: propose(command, completion)
+            }
+        }
+    }
+
+    func propose(_ command: ClusterStateCommand, _ completion: @escaping AdminCompletion<StateCommandOutcome>) {
         propose(.cluster(command), completion)
     }
 
-    func propose(
-        _ change: ReplicatedState.Change, _ completion: @escaping AdminServices.Completion<StateCommandOutcome>
+    private func propose(
+        _ change: ReplicatedState.Change, _ completion: @escaping AdminCompletion<StateCommandOutcome>
     ) {
         // Writes to the key-value store are batched until the admin thread ends its event loop iteration. Other changes
         // can come from any thread, so they are flushed to Raft immediately.
@@ -174,9 +194,15 @@ struct NodeAdminServices: Sendable {
             case .key: false
             case .cluster: true
             }
-        raft.propose(change.encoded(), timeout: NodeAdminServices.writeTimeout, isLast: isLast) { result in
+        raft.propose(change.encoded(), timeout: Self.writeTimeout, isLast: isLast) { result in
             completion(result.mapError { AdminError($0) })
         }
+    }
+}
+
+extension Result<StateCommandOutcome, AdminError> {
+    var failingIfRefused: Self {
+        if case .success(.refused(let refusal)) = self { .failure(.refused(refusal)) } else { self }
     }
 }
 

@@ -181,7 +181,7 @@ final class JoinServer: Sendable {
 
     /// Blocks this connection's thread until an operation of the node completes.
     private func wait<Value: Sendable>(
-        for operation: (@escaping AdminServices.Completion<Value>) -> Void
+        for operation: (@escaping AdminCompletion<Value>) -> Void
     ) throws(Refusal) -> Value {
         guard let results = try? Mailbox<Result<Value, AdminError>>(capacity: 2) else {
             throw Refusal(reason: "the node is overloaded", isRetryable: true)

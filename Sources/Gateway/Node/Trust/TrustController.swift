@@ -24,7 +24,7 @@ package final class TrustController {
         case plaintext = "Raft port"
     }
 
-    private let services: NodeAdminServices
+    private let context: NodeContext
     private let proposer: AutomaticProposalSubmitter
     private let files: NodeTrustFiles
     private var adopted: ClusterTrust?
@@ -33,13 +33,13 @@ package final class TrustController {
     private var nextProposal = Instant.zero
     private var unstartedSince: [NodeID: Instant] = [:]
 
-    private var node: NodeConfiguration { services.node }
-    private var report: LocalNodeReportExtension { services.dataPlane.reportExtension }
+    private var node: NodeConfiguration { context.configuration }
+    private var report: LocalNodeReportExtension { context.dataPlane.reportExtension }
 
-    init(_ services: NodeAdminServices, _ proposer: AutomaticProposalSubmitter) {
-        self.services = services
+    init(_ context: NodeContext, _ proposer: AutomaticProposalSubmitter) {
+        self.context = context
         self.proposer = proposer
-        files = NodeTrustFiles(dataDirectory: services.node.dataDirectory)
+        files = NodeTrustFiles(dataDirectory: context.configuration.dataDirectory)
     }
 
     /// - Parameter roster: The members according to a peer whose log is ahead of this node's.
@@ -52,7 +52,7 @@ package final class TrustController {
                 (adopted, adoptedRoster) = (nil, roster)
             }
             // A node that has just joined replays states from before its admission, which are older than its files.
-            guard let view = services.view.current, !view.raft.isReplaying, let state = view.served,
+            guard let view = context.view.current, !view.raft.isReplaying, let state = view.served,
                 state.members[node.node.id] != nil
             else { return }
             if state.trust != adopted { try adopt(state.trust) }
@@ -91,7 +91,7 @@ package final class TrustController {
     private func install(_ settings: NodeTrustFiles.Settings, _ roster: MemberRoster?) throws(TLSError) {
         var settings = settings
         roster?.update(&settings.policy)
-        guard try services.raft.secure(with: files.certificate(for: settings, of: node), settings.policy) else {
+        guard try context.raft.secure(with: files.certificate(for: settings, of: node), settings.policy) else {
             throw TLSError("the node is overloaded")
         }
         try files.save(settings)
@@ -106,7 +106,7 @@ package final class TrustController {
         unstartedSince = Dictionary(uniqueKeysWithValues: unstarted.map { ($0, unstartedSince[$0] ?? now) })
         guard view.raft.role == .leader else { return nil }
         let voter = view.state.nextVoter(
-            reachable: Set(view.connected), allowsTwoVoters: services.dataPlane.configuration?.withoutQuorum == .hold)
+            reachable: Set(view.connected), allowsTwoVoters: context.dataPlane.configuration?.withoutQuorum == .hold)
         let overdue = unstartedSince.filter { now - $0.value >= Self.startTimeout }.keys.min()
         let request = voter.map(MemberChangeCommand.Request.promote) ?? overdue.map { .remove($0) }
         return request.map { .changeMember(MemberChangeCommand($0, author: Self.author, at: .now())) }
@@ -125,7 +125,7 @@ package final class TrustController {
             if pending.isEmpty { return view.raft.role == .leader ? .end(rotation.phase) : nil }
             // Once the rotation ends, all connections without TLS are closed at the same time.
             let mustReconnect =
-                rotation.phase == .switching && services.raft.status?.peers.contains(where: \.usesPlaintext) != false
+                rotation.phase == .switching && context.raft.status?.peers.contains(where: \.usesPlaintext) != false
             return pending.contains(id) && !mustReconnect ? .confirm(id, rotation.phase) : nil
         }
     }
@@ -135,7 +135,7 @@ package final class TrustController {
     private func issue(_ rotation: AuthorityRotation, _ state: ClusterState) throws(TLSError) -> TrustChange
         .RotationStep?
     {
-        let keyring = services.dataPlane.keyring
+        let keyring = context.dataPlane.keyring
         // A cluster's first key takes over only when a majority has it, which needs the TLS that this step brings.
         guard let key = (state.encryptionKeyID ?? state.secrets.nextKeyID).flatMap({ keyring.keys[$0] }) else {
             return nil

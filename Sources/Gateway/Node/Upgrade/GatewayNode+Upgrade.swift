@@ -103,7 +103,7 @@ extension GatewayNode {
         if let pid = driver.newProcessID { SystemdNotifier().notifyMainProcess(pid) }
         // The old process of an upgrade no longer needs health checks: its remaining requests end soon, or are streams
         // that already have a backend.
-        prober.stop()
+        context.prober.stop()
         // Stay alive for at least a second, so that the response to the upgrade request is sent even if nothing else is
         // left to do.
         let earliestExit = Instant.now() + .seconds(1)
@@ -157,7 +157,7 @@ extension GatewayNode {
         let remoteAdmin = admin.duplicateRemoteListener()
         admin.releaseListeners()
         raft.perform { $0.leaveAddressesToNewProcess() }
-        limits.stop()
+        context.limits.stop()
         let (isSuspended, continuation) = raft.suspend()
         guard isSuspended else {
             for descriptor in sockets + remoteAdmin.values.joined() { close(descriptor) }

@@ -160,7 +160,7 @@ final class UpgradeDriver {
         }
         do throws(SystemError) {
             newProcess = try UpgradeSuccessorProcess(
-                program: candidate == .new ? program : "/proc/self/exe", configPath: node.configPath)
+                program: candidate == .new ? program : "/proc/self/exe", configPath: node.context.configPath)
             events.append(.started)
         } catch { events.append(.startFailed("\(error)")) }
     }

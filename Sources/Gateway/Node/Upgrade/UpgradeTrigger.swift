@@ -5,7 +5,7 @@ import Synchronization
 /// Forwards upgrade requests from the admin API to the node. Requests fail until the node has started and set a
 /// handler.
 package final class UpgradeTrigger: Sendable {
-    package typealias Completion = AdminServices.Completion<UpgradeDocument>
+    package typealias Completion = AdminCompletion<UpgradeDocument>
 
     private let handler = Lock<(@Sendable (@escaping Completion) -> Void)?>(nil)
 

@@ -16,7 +16,7 @@ import Testing
     private func admit(
         _ request: AdminRequest, _ fullAccess: AdminAccessControl.FullAccess, at now: WallTime = .now()
     ) -> (status: UInt16, principal: AdminPrincipal?) {
-        let access = AdminAccessControl(fullAccess: fullAccess, allowedHosts: [], services: api.node.services.access)
+        let access = AdminAccessControl(fullAccess: fullAccess, allowedHosts: [], services: api.node)
         do { return (200, try access.admit(request, at: now).principal) } catch { return (error.response.status, nil) }
     }
 
@@ -124,7 +124,7 @@ import Testing
 
     @Test func revocationEndsTheEventStream() throws {
         let token = try api.makeToken("wall", .role(.read))
-        let handler = AdminHandler(services: api.node.services, allowedHosts: []).requiringNamedTokens
+        let handler = AdminHandler(services: api.node, allowedHosts: []).requiringNamedTokens
         let server = try AdminServer(.tcp(HostPort(host: "127.0.0.1", port: 0)), handler: handler)
         defer { server.stop() }
         let client = try AdminClient(server.address)

@@ -35,7 +35,7 @@ struct AdminAccessFixture {
         _ method: HTTPMethod, _ path: [String], query: [String: String] = [:], body: String = "", token: String?
     ) throws -> (status: UInt16, text: String) {
         let result = Lock<AdminResponse?>(nil)
-        let handler = AdminHandler(services: node.services, allowedHosts: []).requiringNamedTokens
+        let handler = AdminHandler(services: node, allowedHosts: []).requiringNamedTokens
         handler.handle(Self.request(method, path, query: query, body: body, token: token)) { response in
             result.withLock { $0 = response }
         }

@@ -1,0 +1,87 @@
+import Admin
+import Model
+import Posix
+import Raft
+import State
+
+/// The changes to backends, consumers and the cache. Each node puts one into effect when it applies the log entry.
+extension NodeAdminServices {
+    func setMode(_ change: BackendModeChange, _ completion: @escaping AdminCompletion<Void>) {
+        // Older nodes could not read the command, and the cluster cannot have such a backend yet.
+        guard change.backend.address.requiredLevel <= view.current?.state.level ?? .released else {
+            return completion(.failure(.refused(.unknownBackend(change.backend))))
+        }
+        commit(.setBackendMode(change), completion)
+    }
+
+    func selectBackend(_ change: BackendSelectionChange, _ completion: @escaping AdminCompletion<Void>) {
+        commit(.selectBackend(change), completion)
+    }
+
+    /// New and changed registrations go through the Raft log. Renewals bypass the log and reach the leader in this
+    /// node's next status reports.
+    func register(
+        _ key: BackendRegistrationKey, _ registration: BackendRegistration,
+        _ completion: @escaping AdminCompletion<Bool>
+    ) {
+        let current = view.current
+        if let entry = current?.state.registrations.entries[key], entry.registration == registration {
+            guard let raft = current?.raft, raft.hasQuorum, raft.leader != nil else {
+                return completion(.failure(.unavailable("no leader would receive the renewal; try another node")))
+            }
+            context.renewals.record(entry.serial)
+            return completion(.success(true))
+        }
+        let upstreams = dataPlane.configuration?.upstreams.map(\.name) ?? []
+        guard upstreams.contains(key.upstream) else {
+            return completion(.failure(.refused(.unknownUpstream(key.upstream))))
+        }
+        let backend = BackendKey(upstream: key.upstream, address: .tcp(registration.address))
+        let upstream = dataPlane.configuration?.upstreams.first { $0.name == key.upstream }
+        if let reason = upstream?.refusal(of: backend.address, node.controlPorts) {
+            return completion(.failure(.refused(.registration(.notGranted(backend, reason)))))
+        }
+        if let shortage = current?.state.registrations.capacityRefusal(for: key, among: upstreams) {
+            return completion(.failure(.refused(shortage)))
+        }
+        propose(.register(BackendRegistrationChange(key: key, registration: registration, at: .now()))) { result in
+            completion(result.failingIfRefused.map { $0 == .unchanged })
+        }
+    }
+
+    func deregister(_ key: BackendRegistrationKey, _ completion: @escaping AdminCompletion<Void>) {
+        commit(.deregister(BackendRegistrationRemoval(key: key, at: .now())), completion)
+    }
+
+    func changeConsumer(_ change: APIConsumerChange, _ completion: @escaping AdminCompletion<Void>) {
+        let (consumers, limit) = (view.current?.state.consumers.entries, APIConsumers.Limit.consumers(at: .second))
+        var requiredLevel = FeatureLevelRequirement(level: .second, feature: "a consumer")
+        if case .put = change.change, let consumers, consumers.count >= limit, consumers[change.name] == nil {
+            requiredLevel = FeatureLevelRequirement(level: .third, feature: "having more than \(limit) consumers")
+        }
+        commit(.changeConsumer(change), needing: requiredLevel, by: change.author, completion)
+    }
+
+    func signOut(_ change: SignOutChange, _ completion: @escaping AdminCompletion<Void>) {
+        let providers = dataPlane.configuration?.authProviders ?? []
+        guard providers.contains(where: { $0.name == change.provider && $0.oidc != nil }) else {
+            return completion(.failure(.refused(.consumer(.unknownSignInProvider(change.provider)))))
+        }
+        let requiredLevel = FeatureLevelRequirement(level: .third, feature: "a sign-out")
+        commit(.signOut(change), needing: requiredLevel, by: change.author, completion)
+    }
+
+    func importConsumers(_ change: APIConsumerImport, _ completion: @escaping AdminCompletion<Void>) {
+        let requiredLevel = FeatureLevelRequirement(level: .third, feature: "an import of consumers")
+        commit(.importConsumers(change), needing: requiredLevel, by: change.author, completion)
+    }
+
+    func purgeCache(
+        _ change: CachePurgeChange, _ completion: @escaping AdminCompletion<Void>
+    ) {
+        let level = change.purge.requiredLevel
+        let requiredLevel = FeatureLevelRequirement(
+            level: level, feature: level > .second ? "an exact purge" : "a purge")
+        commit(.purgeCache(change), needing: requiredLevel, by: change.author, completion)
+    }
+}

@@ -26,8 +26,6 @@ final class ListenerTLSController {
         paths: { [$0] }, read: { path throws(TLSError) in try ClientCABundle(path) })
     /// The TLS state by listener name. A listener that cannot serve TLS has no entry.
     private var tlsStates: [String: ListenerTLSState] = [:]
-    /// The listener settings that were last published to the workers.
-    private(set) var publishedSettings = ListenerSettingsMap()
 
     init(node: NodeConfiguration, publish: @escaping (ListenerSettingsMap) -> Void) {
         self.node = node
@@ -94,8 +92,7 @@ final class ListenerTLSController {
                 clients: settings.clientCertificates.flatMap { authorities.entries[$0.authority]?.value },
                 previous: previous[listener.name], tickets: tickets)
         }
-        publishedSettings = makePlan()
-        publish(publishedSettings)
+        publish(makePlan())
     }
 
     private func makePlan() -> ListenerSettingsMap {

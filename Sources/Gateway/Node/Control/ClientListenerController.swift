@@ -7,7 +7,6 @@ import Proxy
 /// Opens and closes the sockets on which the workers accept clients. Confined to the control thread.
 final class ClientListenerController {
     private let workers: WorkerPool
-    private let listenerTLS: ListenerTLSController
     private let report: LocalNodeReportExtension
     private var openListeners: [ListenAddressSet.Endpoint: ListenerID] = [:]
     private var failedListeners: Set<ListenAddressSet.Endpoint> = [] {
@@ -17,9 +16,8 @@ final class ClientListenerController {
         }
     }
 
-    init(_ workers: WorkerPool, _ listenerTLS: ListenerTLSController, _ report: LocalNodeReportExtension) {
+    init(_ workers: WorkerPool, _ report: LocalNodeReportExtension) {
         self.workers = workers
-        self.listenerTLS = listenerTLS
         self.report = report
     }
 
@@ -35,10 +33,11 @@ final class ClientListenerController {
         for endpoint in plan.endpoints where openListeners[endpoint] == nil { open(endpoint) }
     }
 
-    /// Closes the listeners that can no longer serve TLS as configured, so that they do not continue with their old
-    /// settings.
-    func closeListenersWithoutTLS() {
-        for (endpoint, id) in openListeners where listenerTLS.publishedSettings.settings(at: endpoint.address) == nil {
+    /// Gives the workers new settings, and closes the listeners that can no longer serve TLS as configured, so that they
+    /// do not continue with their old ones.
+    func apply(_ settings: ListenerSettingsMap) {
+        workers.setSettings(settings)
+        for (endpoint, id) in openListeners where settings.settings(at: endpoint.address) == nil {
             workers.removeListener(id)
             openListeners[endpoint] = nil
             open(endpoint)

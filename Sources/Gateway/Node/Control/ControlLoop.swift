@@ -74,7 +74,7 @@ final class ControlLoop {
                 var addresses: [NodeID: SocketAddress] = [:]
                 for peer in raft.status?.peers ?? [] { addresses[peer.id] = addresses[peer.id] ?? peer.resolved }
                 return addresses
-            }, configureVirtualIP: addresses.configure,
+            }, publishTable: context.workers.publish, configureVirtualIP: addresses.configure,
             onConfigurationAdopted: { [proposals, certificates] configuration in
                 proposals.replaceBackends(of: configuration)
                 certificates.adopt(configuration)

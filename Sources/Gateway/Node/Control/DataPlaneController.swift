@@ -9,7 +9,22 @@ import State
 
 /// Keeps the workers, the health prober and the virtual addresses in sync with the replicated state. Confined to the
 /// control thread.
+///
+/// Changes only mark the routing table as outdated. Each update then publishes at most one table, built from one view
+/// of the cluster, so that no request meets a part of a change: a revoked key with a newer secret, for example.
 final class DataPlaneController {
+    /// What has changed since the newest routing table. Each case includes the work of the ones before it.
+    private enum Outdated: Comparable {
+        case nothing
+        /// A new table is needed only if other backends are usable.
+        case health
+        case table
+        /// The secrets and the backends from other sources must be filled into the configuration again.
+        case configuration
+    }
+
+    private static let quorumTimeout = Nanoseconds.seconds(1)
+
     private let node: NodeConfiguration
     private let socketPolicy: UnixSocketPolicy
     private let view: SharedClusterStateView
@@ -19,17 +34,22 @@ final class DataPlaneController {
     private let names: DNSController
     private let kubernetes: KubernetesController
     private let issuerKeys: JWTIssuerKeyController
+    private let encryption: EncryptionKeyController
     private let cachePeers: CachePeerTracker
     private let loader: ServedConfigurationLoader
+    private let secrets: SecretController
+    private let certificates: DataPlaneCertificates
     private let listeners: ClientListenerController
+    private var monitors: DataPlaneMonitors
     private var refusedBackends: RefusedBackendReporter
-    /// The Raft state from which the newest routing table was computed, kept to skip needless rebuilds. Nil forces a
-    /// rebuild after a local health check result has changed.
-    private var tableInputs: (applied: LogIndex, recorded: LogIndex, hasQuorum: Bool)?
+    private let publishTable: (RoutingTable) -> Void
     /// Passes the virtual addresses and listener ports on to the consensus thread.
     private let configureVirtualIP: (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void
     private let onConfigurationAdopted: (GatewayConfiguration) -> Void
 
+    private var outdated = Outdated.health
+    /// The Raft state from which the newest routing table was computed, kept to skip needless rebuilds.
+    private var tableInputs = (applied: LogIndex.zero, recorded: LogIndex.zero, hasQuorum: false)
     /// The configuration as written in the gateway file, without resolved names and registered backends.
     private var base: GatewayConfiguration?
     private var servedSources: [BackendSource] = []
@@ -40,24 +60,12 @@ final class DataPlaneController {
     private var withoutChallenges: GatewayConfiguration?
     private var challengeRoutes = ACMEChallengeRoutes()
     private var quorumDeadline = Instant.zero
-    private static let quorumTimeout = Nanoseconds.seconds(1)
-    private let listenerTLS: ListenerTLSController
-    private let upstreamTLS = UpstreamTLSController()
-    private var certificates: CertificateMonitor
-    private var buffering: BufferingMonitor
-    private var traceExport: TraceExportMonitor
-    private let fileRoots: FileRootMonitor
-    private var authProviders: AuthProviderMonitor
-    private let encryption: EncryptionKeyController
-    private let secrets: SecretController
-    private var managed: ACMECertificateStore
 
     init(
         node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, workers: WorkerPool,
-        prober: HealthProber,
-        names: DNSController, kubernetes: KubernetesController, issuerKeys: JWTIssuerKeyController,
-        encryption: EncryptionKeyController,
-        cachePeers: CachePeerTracker,
+        prober: HealthProber, names: DNSController, kubernetes: KubernetesController,
+        issuerKeys: JWTIssuerKeyController, encryption: EncryptionKeyController, cachePeers: CachePeerTracker,
+        publishTable: @escaping (RoutingTable) -> Void,
         configureVirtualIP: @escaping (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void,
         onConfigurationAdopted: @escaping (GatewayConfiguration) -> Void
     ) {
@@ -72,22 +80,24 @@ final class DataPlaneController {
         self.issuerKeys = issuerKeys
         self.cachePeers = cachePeers
         self.encryption = encryption
-        secrets = SecretController(dataPlane)
+        self.publishTable = publishTable
         self.configureVirtualIP = configureVirtualIP
         self.onConfigurationAdopted = onConfigurationAdopted
-        listenerTLS = ListenerTLSController(node: node) { [workers, dataPlane] plan in
-            workers.setSettings(plan)
-            dataPlane.withState { $0.settings = plan }
-        }
-        managed = ACMECertificateStore(dataDirectory: node.dataDirectory, listenerTLS.acmeTable)
-        certificates = CertificateMonitor(node, dataPlane)
-        buffering = BufferingMonitor(workers.bufferStorage, dataPlane.reportExtension)
-        traceExport = TraceExportMonitor(node, workers.spans, dataPlane.reportExtension)
-        fileRoots = FileRootMonitor(workers, dataPlane.reportExtension)
-        authProviders = AuthProviderMonitor(workers, dataPlane.reportExtension)
         loader = ServedConfigurationLoader(node, dataPlane)
-        listeners = ClientListenerController(workers, listenerTLS, dataPlane.reportExtension)
+        secrets = SecretController(dataPlane)
+        listeners = ClientListenerController(workers, dataPlane.reportExtension)
+        certificates = DataPlaneCertificates(node, dataPlane) { [listeners] settings in
+            listeners.apply(settings)
+            dataPlane.withState { $0.settings = settings }
+        }
+        monitors = DataPlaneMonitors(node, workers, dataPlane.reportExtension)
         refusedBackends = RefusedBackendReporter(dataPlane.reportExtension)
+    }
+
+    /// The time at which `update` must run again, to parse a postponed configuration or to stop waiting for a quorum.
+    var nextDeadline: Instant {
+        let servingStart = quorumDeadline > .now() ? quorumDeadline : .distantFuture
+        return min(loader.nextDeadline, servingStart, dataPlane.withState { $0.tunnelClosing.nextDeadline })
     }
 
     /// Delays serving after an upgrade until the node sees a quorum, which confirms its membership, or until a short
@@ -97,30 +107,17 @@ final class DataPlaneController {
     func record(_ verdict: HealthVerdict, on backend: BackendKey) {
         dataPlane.withState { $0.verdicts[backend] = verdict }
         names.handleHealthChange()
-        tableInputs = nil
+        markOutdated(.health)
     }
 
     /// Reloads all certificate files, whether or not they have changed.
     func reloadCertificates() {
         let now = Instant.now()
-        listenerTLS.reload()
-        upstreamTLS.reload()
-        listeners.closeListenersWithoutTLS()
-        // Rebuild the routing table, so that new backend connections use the reloaded certificates and idle connections
-        // that used the old ones are closed.
-        if let base { serve(base) }
-        certificates.checkCertificates(of: listenerTLS, upstreamTLS)
+        certificates.reload()
+        // With the next routing table, new backend connections use the reloaded certificates, and idle connections that
+        // used the old ones are closed.
+        markOutdated(.configuration)
         dataPlane.withState { $0.certificatesReadAt = now }
-    }
-
-    private func refreshCertificates() {
-        let listenerFilesChanged = listenerTLS.refresh()
-        if listenerFilesChanged { listeners.closeListenersWithoutTLS() }
-        let upstreamFilesChanged = upstreamTLS.refresh()
-        if upstreamFilesChanged, let base { serve(base) }
-        if certificates.reloadAndTestIfDue() || listenerFilesChanged || upstreamFilesChanged {
-            certificates.checkCertificates(of: listenerTLS, upstreamTLS)
-        }
     }
 
     /// Applies the latest cluster view to the data plane. Call after every event and periodically.
@@ -128,38 +125,76 @@ final class DataPlaneController {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
         workers.signIn.adopt(served.signOuts)
-        authProviders.update()
         encryption.update(view, derivesKeys: secrets.derivesKeys)
         if view.raft.hasQuorum { quorumDeadline = .zero }
         if Instant.now() < quorumDeadline { return }
-        // Apply certificates and ticket keys before the configuration, because a new listener needs them for its first
-        // handshake.
-        adoptSecrets(of: served)
-        adoptACME(of: served, view)
-        listenerTLS.adopt(served.ticketKeys)
-        // Consumers come first too, so that no routing table admits one that the same update has removed.
-        let consumersChanged = adopt(served.consumers)
-        if let (configuration, revision) = loader.update(served) { adopt(configuration, revision) }
+
+        certificates.adopt(served, encryption.keyring)
+        let newConfiguration = loadConfiguration(of: served)
+        let hasNewChallenges = adoptChallenges(of: served)
+        collectChanges(view, served)
+        publishIfOutdated(view, served)
+        if hasNewChallenges { challengeRoutes.noteRebuilt(at: .now()) }
+        if challengeRoutes.isComplete {
+            dataPlane.reportExtension.update { $0.acmeChallengeMark = served.certificates.challengeMark }
+        }
+
+        // Listeners open last, because their first client needs the routing table and the certificates.
+        if let newConfiguration { listen(for: newConfiguration) }
+        listeners.retryListeners()
+        purge(view.state.cachePurges)
+        monitors.update()
+        if loader.isSaveDue { save() }
+    }
+
+    /// Saves the current configuration and ACME certificates to disk if they are unsaved. Call once, after the last
+    /// `update`.
+    func stop() { save() }
+
+    private func save() {
+        certificates.save()
+        loader.save()
+    }
+
+    private func markOutdated(_ part: Outdated) { outdated = max(outdated, part) }
+
+    /// Returns the configuration if it has changed.
+    private func loadConfiguration(of served: ClusterState) -> GatewayConfiguration? {
+        guard let (configuration, revision) = loader.update(served) else { return nil }
+        base = configuration
+        dataPlane.withState { $0.revision = revision }
+        certificates.adoptUpstreams(of: configuration)
+        monitors.adoptDirectories(of: configuration)
+        names.adopt(configuration, revision)
+        kubernetes.adopt(configuration, revision)
+        markOutdated(.configuration)
+        return configuration
+    }
+
+    /// Returns true if the routes for ACME challenges have changed.
+    private func adoptChallenges(of served: ClusterState) -> Bool {
+        guard challengeRoutes.update(served.certificates.challenges.values, at: .now()), let withoutChallenges else {
+            return false
+        }
+        let configuration = withoutChallenges.withChallengeRoutes(challengeRoutes.served)
+        dataPlane.withState { $0.configuration = configuration }
+        markOutdated(.table)
+        return true
+    }
+
+    private func collectChanges(_ view: ClusterStateView, _ served: ClusterState) {
         names.update(view)
         kubernetes.update(view)
-        let hasChanges =
-            backendSources(in: served) != servedSources || served.stickySecret != servedSecret
-        if hasChanges, let base { serve(base) }
-        purge(view.state.cachePurges)
-        refreshCertificates()
-        fileRoots.update()
-        listeners.retryListeners()
-        buffering.update()
-        if dataPlane.selectBackends(view) { tableInputs = nil }
-        traceExport.update()
-        let needsTable = adopt(cachePeers.nodes(in: view)) || consumersChanged
-        if needsTable
-            || tableInputs.map({ $0 != (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum) }) ?? true
-        {
-            publish(view, configurationHasChanged: needsTable)
+        if backendSources(in: served) != servedSources || served.stickySecret != servedSecret {
+            markOutdated(.configuration)
         }
-        closeTunnelsOfLostBackends()
-        if loader.isSaveDue { save() }
+        if secrets.update(served, encryption.keyring) { markOutdated(.configuration) }
+        if certificates.refresh() { markOutdated(.configuration) }
+        if adopt(served.consumers) { markOutdated(.table) }
+        if adopt(cachePeers.nodes(in: view)) { markOutdated(.table) }
+        let inputs = (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum)
+        if inputs != tableInputs { markOutdated(.health) }
+        tableInputs = inputs
     }
 
     /// Compiles the consumers that have changed. Returns true if there are any.
@@ -169,14 +204,6 @@ final class DataPlaneController {
         let directory = APIConsumerDirectory(consumers, reusing: previous)
         dataPlane.withState { $0.consumers = directory }
         return true
-    }
-
-    private func purge(_ purges: CachePurgeHistory) {
-        if seenPurges == purges.totalCount { return }
-        // Apply the new cache purges. On the first update, purge everything: responses cached before the cluster's
-        // state was known may have been purged since.
-        workers.cache.schedulePurges(seenPurges.map { purges.since($0) } ?? [.all], count: purges.totalCount)
-        seenPurges = purges.totalCount
     }
 
     /// Stores the nodes from whose caches this node can fetch responses. Returns true if they have changed and a route
@@ -189,73 +216,31 @@ final class DataPlaneController {
         }
     }
 
-    private func adoptSecrets(of served: ClusterState) {
-        if secrets.update(served, encryption.keyring), let base { serve(base) }
-        guard listenerTLS.adopt(served.secrets, encryption.keyring) else { return }
-        listeners.closeListenersWithoutTLS()
-        certificates.checkCertificates(of: listenerTLS, upstreamTLS)
-    }
-
-    /// Applies the cluster's ACME certificates and the pending ACME challenges.
-    private func adoptACME(of served: ClusterState, _ view: ClusterStateView) {
-        let state = served.certificates
-        managed.update(state, at: served.level, encryption.keyring)
-        if challengeRoutes.update(state.challenges.values, at: .now()), let withoutChallenges {
-            let configuration = withoutChallenges.withChallengeRoutes(challengeRoutes.served)
-            dataPlane.withState { $0.configuration = configuration }
-            publish(view, configurationHasChanged: true)
-            challengeRoutes.noteRebuilt(at: .now())
-        }
-        guard challengeRoutes.isComplete else { return }
-        dataPlane.reportExtension.update { $0.acmeChallengeMark = state.challengeMark }
-    }
-
-    /// Saves the current configuration and ACME certificates to disk if they are unsaved. Call once, after the last
-    /// `update`.
-    func stop() { save() }
-
-    private func save() {
-        managed.saveChanges()
-        loader.save()
-    }
-
-    /// The time at which `update` must run again, to parse a postponed configuration or to stop waiting for a quorum.
-    var nextDeadline: Instant {
-        let servingStart = quorumDeadline > .now() ? quorumDeadline : .distantFuture
-        return min(loader.nextDeadline, servingStart, dataPlane.withState { $0.tunnelClosing.nextDeadline })
-    }
-
-    private func adopt(_ configuration: GatewayConfiguration, _ revision: ConfigurationRevision?) {
-        base = configuration
-        dataPlane.withState { $0.revision = revision }
-        // A witness serves nobody, so it needs none of the files that the configuration names.
-        if !node.isWitness {
-            buffering.adopt(configuration)
-            upstreamTLS.adopt(configuration)
-            fileRoots.adopt(configuration)
-        }
-        names.adopt(configuration, revision)
-        names.update(view.current)
-        kubernetes.adopt(configuration, revision)
-        kubernetes.update(view.current)
-        serve(configuration)
-        if !node.isWitness { listenerTLS.adopt(configuration) }
-        certificates.checkCertificates(of: listenerTLS, upstreamTLS)
-        listeners.closeListenersWithoutTLS()
-        listeners.listen(as: ListenAddressSet(node: node, gateway: configuration))
-        configureVirtualIP(configuration.virtualAddresses, configuration.listeners.map(\.port))
-    }
-
     /// Lists the sources of backends besides the gateway file, in order of precedence. The routing table is rebuilt
     /// whenever the result changes.
     private func backendSources(in served: ClusterState) -> [BackendSource] {
         [.dns(names.backends), .kubernetes(kubernetes.endpoints), .registrations(served.registrations)]
     }
 
-    /// Publishes a routing table and health check targets for the configuration `base`, extended with the backends from
-    /// other sources.
-    private func serve(_ base: GatewayConfiguration) {
-        guard let view = view.current, let served = view.served else { return }
+    private func publishIfOutdated(_ view: ClusterStateView, _ served: ClusterState) {
+        if outdated == .configuration, let base { resolve(base, view, served) }
+        if dataPlane.selectBackends(view) { markOutdated(.health) }
+        var table: RoutingTable?
+        if outdated > .nothing {
+            table = dataPlane.nextTable(
+                records: served.backends(withHealthOf: view.state), hasQuorum: view.raft.hasQuorum,
+                configurationHasChanged: outdated >= .table, oldestAdopted: workers.oldestAdoptedGeneration,
+                socketPolicy: socketPolicy, locality: view.state.backendLocality)
+        }
+        outdated = .nothing
+        // This comes first, so that a recovered backend gets no tunnel while its tunnels are still being closed.
+        if dataPlane.markTunnelsToClose() { workers.closeTunnelsOfLostBackends() }
+        if let table { publishTable(table) }
+    }
+
+    /// Fills the secrets and the backends from other sources into the configuration `base`, and updates the targets of
+    /// the health checks.
+    private func resolve(_ base: GatewayConfiguration, _ view: ClusterStateView, _ served: ClusterState) {
         servedSources = backendSources(in: served)
         servedSecret = served.stickySecret
         var refused: [RefusedBackend] = []
@@ -264,8 +249,8 @@ final class DataPlaneController {
             .applying(stickySecret: servedSecret).withSignInRoutes
         refusedBackends.update(refused)
         withoutChallenges = configuration
-        traceExport.adopt(configuration.traceExport)
-        let tlsContexts = upstreamTLS.tlsContexts
+        monitors.adopt(configuration.traceExport)
+        let tlsContexts = certificates.upstreamContexts
         var targets = node.isWitness ? [] : configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
         for index in targets.indices {
             targets[index].wasUp = view.state.backends[targets[index].backend]?.verdict(of: node.node.id)?.status == .up
@@ -278,24 +263,20 @@ final class DataPlaneController {
             state.verdicts = state.verdicts.filter { checked.contains($0.key) }
         }
         prober.setTargets(targets)
-        _ = dataPlane.selectBackends(view)
         onConfigurationAdopted(configuration)
-        publish(view, configurationHasChanged: true)
     }
 
-    private func publish(_ view: ClusterStateView, configurationHasChanged: Bool) {
-        tableInputs = (view.raft.applied, view.raft.recordedCommit, view.raft.hasQuorum)
-        let table = dataPlane.nextTable(
-            records: view.served?.backends(withHealthOf: view.state) ?? [:], hasQuorum: view.raft.hasQuorum,
-            configurationHasChanged: configurationHasChanged,
-            oldestAdopted: workers.oldestAdoptedGeneration, socketPolicy: socketPolicy,
-            locality: view.state.backendLocality)
-        // This comes first, so that a recovered backend gets no tunnel while its tunnels are still being closed.
-        closeTunnelsOfLostBackends()
-        if let table { workers.publish(table) }
+    private func listen(for configuration: GatewayConfiguration) {
+        certificates.adoptListeners(of: configuration)
+        listeners.listen(as: ListenAddressSet(node: node, gateway: configuration))
+        configureVirtualIP(configuration.virtualAddresses, configuration.listeners.map(\.port))
     }
 
-    private func closeTunnelsOfLostBackends() {
-        if dataPlane.markTunnelsToClose() { workers.closeTunnelsOfLostBackends() }
+    private func purge(_ purges: CachePurgeHistory) {
+        if seenPurges == purges.totalCount { return }
+        // Apply the new cache purges. On the first update, purge everything: responses cached before the cluster's
+        // state was known may have been purged since.
+        workers.cache.schedulePurges(seenPurges.map { purges.since($0) } ?? [.all], count: purges.totalCount)
+        seenPurges = purges.totalCount
     }
 }

@@ -1,0 +1,39 @@
+import Admin
+import Model
+import Proxy
+
+/// Reports the problems with what the workers depend on: auth providers, disks and the trace collector. Confined to
+/// the control thread.
+struct DataPlaneMonitors {
+    private let isWitness: Bool
+    private var authProviders: AuthProviderMonitor
+    private var buffering: BufferingMonitor
+    private let fileRoots: FileRootMonitor
+    private var traceExport: TraceExportMonitor
+
+    init(_ node: NodeConfiguration, _ workers: WorkerPool, _ report: LocalNodeReportExtension) {
+        isWitness = node.isWitness
+        authProviders = AuthProviderMonitor(workers, report)
+        buffering = BufferingMonitor(workers.bufferStorage, report)
+        fileRoots = FileRootMonitor(workers, report)
+        traceExport = TraceExportMonitor(node, workers.spans, report)
+    }
+
+    /// A witness serves nobody, so it needs none of the directories that a configuration names.
+    mutating func adoptDirectories(of configuration: GatewayConfiguration) {
+        if isWitness { return }
+        buffering.adopt(configuration)
+        fileRoots.adopt(configuration)
+    }
+
+    /// - Parameter settings: The settings with their secrets resolved.
+    mutating func adopt(_ settings: TraceExportSettings?) { traceExport.adopt(settings) }
+
+    /// Call periodically.
+    mutating func update() {
+        authProviders.update()
+        fileRoots.update()
+        buffering.update()
+        traceExport.update()
+    }
+}

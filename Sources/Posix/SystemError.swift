@@ -24,6 +24,29 @@ public struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
         let context = subject.isEmpty ? operation : "\(operation) \(subject)"
         return "\(context): \(SystemError.message(for: code))"
     }
+
+    /// A short suggestion of how the operator can fix this error, to be appended to the error message.
+    public var hint: String {
+        switch code {
+        case EADDRINUSE: "stop the program that uses it (see `ss -lxtnp`), or choose another address, port or path"
+        case EADDRNOTAVAIL: "use an address of this machine (see `ip address`)"
+        case EACCES, EPERM: isPortBindError ? privilegedPortHint : "give this user permission to access it"
+        case EMFILE, ENFILE: "raise the limit of open files (`ulimit -n`)"
+        case ENOTSOCK: "the file is not a socket: remove it, or choose another path"
+        case ENOENT: "check the path"
+        case EISDIR: "name a file, not a directory"
+        case Self.notRegularFile: "name a file, not a pipe, socket or device"
+        case ENOTDIR: "check the path: one of its components is not a directory"
+        case EFBIG: "the file is too large; check the path"
+        case ENOSPC, EDQUOT: "free some disk space"
+        case EROFS: "the file system is read-only; choose another location"
+        default: "check the kernel log (`dmesg`) and the limits of the process"
+        }
+    }
+
+    private var isPortBindError: Bool { operation == "bind" && SocketAddress(subject) != nil }
+
+    private var privilegedPortHint: String { "use a port above 1023, or give the process CAP_NET_BIND_SERVICE" }
 }
 
 @inlinable @inline(__always)

@@ -47,6 +47,22 @@ package struct ClusterEventJournal: Equatable, Sendable {
         let largestCount = counts.max()
         return entries.firstIndex { counts[$0.event.group.rawValue] == largestCount } ?? 0
     }
+
+    /// The latest name of each node that the events introduce.
+    package var nodeNames: [NodeID: String] {
+        var names: [NodeID: String] = [:]
+        for entry in knownEntries {
+            if case .memberDescribed(let node, let name, _) = entry.event { names[node] = name }
+            if case .memberAdded(let node, let name, _) = entry.event { names[node] = name }
+        }
+        return names
+    }
+
+    /// Returns the changes of settings, credentials and members from `sequence` on, for the log. Events that their own
+    /// subsystem logs are left out.
+    package func changesToLog(from sequence: UInt64) -> [ClusterEventEntry] {
+        entries.filter { $0.sequence >= sequence && $0.event.needsLogLine }
+    }
 }
 
 package struct ClusterEventEntry: Equatable, Sendable {
@@ -213,6 +229,31 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
             "feature level raised to \(level.rawValue) by \(author)"
         case .leadershipTransferRequested(let node, let author):
             "leadership transfer to \(node.map(nodeName) ?? "another node") requested by \(author)"
+        }
+    }
+}
+
+extension ClusterEvent {
+    /// The event's subject if it happens without an operator and may repeat without end, and nil otherwise.
+    package var repeatingSubject: String? {
+        switch self {
+        case .backendHealthChanged(let backend, _): "backend \(backend)"
+        case .backendRegistered(let backend, _), .backendDeregistered(let backend, _),
+            .registrationExpired(let backend, _):
+            "registration \(backend)"
+        case .nameResolved(let name, _, _, _): "name \(name)"
+        case .endpointsChanged(let service, _, _, _): "\(service)"
+        case .certificateFailed(let name, _): "certificate \(name)"
+        case _: nil
+        }
+    }
+
+    fileprivate var needsLogLine: Bool {
+        switch self {
+        case .leaderElected, .virtualAddressesTaken, .virtualAddressesReleased, .addressLent, .addressReturned,
+            .memberDescribed, .configurationApplied, .certificateIssued, .certificateFailed:
+            false
+        case _: group != .backends && group != .scaling
         }
     }
 }

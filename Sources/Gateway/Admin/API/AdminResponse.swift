@@ -1,5 +1,6 @@
 import FoundationEssentials
 import HTTP
+import Posix
 
 package struct AdminResponse: Sendable {
     package var status: UInt16
@@ -114,6 +115,44 @@ package struct AdminResponse: Sendable {
         case _: "Unknown"
         }
     }
+
+    // MARK: Conditional requests (RFC 9110, section 13)
+
+    /// Returns a 304 response if the request's `If-None-Match` matches this response's entity tag, and this response
+    /// otherwise.
+    func applyingIfNoneMatch(_ request: AdminRequest) -> AdminResponse {
+        guard status == 200, request.method == .get || request.method == .head, let entityTag,
+            let ifNoneMatch = request.fields.ifNoneMatch
+        else { return self }
+        let tags = Self.tags(in: ifNoneMatch).map { $0.hasPrefix("W/") ? $0.dropFirst(2) : $0 }
+        guard tags.contains("*") || tags.contains(entityTag[...]) else { return self }
+        var response = AdminResponse(status: 304, contentType: contentType, body: [])
+        response.entityTag = entityTag
+        return response
+    }
+
+    /// Splits a comma-separated list of entity tags, trimming whitespace and skipping empty elements.
+    static func tags(in field: String) -> [Substring] {
+        field.split(separator: ",").map { tag in
+            tag.drop { $0 == " " || $0 == "\t" }.trimmingSuffix { $0 == " " || $0 == "\t" }
+        }.filter { !$0.isEmpty }
+    }
+
+    /// Serializes the response as HTTP/1.1, with header fields that forbid caching and content type sniffing.
+    package func serialized(isPersistent: Bool, isForHead: Bool) -> [UInt8] {
+        var head = "HTTP/1.1 \(status) \(Self.reasonPhrase(status))\r\n"
+        if status != 304 { head += "Content-Type: \(contentType)\r\n" }
+        if stream == nil, status != 304 { head += "Content-Length: \(body.count)\r\n" }
+        head += "Cache-Control: no-store\r\n"
+        head += "X-Content-Type-Options: nosniff\r\n"
+        head += "Date: \(withUnsafeBytes(of: HTTPDate(.now())) { String(decoding: $0, as: UTF8.self) })\r\n"
+        if let entityTag { head += "ETag: \(entityTag)\r\n" }
+        if let contentSecurityPolicy { head += "Content-Security-Policy: \(contentSecurityPolicy)\r\n" }
+        if let allow { head += "Allow: \(allow)\r\n" }
+        if let challenge { head += "WWW-Authenticate: \(challenge)\r\n" }
+        head += "Connection: \(isPersistent ? "keep-alive" : "close")\r\n\r\n"
+        return Array(head.utf8) + (isForHead ? [] : body)
+    }
 }
 
 /// The body of an error response (RFC 9457, section 3), with gwnode's extension members.
@@ -136,4 +175,12 @@ package struct ProblemDetails: Codable, Sendable {
 extension ProblemDetails {
     /// The error and its hint as one human-readable line.
     package var line: String { right.map { "\(detail); \($0)" } ?? detail }
+}
+
+extension Substring {
+    fileprivate func trimmingSuffix(while shouldTrim: (Character) -> Bool) -> Substring {
+        var text = self
+        while let last = text.last, shouldTrim(last) { text.removeLast() }
+        return text
+    }
 }

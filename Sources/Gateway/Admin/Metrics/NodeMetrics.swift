@@ -310,4 +310,102 @@ package struct NodeMetrics: Sendable {
             "process_start_time_seconds", .gauge, "Start time of the process, in seconds since the Unix epoch.",
             [.init(Double(process.startedAt.millisecondsSince1970) / 1000)])
     }
+
+    /// The maximum number of routes that get their own time series, which keeps the metrics page short.
+    package static let maximumRoutes = 1000
+
+    /// Writes the per-route metrics. Routes that have had no requests are omitted.
+    func write(routes page: inout PrometheusTextWriter) {
+        let routes = routes.filter { $0.stats.requestCount > 0 }.prefix(NodeMetrics.maximumRoutes)
+        page.family(
+            "gwnode_route_responses_total", .counter,
+            "Final responses by route and status class, from a backend or the gateway; 1xx counts tunnels.",
+            routes.flatMap { route in
+                route.stats.responses.enumerated().map { index, count in
+                    .init(Double(count), ("route", route.label), ("class", "\(index + 1)xx"))
+                }
+            })
+        page.family(
+            "gwnode_route_abandoned_total", .counter,
+            "Requests that ended without a response because the client disconnected.",
+            routes.map { .init(Double($0.stats.abandoned), ("route", $0.label)) })
+        page.histograms(
+            "gwnode_route_request_duration_seconds", "Time from the request headers to the last byte of the response.",
+            routes.map { ([("route", $0.label)], $0.stats.durationBuckets, $0.stats.totalDuration) },
+            bounds: RouteStats.bucketBounds.map { "\($0.seconds)" })
+    }
+
+    func write(tcpListeners page: inout PrometheusTextWriter) {
+        func samples(_ value: (TCPListenerStats) -> UInt64) -> [PrometheusTextWriter.Sample] {
+            tcpListeners.map { .init(Double(value($0.stats)), ("listener", $0.name)) }
+        }
+        page.family("gwnode_tcp_connections", .gauge, "Open connections to a listener with forwardTo.", samples(\.open))
+        page.family(
+            "gwnode_tcp_connections_accepted_total", .counter, "Connections that a listener with forwardTo accepted.",
+            samples(\.accepted))
+        page.family(
+            "gwnode_tcp_connections_ended_total", .counter, "TCP connections that have ended, by reason.",
+            tcpListeners.flatMap { name, stats in
+                TunnelEndReason.allCases.map { reason -> PrometheusTextWriter.Sample in
+                    .init(Double(stats.ended[reason] ?? 0), ("listener", name), ("reason", "\(reason.name)"))
+                }
+            })
+        page.family(
+            "gwnode_tcp_received_bytes_total", .counter, "Bytes forwarded from TCP clients to backends.",
+            samples(\.bytesReceived))
+        page.family(
+            "gwnode_tcp_sent_bytes_total", .counter, "Bytes forwarded from backends to TCP clients.",
+            samples(\.bytesSent))
+    }
+
+    func write(outcomes page: inout PrometheusTextWriter) {
+        page.family(
+            "gwnode_response_codes_total", .counter, "Final responses by status code; 600 stands for all from 600 on.",
+            proxy.statusCodes.sorted { $0.key < $1.key }.map { .init(Double($0.value), ("code", "\($0.key)")) })
+        func reasons(refused: Bool) -> [PrometheusTextWriter.Sample] {
+            RequestFailureReason.allCases.filter { ($0.kind == .refused) == refused }.map {
+                .init(Double(proxy.failureReasons[$0.rawValue]), ("reason", "\($0.name)"))
+            }
+        }
+        page.family(
+            "gwnode_requests_refused_total", .counter, "Requests that were invalid or that a rule forbids, by reason.",
+            reasons(refused: true))
+        page.family(
+            "gwnode_requests_failed_total", .counter,
+            "Requests that were not refused and got no complete response from a backend, by reason.",
+            reasons(refused: false))
+        let errors = totals.routeErrors.sorted {
+            ($0.key.route, $0.key.status, $0.key.reason?.rawValue ?? -1)
+                < ($1.key.route, $1.key.status, $1.key.reason?.rawValue ?? -1)
+        }
+        page.family(
+            "gwnode_route_errors_total", .counter,
+            "Requests with a status from 400 on or a reason, by route, status code and reason.",
+            errors.map { error, count in
+                let reason = error.reason.map { "\($0.name)" } ?? "none"
+                return .init(Double(count), ("route", error.route), ("code", "\(error.status)"), ("reason", reason))
+            })
+        for kind in [FailingTraffic.Subject.Kind.route, .upstream] {
+            page.family(
+                "gwnode_\(kind.rawValue)_failing", .gauge,
+                "1 while most requests to the \(kind.rawValue) fail on this node, with the commonest reason.",
+                failing.filter { $0.subject.kind == kind }.map {
+                    .init(1, (kind.rawValue, $0.subject.name), ("reason", $0.cause.name))
+                })
+        }
+    }
+
+    func write(consumers page: inout PrometheusTextWriter) {
+        let consumers = totals.consumers.sorted { $0.key < $1.key }
+        page.family(
+            "gwnode_consumer_responses_total", .counter, "Final responses by consumer and status class.",
+            consumers.flatMap { name, consumer in
+                consumer.responses.enumerated().map { index, count in
+                    .init(Double(count), ("consumer", name), ("class", "\(index + 1)xx"))
+                }
+            })
+        page.family(
+            "gwnode_consumer_refused_total", .counter, "Requests of the consumer that the gateway refused.",
+            consumers.map { .init(Double($0.value.refused), ("consumer", $0.key)) })
+    }
 }

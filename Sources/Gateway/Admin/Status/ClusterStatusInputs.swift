@@ -1,3 +1,4 @@
+import Control
 import Model
 import Posix
 import Raft
@@ -221,5 +222,153 @@ package struct ClusterStatusInputs: Sendable {
         }
         if let avoidance = local?.avoidance { return (true, "\(avoidance)") }
         return (true, verdict.reason)
+    }
+
+    /// The status of each certificate that the cluster obtains through ACME, or nil if there are none.
+    var certificateDocuments: [StatusDocument.Certificate]? {
+        let managed = configuration?.managedNames() ?? []
+        if managed.isEmpty { return nil }
+        return managed.map { managed in
+            let entry = state.certificates.entries[managed.name]
+            let failure = state.certificates.failures[managed.name]
+            return StatusDocument.Certificate(
+                name: managed.name, apex: managed.identifiers.dropFirst().first,
+                expiresAt: entry.map { Self.timestamp($0.notAfterSeconds) },
+                renewsAt: entry.map { Self.timestamp($0.renewalSeconds) }, problem: failure?.reason,
+                help: failure?.help,
+                retriesAt: failure?.retryAt.description)
+        }
+    }
+
+    private static func timestamp(_ seconds: Int64) -> String {
+        WallTime(millisecondsSince1970: seconds * 1000).description
+    }
+
+    /// The resolution status of the backends' DNS names, as reported by the leader, which resolves them for the
+    /// cluster. Falls back to this node's own results if the leader has sent none.
+    private var dnsReports: [DNSResolutionStatus] {
+        let leaderReports = aliveExtensions.first { $0.node == leader }?.report.dnsReports ?? []
+        return leaderReports.isEmpty ? localExtension.dnsReports : leaderReports
+    }
+
+    func dnsNameDocuments(of upstream: Upstream) -> [StatusDocument.Name]? {
+        if upstream.names.isEmpty { return nil }
+        let reports = dnsReports
+        return upstream.names.map { name in
+            let report = reports.first { $0.name == name.name.text }
+            let backends = upstream.backends.filter { backend in
+                backend.name == name.serverName && (name.port == 0 || backend.address.socketAddress?.port == name.port)
+            }
+            let age = report?.answeredAt.map { WallTime.now().millisecondsSince1970 - $0.millisecondsSince1970 }
+            return StatusDocument.Name(
+                name: name.description, addresses: backends.map(\.address.description),
+                ageSeconds: age.map { Int(max($0, 0) / 1000) }, problem: report?.problem)
+        }
+    }
+
+    func kubernetesDocuments(of upstream: Upstream) -> [StatusDocument.KubernetesService]? {
+        if upstream.kubernetes.isEmpty { return nil }
+        return upstream.kubernetes.map { entry in
+            let key = KubernetesBackendKey(upstream: upstream.name, service: entry.service)
+            return .init(service: entry.service.description, endpoints: state.kubernetesEndpoints[key]?.count)
+        }
+    }
+
+    /// Returns the load on `upstream`, aggregated over all live nodes. `upstream.backends` must already include the
+    /// registered backends.
+    package func scalingLoad(of upstream: Upstream) -> UpstreamScalingLoad {
+        var active = 0
+        for alive in aliveReports {
+            for (key, count) in alive.report.activeRequests where key.upstream == upstream.name { active += count }
+        }
+        var durations = LatencyHistogram()
+        for member in directory.members {
+            let sample = trafficSample(of: member.id)?.upstreams.first { $0.name == upstream.name }
+            if let sample { durations.add(sample.durations) }
+        }
+        let locality = state.backendLocality
+        let usable = upstream.backends.count { backend in
+            let key = BackendKey(upstream: upstream.name, address: backend.address)
+            let record = state.backends[key]
+            return record?.mode ?? .enabled == .enabled && record?.summaryVerdict(on: key, locality).status != .down
+        }
+        return UpstreamScalingLoad(activeRequests: active, latency: durations.quantile(0.9), backends: usable)
+    }
+
+    func scalingDocument(of upstream: Upstream) -> StatusDocument.Scaling? {
+        guard let policy = upstream.scaling else { return nil }
+        let record = state.scaling.entries[upstream.name]
+        return StatusDocument.Scaling(
+            minimum: policy.minimum, maximum: policy.maximum, desired: record?.desired, decision: record?.number,
+            decidedAt: record?.at.description, hook: record?.hook?.text)
+    }
+
+    /// The listeners with `forwardTo`, or nil if there are none.
+    var tcpListenerDocuments: [StatusDocument.TCPListener]? {
+        let reported = aliveExtensions.flatMap(\.report.tcpConnections)
+        let documents = (configuration?.listeners ?? []).compactMap { listener -> StatusDocument.TCPListener? in
+            guard let forwarding = listener.forwarding else { return nil }
+            let open = reported.filter { $0.listener == listener.name }.reduce(0) { $0 + Int($1.count) }
+            return StatusDocument.TCPListener(
+                name: listener.name, port: listener.port,
+                tls: forwarding.isPassthrough ? "passthrough" : listener.tls == nil ? "none" : "terminated",
+                upstreams: forwarding.upstreams, connections: open)
+        }
+        return documents.isEmpty ? nil : documents
+    }
+
+    /// Returns the members that are not known to support the feature level `level`, each with the reason.
+    package func members(below level: FeatureLevel) -> [String] {
+        let supportedLevels = Dictionary(aliveExtensions.map { ($0.node, $0.report.newestLevel) }) { first, _ in
+            first
+        }
+        return directory.members.compactMap { member in
+            guard let newest = supportedLevels[member.id] else { return "\(member.name) (unreachable)" }
+            if newest >= level.rawValue { return nil }
+            return "\(member.name) (version \(lastReports[member.id]?.report.version ?? "unknown"), level \(newest))"
+        }
+    }
+}
+
+/// The number of connections that one node has open on a listener with `forwardTo`.
+package struct OpenTCPConnections: Equatable, Sendable {
+    package var listener: String
+    package var count: UInt32
+
+    package init(listener: String, count: UInt64) {
+        self.listener = listener
+        self.count = UInt32(clamping: count)
+    }
+}
+
+extension OpenTCPConnections: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        listener = try reader.readString("listener", limit: 64)
+        count = try reader.read()
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(listener)
+        writer.write(count)
+    }
+}
+
+extension StatusDocument {
+    /// A listener with `forwardTo`.
+    package struct TCPListener: Codable, Equatable, Sendable {
+        package var name: String
+        package var port: UInt16
+        /// `none`, `terminated` or `passthrough`.
+        package var tls: String
+        package var upstreams: [String]
+        /// The number of open connections on all live nodes.
+        package var connections: Int
+    }
+}
+
+extension StatusDocument {
+    /// The effect on clients while an upstream has no backend for them.
+    package func refusal(by upstream: Upstream) -> String {
+        tcpListeners?.contains { $0.upstreams.contains(upstream.name) } == true ? "a TCP reset" : "503"
     }
 }

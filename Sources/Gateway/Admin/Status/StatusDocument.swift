@@ -1,3 +1,7 @@
+import Control
+import Model
+import Posix
+import Raft
 import State
 import VirtualIP
 
@@ -176,6 +180,24 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         /// Whether the upstream uses this backend. Absent unless its algorithm is `failover`.
         package var selected: Bool?
     }
+
+    package var eligibility: LeaderEligibility {
+        var capabilities: [NodeID: NodeCapabilities] = [:]
+        for node in nodes {
+            guard let level = node.featureLevel else { continue }
+            capabilities[NodeID(node.id)] = NodeCapabilities(
+                newestLevel: level, canHoldAddresses: node.canHoldAddresses, isWitness: node.witness == true)
+        }
+        return LeaderEligibility(
+            capabilities, level: featureLevel ?? Int(FeatureLevel.released.rawValue),
+            hasAddresses: !virtualAddresses.isEmpty)
+    }
+
+    /// Returns whether `node` is eligible to lead. Witnesses, which cannot hold virtual addresses, and nodes below the
+    /// cluster's feature level are not.
+    package func isEligible(_ node: Node) -> Bool { !eligibility.ineligible.contains(NodeID(node.id)) }
+
+    package func isWitness(_ node: Node) -> Bool { eligibility.witnesses.contains(NodeID(node.id)) }
 }
 
 /// A node's Raft role as the admin API reports it.
@@ -185,4 +207,19 @@ package enum NodeRole: String, Codable, Hashable, Sendable, CaseIterable {
     case candidate
     /// No status report has arrived from the node within `ClusterStatusInputs.reportTimeout`.
     case unreachable
+}
+
+extension StatusDocument.Backend {
+    /// Whether this is a standby of a `failover` upstream that responds to its checks but declines traffic, as the
+    /// replica of a database does. That is no problem.
+    package var isDecliningStandby: Bool {
+        selected == false && !healthy && HealthVerdict(.down, reason: reason).isDeclining
+    }
+}
+
+extension StatusDocument.Upstream {
+    /// Whether this is a `failover` upstream that has usable backends, but uses none of them.
+    var lacksSelection: Bool {
+        backends.contains(where: \.isUsable) && !backends.contains { $0.isUsable && $0.selected != false }
+    }
 }

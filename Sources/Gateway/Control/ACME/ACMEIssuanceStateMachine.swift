@@ -271,4 +271,227 @@ package struct ACMEIssuanceStateMachine {
     func isValidURL(_ text: String) -> Bool {
         text.utf8.count <= ReplicatedACMEState.Limit.urlBytes && HTTPURL(text)?.isHTTPS == parameters.directory.isHTTPS
     }
+
+    mutating func send(_ request: RequestKind) {
+        guard let directory else { return fail("no directory") }
+        self.request = request
+        requestCount += 1
+        guard requestCount <= Limit.requests else { return step = .failed(.timedOut) }
+        isFetchingNonce = nonce == nil
+        if isFetchingNonce {
+            guard isValidURL(directory.newNonce), let url = HTTPURL(directory.newNonce) else {
+                return fail("invalid newNonce URL")
+            }
+            return step = .send(HTTPClientRequest(.head, url))
+        }
+        do throws(TLSError) {
+            switch request {
+            case .directory: step = .send(HTTPClientRequest(.get, parameters.directory))
+            case .newAccount: try post(newAccount(directory.newAccount), to: directory.newAccount)
+            case .accountUpdate:
+                try post(ACMEMessages.encode(ACMEMessages.AccountUpdate(contact: contact ?? [])), to: accountURL)
+            case .accountStatus: try post(nil, to: accountURL)
+            case .newOrder:
+                let order = ACMEMessages.NewOrder(
+                    identifiers: parameters.identifiers.map { .init(value: $0) }, profile: parameters.profile,
+                    replaces: parameters.replaces)
+                try post(ACMEMessages.encode(order), to: directory.newOrder)
+            case .orderStatus: try post(nil, to: orderURL)
+            case .authorization(let index): try post(nil, to: authorizations[index].url)
+            case .challenge(let index):
+                try post(ACMEMessages.encode(ACMEMessages.Empty()), to: authorizations[index].challengeURL)
+            case .finalization:
+                let csr = Base64.url.encode(try parameters.key.certificateRequest(for: parameters.identifiers))
+                try post(ACMEMessages.encode(ACMEMessages.FinalizeRequest(csr: csr)), to: order?.finalize)
+            case .certificate: try post(nil, to: order?.certificate)
+            }
+        } catch { step = .failed(.tlsError(error)) }
+    }
+
+    private var contact: [String]? { parameters.email.map { ["mailto:\($0)"] } }
+
+    private func newAccount(_ url: String) -> [UInt8] {
+        var account = ACMEMessages.NewAccount(contact: contact)
+        account.externalAccountBinding = parameters.externalAccount.map {
+            FlattenedJWS(binding: parameters.accountKey, to: $0, address: url)
+        }
+        return ACMEMessages.encode(account)
+    }
+
+    private mutating func post(_ payload: [UInt8]?, to text: String?) throws(TLSError) {
+        guard let text, isValidURL(text), let url = HTTPURL(text) else { return fail("a URL is missing or invalid") }
+        let message = try FlattenedJWS(
+            payload, to: text, nonce: nonce ?? "", key: parameters.accountKey,
+            account: request == .newAccount ? nil : accountURL)
+        // An ACME replay nonce is valid for only one request.
+        nonce = nil
+        step = .send(
+            HTTPClientRequest(
+                .post, url, fields: [("Content-Type", "application/jose+json")], body: ACMEMessages.encode(message))
+        )
+    }
+
+    struct Authorization {
+        enum Stage { case unread, offered, published, requested, valid }
+
+        let url: String
+        var stage = Stage.unread
+        var challenge: ACMEChallenge?
+        var challengeURL: String?
+        var validationRequests = 0
+    }
+
+    private static let maxValidationRequests = 3
+    /// RFC 8555 section 8.2 expects retries every 5 to 10 seconds.
+    private static let validationRetryDelay = Nanoseconds.seconds(5)
+
+    mutating func startAuthorizations(_ urls: [String], at now: Instant) {
+        guard 1...parameters.identifiers.count ~= urls.count else {
+            return fail("the order has \(counted(urls.count, "authorization"))")
+        }
+        authorizations = urls.map { Authorization(url: $0) }
+        advanceAuthorizations(at: now)
+    }
+
+    /// Publishes all challenges before it requests any validation. A wildcard and its apex have their TXT records at
+    /// one name, and the CA's resolver may cache the first answer.
+    mutating func advanceAuthorizations(at now: Instant) {
+        func first(_ stage: Authorization.Stage) -> Int? { authorizations.firstIndex { $0.stage == stage } }
+        if let index = first(.unread) { return send(.authorization(index)) }
+        let offered = authorizations.indices.filter { authorizations[$0].stage == .offered }
+        if !offered.isEmpty {
+            for index in offered { authorizations[index].stage = .published }
+            return step = .publishChallenges(offered.compactMap { authorizations[$0].challenge })
+        }
+        if let index = first(.published) { return send(.challenge(index)) }
+        if let index = first(.requested) { return send(.authorization(index)) }
+        send(.orderStatus)
+    }
+
+    mutating func noteValidationRequested(_ index: Int, retryAfter: Nanoseconds?, at now: Instant) {
+        authorizations[index].stage = .requested
+        authorizations[index].validationRequests += 1
+        if authorizations.contains(where: { $0.stage == .published }) { return advanceAuthorizations(at: now) }
+        wait(for: .authorization(index), retryAfter, at: now)
+    }
+
+    mutating func handleAuthorization(_ index: Int, _ body: [UInt8], retryAfter: Nanoseconds?, at now: Instant) {
+        guard let decoded = ACMEMessages.decode(ACMEMessages.Authorization.self, body) else {
+            return fail("invalid authorization object")
+        }
+        let (challenges, kind) = (decoded.challenges ?? [], authorizations[index].challenge?.kind)
+        switch decoded.status {
+        case .valid:
+            authorizations[index].stage = .valid
+            advanceAuthorizations(at: now)
+        case .pending, .processing, .ready:
+            guard let kind else { return choose(among: challenges, for: index, at: now) }
+            guard let problem = challenges.first(where: { $0.type == kind.rawValue })?.error else {
+                return wait(for: .authorization(index), retryAfter, at: now)
+            }
+            guard authorizations[index].validationRequests < Self.maxValidationRequests else {
+                return step = .failed(.validationStalled(problem, kind))
+            }
+            wait(for: .challenge(index), max(retryAfter ?? .zero, Self.validationRetryDelay), at: now)
+        case .invalid, .deactivated, .expired, .revoked:
+            let failed = challenges.first { $0.error != nil }
+            let problem = failed?.error ?? ACMEProblem(detail: "the authorization is \(decoded.status)")
+            step = .failed(.validationFailed(problem, kind ?? failed.flatMap { ACMEChallenge.Kind(rawValue: $0.type) }))
+        }
+    }
+
+    private mutating func choose(among challenges: [ACMEMessages.Challenge], for index: Int, at now: Instant) {
+        let usable = parameters.challenges.compactMap { kind in
+            challenges.first { $0.type == kind.rawValue }.map { (kind, $0) }
+        }
+        // A validation that an earlier attempt has started cannot change its type.
+        guard let (kind, challenge) = usable.first(where: { $1.status == .processing }) ?? usable.first else {
+            return step = .failed(.noSupportedChallenge(offered: challenges.prefix(8).map(\.type)))
+        }
+        guard let token = challenge.token, ACMEChallenge.isValidToken(token), let url = challenge.url, isValidURL(url)
+        else { return fail("the challenge has no valid token or URL") }
+        let thumbprint = PublicJWK(parameters.accountKey).thumbprint
+        authorizations[index].challenge = ACMEChallenge(
+            kind: kind, token: token, keyAuthorization: "\(token).\(thumbprint)")
+        authorizations[index].challengeURL = url
+        authorizations[index].stage = .offered
+        advanceAuthorizations(at: now)
+    }
+
+    /// The names that a failure is likely to affect.
+    package enum FailureScope: Sendable {
+        case name
+        /// The server refused a new order for a reason that may concern the name, the account or the server.
+        case newOrder
+        case server
+    }
+
+    package func scope(of failure: ACMEError) -> FailureScope {
+        let isOverload: Bool
+        switch failure {
+        case .accountRefused, .needsExternalAccount: return .server
+        case .unreachable, .unexpectedResponse: isOverload = true
+        case .refused(let problem, _):
+            isOverload = [.rateLimited, .serverInternal, .userActionRequired].contains(problem.kind)
+        case .validationFailed, .validationStalled, .orderInvalid, .noSupportedChallenge, .unknownProfile,
+            .unusableCertificate, .dueOnArrival, .dnsFailed, .notStored, .tooManyOrders, .tlsError, .timedOut:
+            return .name
+        }
+        if isFetchingNonce { return .server }
+        switch request {
+        case .directory, .newAccount, .accountUpdate, .accountStatus: return .server
+        case .newOrder: return isOverload ? .newOrder : .name
+        case .orderStatus, .finalization, .certificate, .authorization, .challenge: return .name
+        }
+    }
+
+    mutating func handleError(_ problem: ACMEProblem, retryAfter: Nanoseconds?, at now: Instant) {
+        let (kind, refusal) = (problem.kind, ACMEError.refused(problem, retryAfter: retryAfter))
+        if kind == .badNonce, badNonceCount < Limit.badNonceRetries {
+            badNonceCount += 1
+            return send(request)
+        }
+        let isServerError = kind == .serverInternal && request != .accountUpdate
+        if kind == .rateLimited || kind == .badNonce || isServerError || isFetchingNonce {
+            return retry(after: refusal, at: now)
+        }
+        if kind == .externalAccountRequired { return step = .failed(.needsExternalAccount) }
+        if kind == .accountDoesNotExist, request != .newAccount { return step = .failed(.accountRefused(problem)) }
+        switch request {
+        case .accountUpdate:
+            // A server may forbid updates, so only a refused order shows that the account is unusable.
+            if parameters.email != nil { contactProblem = problem }
+            continueWithValidAccount()
+        case .accountStatus:
+            if kind == .unauthorized { step = .failed(.accountRefused(problem)) } else { continueWithValidAccount() }
+        case .newOrder where parameters.replaces != nil:
+            // The certificate may belong to a former account, or an earlier order may have claimed to replace it.
+            parameters.replaces = nil
+            send(.newOrder)
+        case .newOrder where kind == .unauthorized:
+            orderRefusal = refusal
+            send(.accountStatus)
+        case .orderStatus where isResuming: replaceOrder()
+        // Another node may have requested the validation already.
+        case .challenge(let index) where kind == .malformed: noteValidationRequested(index, retryAfter: nil, at: now)
+        case .finalization where kind == .orderNotReady: wait(for: .orderStatus, retryAfter, at: now)
+        case .directory, .newAccount, .newOrder, .orderStatus, .finalization, .certificate, .authorization, .challenge:
+            step = .failed(refusal)
+        }
+    }
+
+    /// Repeats a request about an existing order after a failure that may pass. Other requests are not repeated,
+    /// because the first one may have created something.
+    mutating func retry(after failure: ACMEError, at now: Instant) {
+        guard retryCount < Limit.retries, failure.retryAfter ?? .zero <= Limit.longestWait else {
+            return step = .failed(failure)
+        }
+        let delay = max(failure.retryAfter ?? .zero, .seconds(2 << UInt64(retryCount)))
+        retryCount += 1
+        switch request {
+        case .directory, .newAccount, .accountUpdate, .accountStatus, .newOrder: step = .failed(failure)
+        case .finalization: wait(for: .orderStatus, delay, at: now)
+        case .orderStatus, .certificate, .authorization, .challenge: wait(for: request, delay, at: now)
+        }
+    }
 }

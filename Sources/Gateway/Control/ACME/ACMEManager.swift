@@ -1,3 +1,4 @@
+import HTTP
 import Model
 import Posix
 import Raft
@@ -226,5 +227,262 @@ package struct ACMEManager {
             names[name]?.settings.dns ?? formerDNSSettings[name] ?? wantedNames.lazy.compactMap(\.settings.dns).first
         }
         (recordRemover, self.operations) = (remover, operations)
+    }
+
+    // MARK: The steps of each order
+
+    mutating func startJob(
+        _ managed: ACMEManagedName, resuming order: ACMEOrderRecord?, challenges: [ACMEChallenge.Kind],
+        _ key: SealingKey, _ inputs: ACMEInputs
+    ) {
+        let server = servers[managed.directory] ?? ACMEServerState()
+        let stored = inputs.state.accounts[managed.directory].flatMap { $0 == server.refusedAccount ? nil : $0 }
+        do throws(TLSError) {
+            let account = try ACMEAccountKey(stored, for: managed, key)
+            var externalKey: [UInt8]?
+            if account.account == nil, let path = managed.settings.externalAccount?.key {
+                externalKey = try readExternalKey(path)
+            }
+            jobs[managed.name] = try ACMEIssuanceJob(
+                managed, account, updatesAccount: !server.isAccountConfirmed(for: managed.settings),
+                externalKey: externalKey, order: order, challenges: challenges, key, inputs)
+            advanceJob(managed.name, inputs)
+        } catch {
+            fail(managed, .tlsError(error), .server, nil, inputs)
+        }
+    }
+
+    /// Performs the steps of a job until one has to wait.
+    mutating func advanceJob(_ name: String, _ inputs: ACMEInputs) {
+        guard var job = jobs.removeValue(forKey: name) else { return }
+        let activity = ACMEOperations.Activity.order(name: name)
+        let isWanted =
+            names[name].map { $0.directory == job.managed.directory && $0.options == job.managed.options } ?? false
+        // A task that is still running may add a TXT record, which must not be removed before that.
+        guard isWanted else {
+            return operations.isRunningTask(activity) ? jobs[name] = job : operations.cancel(activity)
+        }
+        while true {
+            do throws(ACMEError) {
+                switch try perform(&job, inputs) {
+                case .waiting: return jobs[name] = job
+                case .advanced: continue
+                case .finished: return operations.cancel(activity)
+                }
+            } catch { job.run.abandon(error) }
+        }
+    }
+
+    private enum Progress { case waiting, advanced, finished }
+
+    private mutating func perform(_ job: inout ACMEIssuanceJob, _ inputs: ACMEInputs) throws(ACMEError) -> Progress {
+        let (name, directory) = (job.managed.name, job.managed.directory)
+        switch job.run.step {
+        case .send(let request):
+            guard
+                let result = operations.response(
+                    to: request, caFile: job.managed.settings.caFile, for: .order(name: name))
+            else { return .waiting }
+            job.run.receive(result, at: inputs.now, inputs.wallTime)
+            return .advanced
+        case .wait(let end): if inputs.now < end { return .waiting }
+        case .storeAccount(let url):
+            let account = ACMEAccount(url: url, key: job.accountKey.sealed)
+            guard try record(.account(directory: directory, account), of: name, inputs) else { return .waiting }
+            servers[directory]?.confirmAccount(for: job.managed.settings, contactProblem: job.run.contactProblem)
+            job.isConfirmingAccount = false
+        case .reserveOrder: guard try reserveOrder(&job, inputs) else { return .waiting }
+        case .storeOrder(let url):
+            job.orderURL = url
+            guard try store(job.order(), inputs) else { return .waiting }
+            servers[directory]?.noteSuccess()
+            operations.effects.append(.ordered(name: name))
+        case .publishChallenges(let challenges): guard try publish(challenges, &job, inputs) else { return .waiting }
+        case .issued(let chain): return try finish(&job, with: chain, inputs) ? .finished : .waiting
+        case .failed(let failure):
+            if !retriesWithNewAccount(job, after: failure, inputs) {
+                fail(job.managed, failure, job.run.scope(of: failure), job, inputs)
+            }
+            return .finished
+        }
+        job.run.proceed(at: inputs.now)
+        return .advanced
+    }
+
+    /// Returns true once the replicated state has the change.
+    private mutating func record(_ change: ACMEStateChange.Change, of name: String, _ inputs: ACMEInputs)
+        throws(ACMEError) -> Bool
+    {
+        switch operations.record(change, for: .order(name: name), inputs) {
+        case .pending: return false
+        case .done: return true
+        case .refused(let refusal): throw .notStored("\(refusal)")
+        }
+    }
+
+    private mutating func store(_ order: ACMEOrderRecord?, _ inputs: ACMEInputs) throws(ACMEError) -> Bool {
+        guard let order else { return true }
+        return try record(.order(order), of: order.name, inputs)
+    }
+
+    /// The order is counted before it is placed, so that a leader that fails in between cannot exceed the limit.
+    private mutating func reserveOrder(_ job: inout ACMEIssuanceJob, _ inputs: ACMEInputs) throws(ACMEError) -> Bool {
+        let name = job.managed.name
+        if job.orderNumber == nil {
+            if pacer.isTooSoon(for: name, at: inputs.now) { return false }
+            let limit = hourlyLimit(of: job.managed, inputs.state)
+            guard pacer.ordersInLastHour(inputs) < limit else { throw .tooManyOrders(perHour: limit) }
+            (job.orderNumber, job.orderURL) = (pacer.reserve(for: name, inputs), nil)
+        }
+        guard inputs.level >= .third, let number = job.orderNumber else { return true }
+        return try record(.countOrder(number: number), of: name, inputs)
+    }
+
+    private mutating func publish(
+        _ challenges: [ACMEChallenge], _ job: inout ACMEIssuanceJob, _ inputs: ACMEInputs
+    ) throws(ACMEError) -> Bool {
+        if let original = job.managed.settings.dns {
+            // The wait for a record can be long, so corrected settings apply at once.
+            let settings = names[job.managed.name]?.settings.dns ?? original
+            var publication = job.publication ?? ACMEDNSPublication(challenges, of: job.managed.name)
+            defer { job.publication = publication }
+            return try publication.advance(settings, &operations, inputs)
+        }
+        guard try store(job.order(showing: challenges.first), inputs) else { return false }
+        var readiness = job.readiness ?? ACMEChallengeReadiness(at: inputs.now)
+        defer { job.readiness = readiness }
+        return readiness.isReady(inputs)
+    }
+
+    private mutating func finish(_ job: inout ACMEIssuanceJob, with chain: [UInt8], _ inputs: ACMEInputs)
+        throws(ACMEError) -> Bool
+    {
+        let name = job.managed.name
+        if job.certificate == nil {
+            do throws(TLSError) {
+                if let warning = try job.accept(chain, at: inputs.wallTime) {
+                    operations.effects.append(.warning(warning))
+                }
+            } catch { throw .unusableCertificate(error) }
+        }
+        guard let certificate = job.certificate else { return true }
+        let now = inputs.wallTime.secondsSince1970
+        let tooShort = ACMEError.dueOnArrival(expiry: WallTime(secondsSince1970: Int(certificate.notAfterSeconds)))
+        // An expired certificate must not displace one that still works.
+        if certificate.notAfterSeconds <= now, inputs.state.entries[name]?.notAfterSeconds ?? .min > now {
+            throw tooShort
+        }
+        guard try record(.issued(name: name, certificate), of: name, inputs) else { return false }
+        (unreplicatedOrders[name], pauses[name]) = (nil, nil)
+        servers[job.managed.directory]?.noteSuccess()
+        operations.effects.append(.issued(name: name))
+        if certificate.renewalSeconds <= now { fail(job.managed, tooShort, .name, job, inputs) }
+        return true
+    }
+
+    private mutating func retriesWithNewAccount(_ job: ACMEIssuanceJob, after failure: ACMEError, _ inputs: ACMEInputs)
+        -> Bool
+    {
+        let directory = job.managed.directory
+        guard case .accountRefused = failure, let used = job.accountKey.account,
+            let current = inputs.state.accounts[directory]
+        else { return false }
+        // Another name may have replaced the account meanwhile.
+        if current.url == used.url, current.key == job.accountKey.sealed || current == used {
+            let isKnown = servers[directory]?.refusedAccount == current
+            guard servers[directory]?.replace(current, at: inputs.now) == true else { return false }
+            if !isKnown { operations.effects.append(.warning("\(failure); registering a new account at \(directory)")) }
+        }
+        if job.orderNumber != nil, job.orderURL == nil { pacer.release(job.managed.name) }
+        servers[directory]?.queue.append(job.managed.name)
+        return true
+    }
+
+    private mutating func fail(
+        _ managed: ACMEManagedName, _ error: ACMEError, _ scope: ACMEIssuanceStateMachine.FailureScope,
+        _ job: ACMEIssuanceJob?, _ inputs: ACMEInputs
+    ) {
+        let name = managed.name
+        var record = inputs.state.failureRecord(
+            error, of: name, revision: inputs.revision, level: inputs.level, at: inputs.wallTime)
+        if case .dueOnArrival = error, let job {
+            // Storing the certificate has reset the count.
+            record.count = max(record.count, job.earlierFailures &+ 1)
+            record.retryAt = record.at + ACMEBackoff.pause(afterFailures: record.count, error)
+        }
+        // An order that keeps failing in another way is given up too, because a new one may fare better.
+        let endsOrder = scope != .server && (error.endsOrder || record.count % Self.attemptsPerOrder == 0)
+        if endsOrder {
+            unreplicatedOrders[name] = nil
+        } else if inputs.level < .third, let order = job?.order() {
+            unreplicatedOrders[name] = order
+        }
+        failures[name] = .failed(name: name, record, endsOrder: endsOrder)
+        pauses[name] = ACMEPause(ACMEBackoff.pause(afterFailures: record.count, error), inputs)
+        servers[managed.directory]?.note(error, scope, isFirst: record.count == 1, inputs)
+        operations.effects.append(.failed(name: name, error))
+    }
+
+    private static let attemptsPerOrder: UInt32 = 5
+
+    mutating func recordFailures(_ inputs: ACMEInputs) {
+        for (name, change) in failures.sorted(by: { $0.key < $1.key }) {
+            if case .pending = operations.record(change, for: .order(name: name), inputs) { continue }
+            failures[name] = nil
+        }
+    }
+
+    package static let problemPrefix = "ACME: "
+
+    /// Returns the problems that only the leader knows of. The failures of single names are in the replicated state.
+    package func problems(_ inputs: ACMEInputs) -> [ClusterProblem] {
+        var problems: [ClusterProblem] = []
+        func add(_ subject: String, _ summary: String, effect: String) {
+            problems.append(
+                ClusterProblem(
+                    Self.problemPrefix + subject, .warning,
+                    summary: summary.shortenedKeepingLinks(toBytes: ClusterProblem.Limit.textBytes), effect: effect,
+                    since: inputs.wallTime))
+        }
+        for (directory, server) in servers.sorted(by: { $0.key < $1.key }) {
+            if let pause = server.pause, server.isPaused(inputs), !server.queue.isEmpty {
+                add(
+                    "server \(directory)",
+                    "orders at \(directory) pause for \(Int(pause.time.length.seconds)) s: \(pause.cause)",
+                    effect: "other names wait for their certificates; \(pause.cause.hint)")
+            }
+            if let problem = server.contactProblem {
+                add(
+                    "contact at \(directory)", "\(directory) did not accept acme.email: \(problem)",
+                    effect: "the CA's notices go to the previous address")
+            }
+        }
+        for (directory, failure) in renewalInfo.failures where servers[directory] != nil {
+            add(
+                "renewal information of \(directory)", "no renewal information from \(directory): \(failure)",
+                effect: "certificates are renewed at the known times, even if the CA plans to revoke them earlier")
+        }
+        if namesOverHourlyLimit > 0 {
+            add(
+                "orders per hour", "the limit of orders per hour is reached",
+                effect:
+                    "\(counted(namesOverHourlyLimit, "certificate")) will be ordered later; acme.ordersPerHour sets the limit"
+            )
+        }
+        if namesOverLimit > 0 {
+            let advice =
+                inputs.level < .third
+                ? "set acme.ordersPerHour, which raises the feature level and this limit" : "use wildcards"
+            add(
+                "names", "only the first \(names.count) names get certificates",
+                effect: "the HTTPS clients of \(counted(namesOverLimit, "name")) get no valid certificate; \(advice)")
+            problems[problems.count - 1].severity = .degraded
+        }
+        if let (record, failure) = recordRemover.failures.min(by: { $0.key.value < $1.key.value }) {
+            add(
+                "TXT records", "cannot remove the TXT record \(record.value) of \(record.name): \(failure.reason)",
+                effect: "\(counted(recordRemover.failures.count, "record")) left in the zone; gwnode retries for a day")
+        }
+        return problems
     }
 }

@@ -55,4 +55,82 @@ public struct HTTPClientConnection {
             for: [(socket.descriptor, socket.interest), (cancellation?.descriptor ?? -1, .read)], until: instant)
         return !ready[0].isEmpty && ready[1].isEmpty
     }
+
+    private static let maxInterimResponses = 8
+
+    /// Blocks until the complete final response to one request has arrived. Interim responses are skipped.
+    ///
+    /// - Parameter consume: If set, receives the body of a 200 response in pieces, without a limit. It is first called
+    ///   when the head has arrived, and returns false to stop reading.
+    public func receiveResponse(
+        to method: HTTPMethod, bodyLimit: Int, streamingTo consume: ((ArraySlice<UInt8>) -> Bool)? = nil
+    ) throws(HTTPClientError) -> HTTPClientResponse {
+        let fields = HeaderFieldTable()
+        var progress = HeadParseProgress()
+        var input: [UInt8] = []
+        var interimCount = 0
+        while true {
+            let parsed = input.withUnsafeBytes {
+                ResponseParser.parse($0, to: method, fields: fields, progress: &progress)
+            }
+            switch parsed {
+            case .incomplete: guard try receive(&input) else { throw .closedEarly }
+            case .invalid(let httpError): throw .invalidResponse(httpError)
+            case .complete(let head) where head.traits.isInterim:
+                interimCount += 1
+                guard head.traits.status != 101 else { throw .invalidResponse(.unexpectedSwitch) }
+                guard interimCount <= Self.maxInterimResponses else { throw .invalidResponse(.tooManyInterimResponses) }
+                input.removeFirst(head.byteCount)
+                progress = HeadParseProgress()
+            case .complete(let head):
+                func text(_ slice: HeadByteRange) -> String { String(decoding: input[slice.range], as: UTF8.self) }
+                var response = HTTPClientResponse(status: Int(head.traits.status))
+                for index in 0..<head.fieldCount {
+                    response.fields.append((text(fields[index].name), text(fields[index].value)))
+                }
+                let (framing, buffered) = (head.traits.framing, Array(input[head.byteCount...]))
+                if let consume, response.status == 200 {
+                    try receiveBody(framing, buffered, consume)
+                } else {
+                    response.body = try receiveBody(framing, buffered, limit: bodyLimit)
+                }
+                return response
+            }
+        }
+    }
+
+    private func receiveBody(
+        _ framing: BodyFraming, _ buffered: [UInt8], limit: Int
+    ) throws(HTTPClientError) -> [UInt8] {
+        if case .length(let length) = framing, length > UInt64(limit) { throw .responseTooLarge(limit: limit) }
+        var body: [UInt8] = []
+        try receiveBody(framing, buffered) { piece in
+            body += piece
+            return body.count <= limit
+        }
+        guard body.count <= limit else { throw .responseTooLarge(limit: limit) }
+        return body
+    }
+
+    private func receiveBody(
+        _ framing: BodyFraming, _ buffered: [UInt8], _ consume: (ArraySlice<UInt8>) -> Bool
+    ) throws(HTTPClientError) {
+        var decoder = BodyDecoder(framing, from: .backend)
+        var input = buffered
+        while true {
+            let decoded = input.withUnsafeMutableBytes { bytes in
+                Result { () throws(HTTPError) in try decoder.decode(bytes) }
+            }
+            let progress: BodyDecodeResult
+            switch decoded {
+            case .success(let decodedProgress): progress = decodedProgress
+            case .failure(let httpError): throw .invalidResponse(httpError)
+            }
+            guard consume(input[progress.data]), !progress.isComplete else { return }
+            input.removeFirst(progress.consumed)
+            if try receive(&input) { continue }
+            guard decoder.isUntilClose, socket.eof == .clean else { throw .closedEarly }
+            return
+        }
+    }
 }

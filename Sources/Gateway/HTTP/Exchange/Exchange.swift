@@ -124,4 +124,330 @@ public struct Exchange: Sendable {
         assertInvariant(false, "\(event) after the exchange finished")
         return []
     }
+
+    // MARK: The transition table, with one function for each phase
+
+    mutating func whenConnecting(_ event: ExchangeEvent) -> ExchangeActions {
+        switch event {
+        case .connected where isTCP:
+            hasResponseStarted = true
+            phase = .tunnel
+            return .startTunnel
+        case .connected:
+            phase = .awaitingResponse
+            return .forwardRequest
+        case .connectFailed, .backendEOF, .backendLost:
+            return retryOrFail(.backendUnreachable, mayHaveBeenSeen: false)
+        case .timeout(.connect):
+            return retryOrFail(.connectTimeout, mayHaveBeenSeen: false)
+        case .unroutable:
+            return fail(.noRoute)
+        case .respondedLocally(let response):
+            return fail(response)
+        case .servedFromCache:
+            hasResponseStarted = true
+            phase = .responding
+            return []
+        case .unavailable:
+            return fail(isRetried ? localResponse : .noBackend)
+        case .requestBody:
+            return []
+        case .requestEnd:
+            requestEnded = true
+            return []
+        case .invalidRequest, .replayBufferDropped, .clientEOF, .clientLost, .timeout(.request), .timeout(.clientWrite),
+            .timeout(.total):
+            return handleBeforeResponse(event)
+        case .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody, .responseEnd,
+            .timeout:
+            preconditionFailure("\(event) while connecting")
+        }
+    }
+
+    mutating func whenAwaitingResponse(_ event: ExchangeEvent) -> ExchangeActions {
+        switch event {
+        case .requestBody:
+            return .forwardRequestBody
+        case .requestEnd:
+            requestEnded = true
+            return .forwardRequestBody
+        case .responseStarted:
+            hasResponseStarted = true
+            return []
+        case .response(let traits):
+            return handleResponseHead(traits)
+        case .invalidResponse(let httpError):
+            return fail(.malformedResponse(httpError))
+        case .backendEOF(let delivery):
+            return retryOrFail(.backendLost, mayHaveBeenSeen: mayHaveBeenSeen(delivery, byReset: false))
+        case .backendLost(let delivery):
+            return retryOrFail(.backendLost, mayHaveBeenSeen: mayHaveBeenSeen(delivery, byReset: true))
+        case .retry(let failure):
+            precondition(canRetrySafely, "the request must be safe to retry")
+            return retry(failure)
+        case .declinedByBackend:
+            return retry(.backendRefused(503))
+        case .respondedLocally(let response):
+            return fail(response)
+        case .timeout(.responseHead):
+            return fail(.responseTimeout)
+        case .invalidRequest, .replayBufferDropped, .clientEOF, .clientLost, .timeout(.request), .timeout(.clientWrite),
+            .timeout(.total):
+            return handleBeforeResponse(event)
+        case .unroutable, .servedFromCache, .unavailable, .connected, .connectFailed, .responseBody, .responseEnd,
+            .timeout:
+            preconditionFailure("\(event) while awaiting a response")
+        }
+    }
+
+    /// Handles events that do not come from the backend, such as client disconnects and timeouts, while the client has
+    /// not been sent a response head.
+    private mutating func handleBeforeResponse(_ event: ExchangeEvent) -> ExchangeActions {
+        switch event {
+        case .invalidRequest(let httpError):
+            return fail(.malformedRequest(httpError))
+        case .replayBufferDropped:
+            isReplayable = false
+            return []
+        case .clientEOF:
+            clientEnded = true
+            return requestEnded ? [] : fail(.incompleteRequest)
+        case .clientLost: return abandon(.clientGone)
+        case .timeout(.clientWrite): return abandon(.clientTooSlow)
+        case .timeout(.request):
+            return fail(.requestTimeout)
+        case .timeout(.total):
+            return fail(.totalTimeout)
+        case .requestBody, .requestEnd, .unroutable, .respondedLocally, .servedFromCache, .unavailable, .connected,
+            .connectFailed,
+            .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody, .responseEnd,
+            .backendEOF,
+            .backendLost, .timeout:
+            preconditionFailure("\(event) is not a client-side event")
+        }
+    }
+
+    mutating func whenResponding(_ event: ExchangeEvent) -> ExchangeActions {
+        switch event {
+        case .responseBody:
+            return .forwardResponseBody
+        case .responseEnd(let isClean):
+            return complete(backendIsClean: isClean)
+        case .backendEOF:
+            return responseFraming == .untilClose ? complete(backendIsClean: false) : truncate(.responseCutShort)
+        case .backendLost, .timeout(.responseBody): return truncate(.responseCutShort)
+        case .invalidResponse(let httpError): return truncate(.malformedResponse(httpError))
+        case .invalidRequest(let httpError): return truncate(.malformedRequest(httpError))
+        case .timeout(.request): return truncate(.requestTimeout)
+        case .timeout(.total): return truncate(.totalTimeout)
+        case .requestBody:
+            return .forwardRequestBody
+        case .requestEnd:
+            requestEnded = true
+            return .forwardRequestBody
+        case .clientEOF: return requestEnded ? [] : truncate(.incompleteRequest)
+        case .clientLost: return abandon(.clientGone)
+        case .timeout(.clientWrite): return abandon(.clientTooSlow)
+        case .replayBufferDropped:
+            return []
+        case .unroutable, .respondedLocally, .servedFromCache, .unavailable, .connected, .connectFailed,
+            .responseStarted, .response,
+            .retry, .declinedByBackend, .timeout:
+            preconditionFailure("\(event) while responding")
+        }
+    }
+
+    mutating func whenTunnel(_ event: ExchangeEvent) -> ExchangeActions {
+        switch event {
+        case .clientEOF:
+            clientEnded = true
+            return backendEnded ? endTunnel(.closed) : .halfCloseBackend
+        case .backendEOF:
+            backendEnded = true
+            return clientEnded ? endTunnel(.closed) : .halfCloseClient
+        case .timeout(.tunnel):
+            return endTunnel(.idleTimeout)
+        case .clientLost, .timeout(.clientWrite): return abortTunnel(.clientReset)
+        case .backendLost: return abortTunnel(.backendReset)
+        case .replayBufferDropped:
+            return []
+        case .invalidRequest, .requestBody, .requestEnd, .unroutable, .respondedLocally, .servedFromCache, .unavailable,
+            .connected,
+            .connectFailed, .responseStarted, .response, .invalidResponse, .retry, .declinedByBackend, .responseBody,
+            .responseEnd,
+            .timeout:
+            preconditionFailure("\(event) in a tunnel")
+        }
+    }
+
+    // MARK: Transitions that several events share
+
+    /// Retries the request if that is safe, and otherwise responds with the failure.
+    ///
+    /// A request that no backend can have seen may always be retried. Any other request is retried only if its method
+    /// is idempotent (RFC 9110 section 9.2.2). That the connection came from the pool proves nothing, because the
+    /// backend may have read the request before it closed. Nothing is retried after the first byte of a response.
+    mutating func retryOrFail(_ failure: LocalResponse, mayHaveBeenSeen: Bool) -> ExchangeActions {
+        localResponse = failure
+        let mayResend = !mayHaveBeenSeen || request.method.isIdempotent
+        guard mayResend, !hasResponseStarted, isReplayable, resends < Self.maxResends else { return fail(failure) }
+        isRetried = true
+        if mayHaveBeenSeen { resends += 1 }
+        phase = .connecting
+        return [.discardBackend, .retry]
+    }
+
+    mutating func retry(_ failure: LocalResponse) -> ExchangeActions {
+        precondition(canRetry, "the request must be replayable")
+        localResponse = failure
+        hasResponseStarted = false
+        isRetried = true
+        resends += 1
+        phase = .connecting
+        return [.discardBackend, .retry]
+    }
+
+    /// Returns whether a backend whose connection died may have read part of the request.
+    ///
+    /// A FIN acknowledges everything received before it, so a FIN that acknowledges nothing was sent before the request
+    /// arrived. This is the usual race with a pooled connection. A reset proves less, because the backend's kernel may
+    /// still have been delaying the ACK for bytes that the backend had read.
+    func mayHaveBeenSeen(_ delivery: RequestDeliveryProgress, byReset: Bool) -> Bool {
+        switch delivery {
+        case .unsent: false
+        case .unacknowledged: byReset
+        case .possiblyReceived: true
+        }
+    }
+
+    /// Ends the exchange with an error response that the gateway generates itself. The client must not have been sent a
+    /// final response head yet.
+    mutating func fail(_ failure: LocalResponse) -> ExchangeActions {
+        localResponse = failure
+        self.failure = failure
+        phase = .finished
+        return [.discardBackend, .respond, .end]
+    }
+
+    /// Cancels the error response that the exchange has just decided on, so that a stale cached response can be served
+    /// instead. Nothing may have been sent to the client yet.
+    public mutating func serveCachedInstead() {
+        failure = nil
+        hasResponseStarted = true
+        phase = .responding
+    }
+
+    mutating func handleResponseHead(_ response: ResponseTraits) -> ExchangeActions {
+        hasResponseStarted = true
+        if response.status == 101 { return switchProtocols() }
+        guard !response.isInterim else {
+            interimResponses += 1
+            guard interimResponses <= Self.maxInterimResponses else {
+                return fail(.malformedResponse(.tooManyInterimResponses))
+            }
+            return request.version == .http10 ? [] : .forwardInterim
+        }
+        isBackendPersistent = response.isPersistent
+        responseFraming = response.framing
+        phase = .responding
+        return .forwardResponse
+    }
+
+    /// Handles a 101 response. It is valid only if the request asked for an upgrade and has been sent completely (RFC
+    /// 9110 section 7.8).
+    private mutating func switchProtocols() -> ExchangeActions {
+        guard request.wantsUpgrade, requestEnded else { return fail(.malformedResponse(.unexpectedSwitch)) }
+        phase = .tunnel
+        return [.forwardResponse, .startTunnel]
+    }
+
+    /// Ends the exchange after a complete response, and decides whether the backend connection can be reused.
+    mutating func complete(backendIsClean: Bool) -> ExchangeActions {
+        let backendAction: ExchangeActions =
+            backendIsClean && isBackendPersistent && requestEnded && responseFraming != .untilClose
+            ? .poolBackend : .discardBackend
+        phase = .finished
+        return [backendAction, .endResponse, .end]
+    }
+
+    /// Ends the exchange when a response that has already started cannot be completed.
+    mutating func truncate(_ failure: LocalResponse) -> ExchangeActions {
+        self.failure = failure
+        phase = .finished
+        return [.discardBackend, .truncate]
+    }
+
+    /// Ends the exchange without sending anything more, because the client has disconnected or stopped reading.
+    mutating func abandon(_ failure: LocalResponse) -> ExchangeActions {
+        self.failure = failure
+        phase = .finished
+        return [.discardBackend, .abandon]
+    }
+
+    /// Ends the exchange in whatever phase it is, because its virtual address moves to another node.
+    public mutating func interruptForMove() -> ExchangeActions {
+        switch phase {
+        case .connecting, .awaitingResponse: fail(.addressMoved)
+        case .responding: truncate(.addressMoved)
+        case .flushing: abandon(.addressMoved)
+        case .tunnel: endTunnel(.addressMoved)
+        case .finished: []
+        }
+    }
+
+    /// Like `interruptForMove`, for a client that is not reading and so cannot be told.
+    public mutating func abandonForMove() -> ExchangeActions { abandon(.addressMoved) }
+
+    mutating func endTunnel(_ reason: TunnelEndReason) -> ExchangeActions {
+        tunnelEnd = reason
+        phase = .finished
+        return [.discardBackend, .end]
+    }
+
+    // MARK: Buffered bodies
+
+    /// Postpones the `end` or `truncate` that the exchange has just decided on, because a part of the response is still
+    /// buffered. Even a truncated response is delivered as far as it arrived, as it is without buffering.
+    public mutating func startFlushing() {
+        precondition(phase == .finished && hasResponseStarted, "only a response that has ended can be flushed")
+        phase = .flushing
+    }
+
+    /// Ends the exchange once the whole buffer has been sent, and returns the postponed action.
+    public mutating func finishFlushing() -> ExchangeActions {
+        precondition(phase == .flushing, "the exchange is not flushing")
+        phase = .finished
+        return failure == nil ? .end : .truncate
+    }
+
+    /// Ends the exchange because one of its bodies cannot be stored or read back.
+    public mutating func failBuffering() -> ExchangeActions {
+        switch phase {
+        case .connecting, .awaitingResponse: fail(.bufferUnavailable)
+        case .responding, .flushing: truncate(.bufferUnavailable)
+        case .tunnel, .finished: preconditionFailure("nothing is buffered in the phase \(phase)")
+        }
+    }
+
+    mutating func whenFlushing(_ event: ExchangeEvent) -> ExchangeActions {
+        switch event {
+        case .clientEOF: []
+        case .clientLost: abandon(.clientGone)
+        case .timeout(.clientWrite): abandon(.clientTooSlow)
+        case .invalidRequest, .requestBody, .requestEnd, .replayBufferDropped, .unroutable, .respondedLocally,
+            .servedFromCache, .unavailable, .connected, .connectFailed, .responseStarted, .response, .invalidResponse,
+            .responseBody, .responseEnd, .backendEOF, .backendLost, .retry, .declinedByBackend, .timeout:
+            preconditionFailure("\(event) while flushing")
+        }
+    }
+
+    /// Handles an HTTP/2 backend that has reset the request's stream, and may have processed the request.
+    public mutating func handleStreamReset(_ code: HTTP2ErrorCode) -> ExchangeActions {
+        switch phase {
+        case .awaitingResponse: retryOrFail(.streamReset(code), mayHaveBeenSeen: true)
+        case .responding: truncate(.streamReset(code))
+        case .tunnel: handle(.backendLost(.possiblyReceived))
+        case .connecting, .flushing, .finished: preconditionFailure("no stream is in use in the phase \(phase)")
+        }
+    }
 }

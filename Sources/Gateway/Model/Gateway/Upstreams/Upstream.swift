@@ -94,6 +94,17 @@ package struct Upstream: Equatable, Sendable {
 
     /// The DNS names and Kubernetes Services among the backends, as the gateway file has them.
     package var discoveredEntries: [String] { names.map(\.description) + kubernetes.map(\.service.description) }
+
+    /// The TLS settings with which health checks connect, or nil for plaintext.
+    package var healthCheckTLS: TLSClientSettings? {
+        guard let health else { return nil }
+        return health.security == nil && health.port == nil ? tls : health.tls
+    }
+
+    /// The TLS settings that the upstream states, each with its key path in the gateway file.
+    package var tlsSettings: [(key: String, settings: TLSClientSettings)] {
+        [("tls", tls), ("health.tls", health?.tls)].compactMap { key, settings in settings.map { (key, $0) } }
+    }
 }
 
 /// The HTTP version used with an upstream's backends. The raw value is the keyword in the gateway file.
@@ -201,5 +212,14 @@ extension Upstream {
             guard case .address(let backend) = entry else { return nil }
             return backend
         }
+    }
+}
+
+extension HealthCheck {
+    mutating func resolveSecrets(with resolver: inout SecretResolver) {
+        guard case .sendExpect(var sendExpect) = probe, case .text(var text) = sendExpect.send else { return }
+        resolver.resolve(&text)
+        sendExpect.send = .text(text)
+        probe = .sendExpect(sendExpect)
     }
 }

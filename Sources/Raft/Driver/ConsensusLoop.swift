@@ -28,29 +28,29 @@ final class ConsensusLoop<Host: RaftApplication> {
     /// outstanding.
     private static var helperEventCapacity: Int { 1 << 17 }
 
-    let options: RaftNodeOptions
+    private let options: RaftNodeOptions
     let host: Host
-    let heartbeatLoop: HeartbeatFastPathLoop
-    let transport: PeerTransport
-    let disk: RaftDiskWriter<PosixFileSystem>
-    var proposals: PendingProposals<Host.Outcome>
-    var reads: PendingLinearizableReads
-    var writes: DiskStallDetector
-    var snapshots: SnapshotSchedule
-    var problemMonitor = ConsensusProblemMonitor()
+    private let heartbeatLoop: HeartbeatFastPathLoop
+    private let transport: PeerTransport
+    private let disk: RaftDiskWriter<PosixFileSystem>
+    private var proposals: PendingProposals<Host.Outcome>
+    private var reads: PendingLinearizableReads
+    private var writes: DiskStallDetector
+    private var snapshots: SnapshotSchedule
+    private var problemMonitor = ConsensusProblemMonitor()
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
-    var canApply = true
-    var isCheckingDiskSpace = false
+    private var canApply = true
+    private var isCheckingDiskSpace = false
     /// Whether this iteration has done nothing but pass on the application's own messages.
     private var hasOnlyPeerMessages = false
-    var now: Instant
+    private var now: Instant
     private let lock: DirectoryLock
     private let requests: Mailbox<RaftNode<Host>.Request>
     private let helperEvents: Mailbox<DiskOrResolverEvent>
     private let resolver: PeerNameResolver
-    let publish: (RaftStatus) -> Void
-    let latencies: RaftLatencyStats
-    var leaderChangeLogger = LeaderChangeLogger()
+    private let publish: (RaftStatus) -> Void
+    private let latencies: RaftLatencyStats
+    private var leaderChangeLogger = LeaderChangeLogger()
     /// The deadline for stopping, or nil unless the node is stopping. The loop exits earlier as soon as the node is not
     /// the leader.
     private var stopDeadline: Instant?
@@ -188,7 +188,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     }
 
     /// Whether the Raft core has work left over that did not fit into the last iteration of the consensus loop.
-    var hasPendingWork: Bool {
+    private var hasPendingWork: Bool {
         get { heartbeatLoop.hasPendingWork }
         set { heartbeatLoop.hasPendingWork = newValue }
     }
@@ -200,7 +200,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     }
 
     /// Stops the node after a fatal error. A leader first steps down and notifies its peers if it can.
-    func fail(_ error: RaftNodeError) {
+    private func fail(_ error: RaftNodeError) {
         guard failure == nil else { return }
         Log.error("raft: stopping this node: \(error)", [.event("node-failed"), .error("\(error)")])
         failure = error
@@ -208,7 +208,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         raft.stepDown(at: now)
     }
 
-    var hasFailed: Bool { failure != nil }
+    private var hasFailed: Bool { failure != nil }
 
     private func shutDown() {
         if isSuspending && !hasFailed { return suspend() }
@@ -354,7 +354,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     /// iteration, so that sockets are polled in between.
     private static var maxReadyRounds: Int { 16 }
 
-    func processPendingWork() {
+    private func processPendingWork() {
         for _ in 0..<Self.maxReadyRounds {
             let ready = raft.ready()
             hasPendingWork = !ready.isEmpty
@@ -457,14 +457,14 @@ final class ConsensusLoop<Host: RaftApplication> {
 
     /// Queues a job for the disk thread. After a failure nothing more is written, so replies that depend on a write are
     /// never sent.
-    func submit(_ job: RaftDiskWriter<PosixFileSystem>.Job) {
+    private func submit(_ job: RaftDiskWriter<PosixFileSystem>.Job) {
         guard !hasFailed else { return }
         if !disk.submit(job) {
             fail(.storage(.behind))
         }
     }
 
-    func runHostTurn() {
+    private func runHostTurn() {
         let status = raft.status
         let peers = transport.peers(at: now)
         leaderChangeLogger.update(status)
@@ -481,7 +481,7 @@ final class ConsensusLoop<Host: RaftApplication> {
 
     /// Returns false if the application needs its turn. A turn costs in proportion to the number of nodes, and so does the
     /// number of rate limit messages, so a turn for each would make the leader's cost quadratic.
-    func skipHostTurn() -> Bool {
+    private func skipHostTurn() -> Bool {
         let lease = raft.heartbeatState().lease
         guard heartbeatLoop.hostScheduler.canSkipTurn(lease, transport.connectionChanges, at: now) else { return false }
         heartbeatLoop.hostScheduler.extendLease(lease, host.didExtendLease)

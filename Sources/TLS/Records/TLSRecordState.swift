@@ -73,7 +73,7 @@ public struct TLSRecordState: BitwiseCopyable, Sendable {
     }
 
     /// Records without application data cost time, but no limit or timeout of the application sees them.
-    static var maxEmptyRecords: UInt8 { 32 }
+    private static var maxEmptyRecords: UInt8 { 32 }
     /// This is more key updates than fit into the socket buffers of a connection.
     static var maxKeyUpdateAllowance: UInt32 { 1 << 20 }
 
@@ -214,7 +214,7 @@ public struct TLSRecordState: BitwiseCopyable, Sendable {
     }
 
     /// One AES-GCM key may protect 2^24.5 records (RFC 8446, section 5.5).
-    static var maxRecordsPerGCMKey: UInt64 { 1 << 24 }
+    private static var maxRecordsPerGCMKey: UInt64 { 1 << 24 }
 
     /// Returns an upper bound on what `seal` writes, for the smallest fragment length that a client can negotiate.
     public static func maxSealedSize(of plaintextCount: Int) -> Int { plaintextCount + (plaintextCount / 512 + 3) * 32 }

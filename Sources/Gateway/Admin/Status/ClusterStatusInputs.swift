@@ -112,7 +112,7 @@ package struct ClusterStatusInputs: Sendable {
         return document
     }
 
-    var aliveReports: [(node: NodeID, report: NodeReport)] {
+    private var aliveReports: [(node: NodeID, report: NodeReport)] {
         directory.members.compactMap { member in aliveReport(of: member.id).map { (member.id, $0) } }
     }
 
@@ -225,7 +225,7 @@ package struct ClusterStatusInputs: Sendable {
     }
 
     /// The status of each certificate that the cluster obtains through ACME, or nil if there are none.
-    var certificateDocuments: [StatusDocument.Certificate]? {
+    private var certificateDocuments: [StatusDocument.Certificate]? {
         let managed = configuration?.managedNames() ?? []
         if managed.isEmpty { return nil }
         return managed.map { managed in
@@ -251,7 +251,7 @@ package struct ClusterStatusInputs: Sendable {
         return leaderReports.isEmpty ? localExtension.dnsReports : leaderReports
     }
 
-    func dnsNameDocuments(of upstream: Upstream) -> [StatusDocument.Name]? {
+    private func dnsNameDocuments(of upstream: Upstream) -> [StatusDocument.Name]? {
         if upstream.names.isEmpty { return nil }
         let reports = dnsReports
         return upstream.names.map { name in
@@ -266,7 +266,7 @@ package struct ClusterStatusInputs: Sendable {
         }
     }
 
-    func kubernetesDocuments(of upstream: Upstream) -> [StatusDocument.KubernetesService]? {
+    private func kubernetesDocuments(of upstream: Upstream) -> [StatusDocument.KubernetesService]? {
         if upstream.kubernetes.isEmpty { return nil }
         return upstream.kubernetes.map { entry in
             let key = KubernetesBackendKey(upstream: upstream.name, service: entry.service)
@@ -295,7 +295,7 @@ package struct ClusterStatusInputs: Sendable {
         return UpstreamScalingLoad(activeRequests: active, latency: durations.quantile(0.9), backends: usable)
     }
 
-    func scalingDocument(of upstream: Upstream) -> StatusDocument.Scaling? {
+    private func scalingDocument(of upstream: Upstream) -> StatusDocument.Scaling? {
         guard let policy = upstream.scaling else { return nil }
         let record = state.scaling.entries[upstream.name]
         return StatusDocument.Scaling(
@@ -304,7 +304,7 @@ package struct ClusterStatusInputs: Sendable {
     }
 
     /// The listeners with `forwardTo`, or nil if there are none.
-    var tcpListenerDocuments: [StatusDocument.TCPListener]? {
+    private var tcpListenerDocuments: [StatusDocument.TCPListener]? {
         let reported = aliveExtensions.flatMap(\.report.tcpConnections)
         let documents = (configuration?.listeners ?? []).compactMap { listener -> StatusDocument.TCPListener? in
             guard let forwarding = listener.forwarding else { return nil }
@@ -364,9 +364,7 @@ extension StatusDocument {
         /// The number of open connections on all live nodes.
         package var connections: Int
     }
-}
 
-extension StatusDocument {
     /// The effect on clients while an upstream has no backend for them.
     package func refusal(by upstream: Upstream) -> String {
         tcpListeners?.contains { $0.upstreams.contains(upstream.name) } == true ? "a TCP reset" : "503"

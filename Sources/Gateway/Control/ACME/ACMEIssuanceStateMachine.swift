@@ -68,7 +68,7 @@ package struct ACMEIssuanceStateMachine {
         case failed(ACMEError)
     }
 
-    enum RequestKind: Equatable {
+    private enum RequestKind: Equatable {
         case directory, newAccount, accountUpdate, accountStatus, newOrder, orderStatus, finalization, certificate
         /// The payload is the index in `authorizations`.
         case authorization(Int)
@@ -88,26 +88,26 @@ package struct ACMEIssuanceStateMachine {
         static let longestWait = Nanoseconds.seconds(60)
     }
 
-    package internal(set) var step: Step
+    package private(set) var step: Step
     /// The reason why the ACME server did not accept the contact address for the existing account.
-    package internal(set) var contactProblem: ACMEProblem?
-    var parameters: Parameters
-    var accountURL: String?
-    var orderURL: String?
-    var directory: ACMEMessages.Directory?
-    var order: ACMEMessages.Order?
-    var authorizations: [Authorization] = []
+    package private(set) var contactProblem: ACMEProblem?
+    private var parameters: Parameters
+    private var accountURL: String?
+    private var orderURL: String?
+    private var directory: ACMEMessages.Directory?
+    private var order: ACMEMessages.Order?
+    private var authorizations: [Authorization] = []
     /// The request that is in flight, or that is sent once a nonce has arrived or a pause has passed.
-    var request = RequestKind.directory
-    var nonce: String?
-    var isFetchingNonce = false
-    var requestCount = 0
-    var badNonceCount = 0
-    var retryCount = 0
+    private var request = RequestKind.directory
+    private var nonce: String?
+    private var isFetchingNonce = false
+    private var requestCount = 0
+    private var badNonceCount = 0
+    private var retryCount = 0
     /// The refusal of a new order, kept while the state machine finds out whether the account is the reason.
-    var orderRefusal: ACMEError?
+    private var orderRefusal: ACMEError?
     /// Whether the order stems from an earlier attempt, and nothing has been done with it in this one.
-    var isResuming: Bool
+    private var isResuming: Bool
     private var directoryRequest: ACMEDirectoryRequest
     private var deadline: Instant
     private var waitCount: UInt64 = 0
@@ -185,7 +185,7 @@ package struct ACMEIssuanceStateMachine {
         }
     }
 
-    mutating func startOrder() {
+    private mutating func startOrder() {
         if orderURL != nil { return send(.orderStatus) }
         (request, order, authorizations, isResuming) = (.newOrder, nil, [], false)
         let profiles = (directory?.meta?.profiles?.value ?? [:]).keys.sorted()
@@ -196,7 +196,7 @@ package struct ACMEIssuanceStateMachine {
     }
 
     /// Replaces an order from an earlier attempt that has expired or that the ACME server no longer knows.
-    mutating func replaceOrder() {
+    private mutating func replaceOrder() {
         orderURL = nil
         startOrder()
     }
@@ -231,7 +231,7 @@ package struct ACMEIssuanceStateMachine {
         }
     }
 
-    mutating func continueWithValidAccount() {
+    private mutating func continueWithValidAccount() {
         if let orderRefusal {
             (request, step) = (.newOrder, .failed(orderRefusal))
         } else if let accountURL {
@@ -258,7 +258,7 @@ package struct ACMEIssuanceStateMachine {
     }
 
     /// Sends `request` after the delay that the server asks for, or else after a pause that grows from 1 s to 15 s.
-    mutating func wait(for request: RequestKind, _ delay: Nanoseconds?, at now: Instant) {
+    private mutating func wait(for request: RequestKind, _ delay: Nanoseconds?, at now: Instant) {
         guard now < deadline else { return step = .failed(.timedOut) }
         self.request = request
         let growing = Nanoseconds.seconds(min(1 + waitCount / 3, 15))
@@ -266,13 +266,13 @@ package struct ACMEIssuanceStateMachine {
         step = .wait(until: now + min(max(delay ?? growing, growing), Limit.longestWait))
     }
 
-    mutating func fail(_ detail: String) { step = .failed(.unexpectedResponse(detail)) }
+    private mutating func fail(_ detail: String) { step = .failed(.unexpectedResponse(detail)) }
 
-    func isValidURL(_ text: String) -> Bool {
+    private func isValidURL(_ text: String) -> Bool {
         text.utf8.count <= ReplicatedACMEState.Limit.urlBytes && HTTPURL(text)?.isHTTPS == parameters.directory.isHTTPS
     }
 
-    mutating func send(_ request: RequestKind) {
+    private mutating func send(_ request: RequestKind) {
         guard let directory else { return fail("no directory") }
         self.request = request
         requestCount += 1
@@ -331,7 +331,7 @@ package struct ACMEIssuanceStateMachine {
         )
     }
 
-    struct Authorization {
+    private struct Authorization {
         enum Stage { case unread, offered, published, requested, valid }
 
         let url: String
@@ -345,7 +345,7 @@ package struct ACMEIssuanceStateMachine {
     /// RFC 8555 section 8.2 expects retries every 5 to 10 seconds.
     private static let validationRetryDelay = Nanoseconds.seconds(5)
 
-    mutating func startAuthorizations(_ urls: [String], at now: Instant) {
+    private mutating func startAuthorizations(_ urls: [String], at now: Instant) {
         guard 1...parameters.identifiers.count ~= urls.count else {
             return fail("the order has \(counted(urls.count, "authorization"))")
         }
@@ -355,7 +355,7 @@ package struct ACMEIssuanceStateMachine {
 
     /// Publishes all challenges before it requests any validation. A wildcard and its apex have their TXT records at
     /// one name, and the CA's resolver may cache the first answer.
-    mutating func advanceAuthorizations(at now: Instant) {
+    private mutating func advanceAuthorizations(at now: Instant) {
         func first(_ stage: Authorization.Stage) -> Int? { authorizations.firstIndex { $0.stage == stage } }
         if let index = first(.unread) { return send(.authorization(index)) }
         let offered = authorizations.indices.filter { authorizations[$0].stage == .offered }
@@ -368,14 +368,15 @@ package struct ACMEIssuanceStateMachine {
         send(.orderStatus)
     }
 
-    mutating func noteValidationRequested(_ index: Int, retryAfter: Nanoseconds?, at now: Instant) {
+    private mutating func noteValidationRequested(_ index: Int, retryAfter: Nanoseconds?, at now: Instant) {
         authorizations[index].stage = .requested
         authorizations[index].validationRequests += 1
         if authorizations.contains(where: { $0.stage == .published }) { return advanceAuthorizations(at: now) }
         wait(for: .authorization(index), retryAfter, at: now)
     }
 
-    mutating func handleAuthorization(_ index: Int, _ body: [UInt8], retryAfter: Nanoseconds?, at now: Instant) {
+    private mutating func handleAuthorization(_ index: Int, _ body: [UInt8], retryAfter: Nanoseconds?, at now: Instant)
+    {
         guard let decoded = ACMEMessages.decode(ACMEMessages.Authorization.self, body) else {
             return fail("invalid authorization object")
         }
@@ -445,7 +446,7 @@ package struct ACMEIssuanceStateMachine {
         }
     }
 
-    mutating func handleError(_ problem: ACMEProblem, retryAfter: Nanoseconds?, at now: Instant) {
+    private mutating func handleError(_ problem: ACMEProblem, retryAfter: Nanoseconds?, at now: Instant) {
         let (kind, refusal) = (problem.kind, ACMEError.refused(problem, retryAfter: retryAfter))
         if kind == .badNonce, badNonceCount < Limit.badNonceRetries {
             badNonceCount += 1
@@ -482,7 +483,7 @@ package struct ACMEIssuanceStateMachine {
 
     /// Repeats a request about an existing order after a failure that may pass. Other requests are not repeated,
     /// because the first one may have created something.
-    mutating func retry(after failure: ACMEError, at now: Instant) {
+    private mutating func retry(after failure: ACMEError, at now: Instant) {
         guard retryCount < Limit.retries, failure.retryAfter ?? .zero <= Limit.longestWait else {
             return step = .failed(failure)
         }

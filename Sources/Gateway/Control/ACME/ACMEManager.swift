@@ -17,7 +17,7 @@ package struct ACMEManager {
         static let scanInterval = Nanoseconds.seconds(2)
     }
 
-    let readExternalKey: (_ path: String) throws(TLSError) -> [UInt8]
+    private let readExternalKey: (_ path: String) throws(TLSError) -> [UInt8]
     private var wantedNames: [ACMEManagedName] = []
     private var challenges: [ACMEChallenge.Kind] = []
     /// The names that get certificates, which are as many of `wantedNames` as the feature level allows.
@@ -26,19 +26,19 @@ package struct ACMEManager {
     private var term: Term?
     private var nextScan = Instant.zero
     private var obsoleteNames: [String] = []
-    private(set) var namesOverHourlyLimit = 0
+    private var namesOverHourlyLimit = 0
 
-    var operations = ACMEOperations()
-    var pacer = ACMEOrderPacer()
-    var servers: [String: ACMEServerState] = [:]
-    var jobs: [String: ACMEIssuanceJob] = [:]
+    private var operations = ACMEOperations()
+    private var pacer = ACMEOrderPacer()
+    private var servers: [String: ACMEServerState] = [:]
+    private var jobs: [String: ACMEIssuanceJob] = [:]
     /// The failures that are being recorded in the replicated state.
-    var failures: [String: ACMEStateChange.Change] = [:]
-    var pauses: [String: ACMEPause] = [:]
+    private var failures: [String: ACMEStateChange.Change] = [:]
+    private var pauses: [String: ACMEPause] = [:]
     /// The unfinished orders that the replicated state has no room for below feature level 3.
-    var unreplicatedOrders: [String: ACMEOrderRecord] = [:]
+    private var unreplicatedOrders: [String: ACMEOrderRecord] = [:]
     private(set) var renewalInfo = ACMERenewalInfoPoller()
-    private(set) var recordRemover = ACMEDNSRecordRemover()
+    private var recordRemover = ACMEDNSRecordRemover()
     /// The DNS settings of names that are no longer configured with any, for the records that they have left behind.
     private var formerDNSSettings: [String: DNSChallengeSettings] = [:]
 
@@ -46,7 +46,7 @@ package struct ACMEManager {
         self.readExternalKey = readExternalKey
     }
 
-    var namesOverLimit: Int { wantedNames.count - names.count }
+    private var namesOverLimit: Int { wantedNames.count - names.count }
 
     /// - Parameter challenges: The challenge types that the listeners can respond to, in order of preference.
     package mutating func configure(_ wanted: [ACMEManagedName], challenges: [ACMEChallenge.Kind]) {
@@ -153,7 +153,7 @@ package struct ACMEManager {
     }
 
     /// Names that have failed leave a fifth of the hourly limit to the others.
-    func hourlyLimit(of managed: ACMEManagedName, _ state: ReplicatedACMEState) -> Int {
+    private func hourlyLimit(of managed: ACMEManagedName, _ state: ReplicatedACMEState) -> Int {
         let limit = managed.settings.ordersPerHour ?? ACMESettings.defaultOrdersPerHour
         return state.failures[managed.name] == nil ? limit : limit - limit / 5
     }
@@ -231,7 +231,7 @@ package struct ACMEManager {
 
     // MARK: The steps of each order
 
-    mutating func startJob(
+    private mutating func startJob(
         _ managed: ACMEManagedName, resuming order: ACMEOrderRecord?, challenges: [ACMEChallenge.Kind],
         _ key: SealingKey, _ inputs: ACMEInputs
     ) {
@@ -253,7 +253,7 @@ package struct ACMEManager {
     }
 
     /// Performs the steps of a job until one has to wait.
-    mutating func advanceJob(_ name: String, _ inputs: ACMEInputs) {
+    private mutating func advanceJob(_ name: String, _ inputs: ACMEInputs) {
         guard var job = jobs.removeValue(forKey: name) else { return }
         let activity = ACMEOperations.Activity.order(name: name)
         let isWanted =
@@ -425,7 +425,7 @@ package struct ACMEManager {
 
     private static let attemptsPerOrder: UInt32 = 5
 
-    mutating func recordFailures(_ inputs: ACMEInputs) {
+    private mutating func recordFailures(_ inputs: ACMEInputs) {
         for (name, change) in failures.sorted(by: { $0.key < $1.key }) {
             if case .pending = operations.record(change, for: .order(name: name), inputs) { continue }
             failures[name] = nil

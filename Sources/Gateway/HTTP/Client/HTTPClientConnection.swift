@@ -35,7 +35,7 @@ public struct HTTPClientConnection {
     public func send(_ bytes: [UInt8]) throws(HTTPClientError) { try socket.send(bytes) }
 
     /// Blocks until more data arrives and appends it to `input`. Returns false at EOF.
-    func receive(_ input: inout [UInt8]) throws(HTTPClientError) -> Bool {
+    private func receive(_ input: inout [UInt8]) throws(HTTPClientError) -> Bool {
         while socket.input.isEmpty {
             if socket.isAtEOF { return false }
             try wait()

@@ -32,33 +32,33 @@ public struct Exchange: Sendable {
     /// The request's method, version and framing, or those of a plain GET if its head could not be parsed.
     public let request: RequestTraits
     /// True once the whole request has been read from the client. This is always true in a tunnel.
-    public internal(set) var requestEnded: Bool
+    public private(set) var requestEnded: Bool
     /// True while all request bytes sent so far are still buffered, so that the request can be sent again.
-    var isReplayable = true
+    private var isReplayable = true
     /// True once any byte of a response has arrived. It is never true while connecting, and always true once the client
     /// has a response head.
-    var hasResponseStarted = false
-    public internal(set) var isRetried = false
+    private var hasResponseStarted = false
+    public private(set) var isRetried = false
     /// The number of retries after attempts that a backend may have seen, at most `maxResends`.
-    var resends: UInt8 = 0
-    public internal(set) var interimResponses: UInt8 = 0
-    var isBackendPersistent = false
-    var responseFraming = BodyFraming.none
+    private var resends: UInt8 = 0
+    public private(set) var interimResponses: UInt8 = 0
+    private var isBackendPersistent = false
+    private var responseFraming = BodyFraming.none
     /// True once the client has half-closed its connection and will send nothing more.
-    public internal(set) var clientEnded = false
+    public private(set) var clientEnded = false
     /// True once the backend has sent a FIN. It is tracked only for tunnels.
-    public internal(set) var backendEnded = false
+    public private(set) var backendEnded = false
     /// True if there is no HTTP request, because the client's listener forwards TCP.
-    public internal(set) var isTCP = false
-    var tunnelEnd: TunnelEndReason?
+    public private(set) var isTCP = false
+    private var tunnelEnd: TunnelEndReason?
 
     /// The gateway-generated response to send to the client on the `respond` action. Between retries it holds the error
     /// of the latest attempt.
-    public internal(set) var localResponse = LocalResponse.noBackend
+    public private(set) var localResponse = LocalResponse.noBackend
 
     /// The reason why the client gets no complete response from a backend. It is nil until the exchange is flushing or
     /// has finished.
-    public internal(set) var failure: LocalResponse?
+    public private(set) var failure: LocalResponse?
 
     /// Starts an exchange in the `connecting` phase, for a request that still needs a backend.
     public init(_ request: RequestTraits) {
@@ -127,7 +127,7 @@ public struct Exchange: Sendable {
 
     // MARK: The transition table, with one function for each phase
 
-    mutating func whenConnecting(_ event: ExchangeEvent) -> ExchangeActions {
+    private mutating func whenConnecting(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .connected where isTCP:
             hasResponseStarted = true
@@ -164,7 +164,7 @@ public struct Exchange: Sendable {
         }
     }
 
-    mutating func whenAwaitingResponse(_ event: ExchangeEvent) -> ExchangeActions {
+    private mutating func whenAwaitingResponse(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .requestBody:
             return .forwardRequestBody
@@ -227,7 +227,7 @@ public struct Exchange: Sendable {
         }
     }
 
-    mutating func whenResponding(_ event: ExchangeEvent) -> ExchangeActions {
+    private mutating func whenResponding(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .responseBody:
             return .forwardResponseBody
@@ -257,7 +257,7 @@ public struct Exchange: Sendable {
         }
     }
 
-    mutating func whenTunnel(_ event: ExchangeEvent) -> ExchangeActions {
+    private mutating func whenTunnel(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .clientEOF:
             clientEnded = true
@@ -287,7 +287,7 @@ public struct Exchange: Sendable {
     /// A request that no backend can have seen may always be retried. Any other request is retried only if its method
     /// is idempotent (RFC 9110 section 9.2.2). That the connection came from the pool proves nothing, because the
     /// backend may have read the request before it closed. Nothing is retried after the first byte of a response.
-    mutating func retryOrFail(_ failure: LocalResponse, mayHaveBeenSeen: Bool) -> ExchangeActions {
+    private mutating func retryOrFail(_ failure: LocalResponse, mayHaveBeenSeen: Bool) -> ExchangeActions {
         localResponse = failure
         let mayResend = !mayHaveBeenSeen || request.method.isIdempotent
         guard mayResend, !hasResponseStarted, isReplayable, resends < Self.maxResends else { return fail(failure) }
@@ -297,7 +297,7 @@ public struct Exchange: Sendable {
         return [.discardBackend, .retry]
     }
 
-    mutating func retry(_ failure: LocalResponse) -> ExchangeActions {
+    private mutating func retry(_ failure: LocalResponse) -> ExchangeActions {
         precondition(canRetry, "the request must be replayable")
         localResponse = failure
         hasResponseStarted = false
@@ -312,7 +312,7 @@ public struct Exchange: Sendable {
     /// A FIN acknowledges everything received before it, so a FIN that acknowledges nothing was sent before the request
     /// arrived. This is the usual race with a pooled connection. A reset proves less, because the backend's kernel may
     /// still have been delaying the ACK for bytes that the backend had read.
-    func mayHaveBeenSeen(_ delivery: RequestDeliveryProgress, byReset: Bool) -> Bool {
+    private func mayHaveBeenSeen(_ delivery: RequestDeliveryProgress, byReset: Bool) -> Bool {
         switch delivery {
         case .unsent: false
         case .unacknowledged: byReset
@@ -322,7 +322,7 @@ public struct Exchange: Sendable {
 
     /// Ends the exchange with an error response that the gateway generates itself. The client must not have been sent a
     /// final response head yet.
-    mutating func fail(_ failure: LocalResponse) -> ExchangeActions {
+    private mutating func fail(_ failure: LocalResponse) -> ExchangeActions {
         localResponse = failure
         self.failure = failure
         phase = .finished
@@ -337,7 +337,7 @@ public struct Exchange: Sendable {
         phase = .responding
     }
 
-    mutating func handleResponseHead(_ response: ResponseTraits) -> ExchangeActions {
+    private mutating func handleResponseHead(_ response: ResponseTraits) -> ExchangeActions {
         hasResponseStarted = true
         if response.status == 101 { return switchProtocols() }
         guard !response.isInterim else {
@@ -362,7 +362,7 @@ public struct Exchange: Sendable {
     }
 
     /// Ends the exchange after a complete response, and decides whether the backend connection can be reused.
-    mutating func complete(backendIsClean: Bool) -> ExchangeActions {
+    private mutating func complete(backendIsClean: Bool) -> ExchangeActions {
         let backendAction: ExchangeActions =
             backendIsClean && isBackendPersistent && requestEnded && responseFraming != .untilClose
             ? .poolBackend : .discardBackend
@@ -371,14 +371,14 @@ public struct Exchange: Sendable {
     }
 
     /// Ends the exchange when a response that has already started cannot be completed.
-    mutating func truncate(_ failure: LocalResponse) -> ExchangeActions {
+    private mutating func truncate(_ failure: LocalResponse) -> ExchangeActions {
         self.failure = failure
         phase = .finished
         return [.discardBackend, .truncate]
     }
 
     /// Ends the exchange without sending anything more, because the client has disconnected or stopped reading.
-    mutating func abandon(_ failure: LocalResponse) -> ExchangeActions {
+    private mutating func abandon(_ failure: LocalResponse) -> ExchangeActions {
         self.failure = failure
         phase = .finished
         return [.discardBackend, .abandon]
@@ -398,7 +398,7 @@ public struct Exchange: Sendable {
     /// Like `interruptForMove`, for a client that is not reading and so cannot be told.
     public mutating func abandonForMove() -> ExchangeActions { abandon(.addressMoved) }
 
-    mutating func endTunnel(_ reason: TunnelEndReason) -> ExchangeActions {
+    private mutating func endTunnel(_ reason: TunnelEndReason) -> ExchangeActions {
         tunnelEnd = reason
         phase = .finished
         return [.discardBackend, .end]
@@ -429,7 +429,7 @@ public struct Exchange: Sendable {
         }
     }
 
-    mutating func whenFlushing(_ event: ExchangeEvent) -> ExchangeActions {
+    private mutating func whenFlushing(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .clientEOF: []
         case .clientLost: abandon(.clientGone)
@@ -448,6 +448,35 @@ public struct Exchange: Sendable {
         case .responding: truncate(.streamReset(code))
         case .tunnel: handle(.backendLost(.possiblyReceived))
         case .connecting, .flushing, .finished: preconditionFailure("no stream is in use in the phase \(phase)")
+        }
+    }
+
+    // MARK: TCP connections
+
+    /// An exchange for a TCP connection, which becomes a tunnel as soon as a backend accepts it.
+    public static var forTCP: Exchange {
+        var exchange = Exchange(RequestTraits())
+        exchange.isTCP = true
+        return exchange
+    }
+
+    /// Ends a tunnel, or the attempts to open one, and resets both connections.
+    public mutating func abortTunnel(_ reason: TunnelEndReason) -> ExchangeActions {
+        tunnelEnd = reason
+        phase = .finished
+        return [.discardBackend, .abandon]
+    }
+
+    /// The reason why a finished exchange for a TCP connection ended.
+    public var tunnelEndReason: TunnelEndReason {
+        if let tunnelEnd { return tunnelEnd }
+        return switch failure {
+        case .noBackend: .noBackend
+        case .queueFull: .queueFull
+        case .queueTimeout: .queueTimeout
+        case .addressMoved: .addressMoved
+        case .clientGone: .clientReset
+        default: .connectFailed
         }
     }
 }

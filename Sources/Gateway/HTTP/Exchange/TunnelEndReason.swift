@@ -51,32 +51,3 @@ public enum TunnelEndReason: Int, CaseIterable, Sendable {
         }
     }
 }
-
-extension Exchange {
-    /// An exchange for a TCP connection, which becomes a tunnel as soon as a backend accepts it.
-    public static var forTCP: Exchange {
-        var exchange = Exchange(RequestTraits())
-        exchange.isTCP = true
-        return exchange
-    }
-
-    /// Ends a tunnel, or the attempts to open one, and resets both connections.
-    public mutating func abortTunnel(_ reason: TunnelEndReason) -> ExchangeActions {
-        tunnelEnd = reason
-        phase = .finished
-        return [.discardBackend, .abandon]
-    }
-
-    /// The reason why a finished exchange for a TCP connection ended.
-    public var tunnelEndReason: TunnelEndReason {
-        if let tunnelEnd { return tunnelEnd }
-        return switch failure {
-        case .noBackend: .noBackend
-        case .queueFull: .queueFull
-        case .queueTimeout: .queueTimeout
-        case .addressMoved: .addressMoved
-        case .clientGone: .clientReset
-        default: .connectFailed
-        }
-    }
-}

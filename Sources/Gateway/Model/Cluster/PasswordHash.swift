@@ -77,11 +77,11 @@ package struct PasswordHash: Equatable, Sendable {
     }
 
     private static let alphabet = Array("./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz".utf8)
-    static let apachePrefix = "$apr1$"
+    private static let apachePrefix = "$apr1$"
 
     /// Hashes `password` with Apache's variant of MD5-crypt, which libcrypt lacks. It differs only in its prefix.
     /// Returns nil if OpenSSL refuses MD5, as in FIPS mode.
-    static func apacheHash(_ password: [UInt8], by setting: String) -> String? {
+    private static func apacheHash(_ password: [UInt8], by setting: String) -> String? {
         let salt = Array(setting.utf8.dropFirst(apachePrefix.utf8.count).prefix { $0 != UInt8(ascii: "$") })
         guard let alternate = md5(password + salt + password) else { return nil }
         var input = password + apachePrefix.utf8 + salt + password.indices.map { alternate[$0 % alternate.count] }

@@ -10,8 +10,8 @@ package struct JSON5Parser {
         package static let depth = 64
     }
 
-    let bytes: [UInt8]
-    var offset = 0
+    private let bytes: [UInt8]
+    private var offset = 0
 
     /// Parses a JSON5 document, which must contain exactly one value.
     package static func parse(_ bytes: [UInt8]) throws(JSON5SyntaxError) -> JSON5Value {
@@ -129,7 +129,7 @@ package struct JSON5Parser {
         }
     }
 
-    mutating func parseString() throws(JSON5SyntaxError) -> String {
+    private mutating func parseString() throws(JSON5SyntaxError) -> String {
         let opening = offset
         let quote = bytes[opening]
         offset += 1
@@ -175,7 +175,7 @@ package struct JSON5Parser {
 
     /// Parses the four hexadecimal digits after `\u`. After a high surrogate, it also parses the escape of the low
     /// surrogate.
-    mutating func parseUnicodeEscape(from start: Int) throws(JSON5SyntaxError) -> Unicode.Scalar {
+    private mutating func parseUnicodeEscape(from start: Int) throws(JSON5SyntaxError) -> Unicode.Scalar {
         let first = try parseHexDigits(4, from: start)
         if let scalar = Unicode.Scalar(first) { return scalar }
         if first < 0xdc00, consumeIf("\\"), consumeIf("u") {
@@ -201,7 +201,7 @@ package struct JSON5Parser {
         return value
     }
 
-    mutating func parseNumber() throws(JSON5SyntaxError) -> JSON5Number {
+    private mutating func parseNumber() throws(JSON5SyntaxError) -> JSON5Number {
         let start = offset
         let isNegative = peek == UInt8(ascii: "-")
         if isNegative || peek == UInt8(ascii: "+") { offset += 1 }
@@ -283,36 +283,36 @@ package struct JSON5Parser {
     }
 
     /// The next byte, or nil at the end of the input.
-    var peek: UInt8? { offset < bytes.count ? bytes[offset] : nil }
+    private var peek: UInt8? { offset < bytes.count ? bytes[offset] : nil }
 
     /// The next Unicode scalar, or nil at the end of the input. The input has already been validated as UTF-8.
-    var peekScalar: Unicode.Scalar? {
+    private var peekScalar: Unicode.Scalar? {
         guard let first = peek else { return nil }
         if first < 0x80 { return Unicode.Scalar(first) }
         return String(decoding: bytes[offset..<min(offset + 4, bytes.count)], as: UTF8.self).unicodeScalars.first
     }
 
-    var nextIsDigit: Bool { peek.map { UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 } ?? false }
+    private var nextIsDigit: Bool { peek.map { UInt8(ascii: "0")...UInt8(ascii: "9") ~= $0 } ?? false }
 
-    mutating func consumeIf(_ character: Unicode.Scalar) -> Bool {
+    private mutating func consumeIf(_ character: Unicode.Scalar) -> Bool {
         guard peek == UInt8(ascii: character) else { return false }
         offset += 1
         return true
     }
 
-    func syntaxError(_ message: String, _ hint: String) -> JSON5SyntaxError {
+    private func syntaxError(_ message: String, _ hint: String) -> JSON5SyntaxError {
         JSON5SyntaxError(offset: offset, message: message, hint: peekScalar.flatMap(Self.hint(forUnexpected:)) ?? hint)
     }
 
     /// A description of the next character, for error messages.
-    var nextDescription: String {
+    private var nextDescription: String {
         guard let scalar = peekScalar else { return "the end of the file" }
         return scalar.isPrintable && scalar != " " ? "`\(scalar)`" : "the character \(scalar.codePoint)"
     }
 
     /// Skips whitespace and comments inside an object or array. Throws if the input ends, because the container is
     /// still open.
-    mutating func skipWhitespace(inside container: String, openedAt opening: Int) throws(JSON5SyntaxError) {
+    private mutating func skipWhitespace(inside container: String, openedAt opening: Int) throws(JSON5SyntaxError) {
         try skipWhitespace()
         guard offset == bytes.count else { return }
         let bracket = Unicode.Scalar(bytes[opening])
@@ -322,7 +322,7 @@ package struct JSON5Parser {
     }
 
     /// Skips whitespace and comments.
-    mutating func skipWhitespace() throws(JSON5SyntaxError) {
+    private mutating func skipWhitespace() throws(JSON5SyntaxError) {
         while let scalar = peekScalar {
             if isWhitespace(scalar) {
                 offset += UTF8.width(scalar)
@@ -365,12 +365,12 @@ package struct JSON5Parser {
         }
     }
 
-    func isLineEnd(_ scalar: Unicode.Scalar) -> Bool {
+    private func isLineEnd(_ scalar: Unicode.Scalar) -> Bool {
         scalar == "\n" || scalar == "\r" || scalar == "\u{2028}" || scalar == "\u{2029}"
     }
 
     /// Parses an ECMAScript 5.1 IdentifierName (section 7.6). Returns nil if none starts at the current offset.
-    mutating func parseIdentifier() throws(JSON5SyntaxError) -> String? {
+    private mutating func parseIdentifier() throws(JSON5SyntaxError) -> String? {
         var name = String.UnicodeScalarView()
         while let next = peekScalar {
             let start = offset
@@ -399,7 +399,7 @@ package struct JSON5Parser {
         return name.isEmpty ? nil : String(name)
     }
 
-    func isIdentifierPart(_ scalar: Unicode.Scalar) -> Bool {
+    private func isIdentifierPart(_ scalar: Unicode.Scalar) -> Bool {
         if isIdentifierStart(scalar) || ("0"..."9").contains(scalar) { return true }
         if scalar == "\u{200c}" || scalar == "\u{200d}" { return true }
         switch scalar.properties.generalCategory {
@@ -419,8 +419,8 @@ package struct JSON5Parser {
 
     // MARK: Hints for syntax errors that come from other formats or from word processors
 
-    static let straightQuotesHint = "replace typographic quotes with straight ones: \""
-    static let compoundKeyHint = "put a key such as \"X-Env\" in quotes; nest other keys, as in timeouts: { idle: … }"
+    private static let straightQuotesHint = "replace typographic quotes with straight ones: \""
+    private static let compoundKeyHint = "put a key such as \"X-Env\" in quotes; nest other keys, as in timeouts: { idle: … }"
 
     /// Returns the hint for another format's word for a boolean, or nil if it is none.
     package static func booleanHint(for word: String) -> String? {
@@ -431,7 +431,7 @@ package struct JSON5Parser {
         }
     }
 
-    static func hint(forUnexpected scalar: Unicode.Scalar) -> String? {
+    private static func hint(forUnexpected scalar: Unicode.Scalar) -> String? {
         switch scalar {
         case "#": "a comment starts with //"
         case ";": "separate values with commas, and start a comment with //"
@@ -443,7 +443,7 @@ package struct JSON5Parser {
         }
     }
 
-    static func isTypographicQuote(_ scalar: Unicode.Scalar) -> Bool {
+    private static func isTypographicQuote(_ scalar: Unicode.Scalar) -> Bool {
         !scalar.isASCII && scalar.properties.isQuotationMark
     }
 }

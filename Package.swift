@@ -190,7 +190,8 @@ let package = Package(
         gatewayTests("Control"),
         gatewayTests("Admin"),
         .testTarget(
-            name: "NodeTests", dependencies: gatewayModules + ["Node", "Raft", "TLS", "Posix"], path: "Tests/Unit/Node",
+            name: "NodeTests", dependencies: gatewayModules + ["Node", "Ports", "Raft", "TLS", "Posix", "VirtualIP"],
+            path: "Tests/Unit/Node",
             swiftSettings: smallTest),
         .testTarget(
             name: "gwnodeTests",

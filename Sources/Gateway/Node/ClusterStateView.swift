@@ -7,7 +7,7 @@ import Synchronization
 import VirtualIP
 
 /// A snapshot of the cluster as this node's consensus thread saw it at the end of its latest event loop iteration.
-struct ClusterStateView: Sendable {
+package struct ClusterStateView: Sendable {
     var state: ClusterState
     /// The replicated state that clients are served from. It trails the applied `state` until the commit index is on
     /// disk, and is nil until the Raft log is replayed.
@@ -55,12 +55,24 @@ struct ClusterStateView: Sendable {
     }
 }
 
+extension ClusterStateView {
+    /// Creates the view of a node that serves `state` and holds no addresses.
+    package init(_ state: ClusterState, _ raft: RaftCoreStatus, peers: [NodeID: ClusterStatusInputs.LastReport]) {
+        self.init(
+            state: state, served: state, isStale: false, raft: raft, connected: peers.keys.sorted(),
+            openedConnections: 0,
+            heldAddresses: [], isAnycast: false, ingressBlock: .nothing, fence: .lease, guardIdentity: nil,
+            noticeKey: .random(), movedConnections: .init(), rebuiltConnections: .init(), lastReports: peers,
+            rosters: [:])
+    }
+}
+
 /// Shares the latest `ClusterStateView` between threads, and calls `wake` when a change requires action.
-final class SharedClusterStateView: Sendable {
+package final class SharedClusterStateView: Sendable {
     private let latest = Lock<ClusterStateView?>(nil)
     private let wake: @Sendable () -> Void
 
-    init(wake: @escaping @Sendable () -> Void) { self.wake = wake }
+    package init(wake: @escaping @Sendable () -> Void) { self.wake = wake }
 
     /// The latest snapshot of the cluster, or nil until the consensus thread has published its first.
     var current: ClusterStateView? { latest.withLock { $0 } }
@@ -69,7 +81,7 @@ final class SharedClusterStateView: Sendable {
     /// thread.
     func extend(_ lease: LeaderLease) { latest.withLock { $0?.raft.lease = lease } }
 
-    func publish(_ view: ClusterStateView, stateHasChanged: Bool) {
+    package func publish(_ view: ClusterStateView, stateHasChanged: Bool) {
         let hasChanged = latest.withLock { latest -> Bool in
             defer { latest = view }
             guard let before = latest, !stateHasChanged else { return true }

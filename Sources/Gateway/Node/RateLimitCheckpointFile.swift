@@ -5,7 +5,7 @@ import Synchronization
 
 /// Keeps the rate limit buckets in the data directory, so that quotas survive an upgrade and a restart of all nodes.
 /// It has its own thread, because requests may wait for the rate limit thread, which therefore must not wait for a disk.
-final class RateLimitCheckpointFile: Sendable {
+package final class RateLimitCheckpointFile: Sendable {
     private static let interval = Nanoseconds.seconds(30)
 
     private let path: String
@@ -13,21 +13,21 @@ final class RateLimitCheckpointFile: Sendable {
     private let stopRequests: Mailbox<Void>
     private let thread = Lock<Posix.Thread?>(nil)
 
-    init(dataDirectory: String, _ limiter: RateLimiter) throws(SystemError) {
+    package init(dataDirectory: String, _ limiter: RateLimiter) throws(SystemError) {
         path = "\(dataDirectory)/rate-limits"
         self.limiter = limiter
         stopRequests = try Mailbox(capacity: 1)
     }
 
     /// Restores the last checkpoint, and starts writing new ones.
-    func start() throws(SystemError) {
+    package func start() throws(SystemError) {
         restore()
         let started = try Posix.Thread(name: "checkpoint", stackBytes: 256 << 10) { [self] in run() }
         thread.withLock { $0 = started }
     }
 
     /// Writes a last checkpoint, and waits for it.
-    func stop() {
+    package func stop() {
         stopRequests.post(())
         thread.withLock { $0.take() }?.join()
     }

@@ -44,7 +44,7 @@ package struct SeedConfiguration: Sendable {
 
     /// The Raft command that installs this gateway file as the first configuration. It has no effect if the cluster
     /// already has one.
-    var command: ClusterStateCommand { .applyConfiguration(Self.change(source, configuration, author: path)) }
+    package var command: ClusterStateCommand { .applyConfiguration(Self.change(source, configuration, author: path)) }
 
     private static func change(
         _ source: String, _ configuration: GatewayConfiguration, author: String

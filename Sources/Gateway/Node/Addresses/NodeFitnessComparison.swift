@@ -8,18 +8,18 @@ import VirtualIP
 
 /// This node's view of how well each node can serve clients. Nodes that run the first gwnode release do not report the
 /// necessary data and are left out.
-struct NodeFitnessComparison {
+package struct NodeFitnessComparison {
     private(set) var nodes: [NodeID: NodeImpairments] = [:]
     /// The voters that are not drained and have health-checked the backends.
     private(set) var voters: Set<NodeID> = []
     /// The voters that are eligible to become the leader.
-    var candidates: Set<NodeID> { voters.subtracting(eligibility.ineligible) }
+    package var candidates: Set<NodeID> { voters.subtracting(eligibility.ineligible) }
     private let eligibility: LeaderEligibility
     private let directory: MemberDirectory
 
     /// Collects what keeps each reachable node from serving clients: closed ports, unreachable upstreams and failed
     /// claims of virtual addresses. `reach` must have been computed from the state in `view`.
-    init(
+    package init(
         of view: ClusterStateView, _ reach: UpstreamReachability, _ node: NodeConfiguration,
         _ dataPlane: DataPlaneState,
         at now: Instant
@@ -50,7 +50,7 @@ struct NodeFitnessComparison {
     /// Returns why leadership and the virtual addresses should not move to `target`, or nil if they may. The target is
     /// refused if it is ineligible or serves clients worse than `leader`. Earlier failures to claim an address are
     /// ignored, because only a new attempt shows whether they persist.
-    func refusalReason(toLeader target: NodeID?, after leader: NodeID?) -> String? {
+    package func refusalReason(toLeader target: NodeID?, after leader: NodeID?) -> String? {
         guard let target else {
             let others = directory.members.filter { $0.votingRole == .voter && $0.id != leader }.map(\.id)
             let reasons = others.compactMap(ineligibility)

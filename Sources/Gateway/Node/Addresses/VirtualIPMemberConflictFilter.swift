@@ -6,7 +6,7 @@ import State
 
 /// Filters out configured virtual addresses that are also a member's own address, which older versions allowed into the
 /// configuration. Confined to the control thread.
-final class VirtualIPMemberConflictFilter {
+package final class VirtualIPMemberConflictFilter {
     private static let subjectPrefix = "address of a node "
 
     private let node: NodeConfiguration
@@ -17,7 +17,7 @@ final class VirtualIPMemberConflictFilter {
     private var directory: MemberDirectory?
     private var accepted: [IPAddress] = []
 
-    init(
+    package init(
         node: NodeConfiguration, view: SharedClusterStateView, reportExtension: LocalNodeReportExtension,
         serve: @escaping (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void
     ) {
@@ -28,7 +28,7 @@ final class VirtualIPMemberConflictFilter {
     }
 
     /// Applies the virtual addresses and listener ports of a new configuration.
-    func configure(_ addresses: [IPAddress], ports: [UInt16]) {
+    package func configure(_ addresses: [IPAddress], ports: [UInt16]) {
         configured = (addresses, ports)
         let directory = MemberDirectory(of: view.current, node)
         self.directory = directory
@@ -38,7 +38,7 @@ final class VirtualIPMemberConflictFilter {
 
     /// Checks the virtual addresses for conflicts with members' own addresses again if the membership has changed. Call
     /// after every event.
-    func update() {
+    package func update() {
         guard let configured, !configured.addresses.isEmpty else { return }
         let directory = MemberDirectory(of: view.current, node)
         guard directory != self.directory else { return }

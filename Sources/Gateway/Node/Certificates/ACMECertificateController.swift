@@ -15,7 +15,7 @@ final class ACMECertificateController {
     private let view: SharedClusterStateView
     private let reportExtension: LocalNodeReportExtension
     private let keys: EncryptionKeyController
-    private let propose: (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
+    private let propose: AutomaticProposal
     private let tasks: ACMETaskRunner
     private var manager = ACMEManager(readExternalKey: ACMEExternalAccountKey.read)
     private var configuration: GatewayConfiguration?
@@ -24,7 +24,7 @@ final class ACMECertificateController {
     init(
         view: SharedClusterStateView, reportExtension: LocalNodeReportExtension, keys: EncryptionKeyController,
         tasks: ACMETaskRunner,
-        propose: @escaping (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
+        propose: @escaping AutomaticProposal
     ) {
         self.view = view
         self.reportExtension = reportExtension

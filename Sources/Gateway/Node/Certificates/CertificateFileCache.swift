@@ -6,21 +6,21 @@ import TLS
 ///
 /// A source is a setting that names files, and has its own entry. One source never falls back to the value of another,
 /// so a stricter configuration with unusable files does not leave a laxer one in effect.
-struct CertificateFileCache<Source: Hashable, Value> {
-    struct Entry {
+package struct CertificateFileCache<Source: Hashable, Value> {
+    package struct Entry {
         /// The fingerprints of the certificate and key files at the last load, whether or not it succeeded. A different
         /// fingerprint triggers a reload.
         fileprivate var fingerprints: [FileFingerprint]
         /// The value from the last successful load of the certificate and key files, or nil if no load has succeeded
         /// yet.
-        fileprivate(set) var value: Value?
+        package fileprivate(set) var value: Value?
         /// The error from the last load of the certificate and key files, or nil if they are usable.
-        fileprivate(set) var problem: TLSError?
+        package fileprivate(set) var problem: TLSError?
     }
 
     private static var refreshInterval: Nanoseconds { .seconds(1) }
 
-    private(set) var entries: [Source: Entry] = [:]
+    package private(set) var entries: [Source: Entry] = [:]
     private var nextRefresh = Instant.zero
     private let paths: (Source) -> [String]
     private let read: (Source) throws(TLSError) -> Value
@@ -30,14 +30,14 @@ struct CertificateFileCache<Source: Hashable, Value> {
     /// - Parameters:
     ///   - paths: Returns the paths of the files that a source names.
     ///   - read: Loads and validates the files of a source.
-    init(paths: @escaping (Source) -> [String], read: @escaping (Source) throws(TLSError) -> Value) {
+    package init(paths: @escaping (Source) -> [String], read: @escaping (Source) throws(TLSError) -> Value) {
         self.paths = paths
         self.read = read
     }
 
     /// Sets which certificate and key files are cached: loads those of new `sources`, and evicts the entries of all
     /// sources that are not listed.
-    mutating func setSources(_ sources: Set<Source>) {
+    package mutating func setSources(_ sources: Set<Source>) {
         entries = entries.filter { sources.contains($0.key) }
         for source in sources where entries[source] == nil { load(source) }
     }
@@ -53,7 +53,7 @@ struct CertificateFileCache<Source: Hashable, Value> {
     }
 
     /// Reloads all cached certificate and key files, whether or not they have changed.
-    mutating func reload() {
+    package mutating func reload() {
         for source in entries.keys { load(source) }
     }
 

@@ -5,6 +5,9 @@ import Raft
 import State
 import Synchronization
 
+/// Proposes a command with a timeout, and calls the closure when that has succeeded or failed.
+package typealias AutomaticProposal = (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
+
 /// Submits the node's automatic proposals to Raft. No operator waits for their result, so a command that exceeds a
 /// limit of the log is reported as a problem in the status.
 final class AutomaticProposalSubmitter: Sendable {

@@ -5,20 +5,20 @@ import Raft
 import TLS
 
 /// Tracks the nodes from whose caches this node can fetch responses. Confined to the control thread.
-final class CachePeerTracker {
+package final class CachePeerTracker {
     private let localID: NodeID
     /// Returns the address of each node's Raft port, which also accepts peer cache connections.
     private let addresses: () -> [NodeID: SocketAddress]
     /// The TLS client context for each node, built from the secret that the node last announced.
     private var clients: [NodeID: (secret: PreSharedKey, client: TLSClientContext)] = [:]
 
-    init(of localID: NodeID, addresses: @escaping () -> [NodeID: SocketAddress]) {
+    package init(of localID: NodeID, addresses: @escaping () -> [NodeID: SocketAddress]) {
         self.localID = localID
         self.addresses = addresses
     }
 
     /// Returns the connected peers that serve cache fetches.
-    func nodes(in view: ClusterStateView) -> CachePeers {
+    package func nodes(in view: ClusterStateView) -> CachePeers {
         let addresses = addresses()
         let members = Set(view.connected).subtracting([localID]).compactMap { node -> CachePeers.Member? in
             guard let secret = view.lastReports[node]?.reportExtension.cacheSecret,

@@ -5,7 +5,7 @@ import Posix
 import Proxy
 
 /// Opens and closes the sockets on which the workers accept clients. Confined to the control thread.
-final class ClientListenerController {
+package final class ClientListenerController {
     private let workers: WorkerPool
     private let report: LocalNodeReportExtension
     private var openListeners: [ListenAddressSet.Endpoint: ListenerID] = [:]
@@ -16,12 +16,12 @@ final class ClientListenerController {
         }
     }
 
-    init(_ workers: WorkerPool, _ report: LocalNodeReportExtension) {
+    package init(_ workers: WorkerPool, _ report: LocalNodeReportExtension) {
         self.workers = workers
         self.report = report
     }
 
-    func listen(as plan: ListenAddressSet) {
+    package func listen(as plan: ListenAddressSet) {
         for (endpoint, id) in openListeners where !plan.endpoints.contains(endpoint) {
             workers.removeListener(id, acceptsQueued: true)
             openListeners[endpoint] = nil
@@ -35,7 +35,7 @@ final class ClientListenerController {
 
     /// Gives the workers new settings, and closes the listeners that can no longer serve TLS as configured, so that they
     /// do not continue with their old ones.
-    func apply(_ settings: ListenerSettingsMap) {
+    package func apply(_ settings: ListenerSettingsMap) {
         workers.setSettings(settings)
         for (endpoint, id) in openListeners where settings.settings(at: endpoint.address) == nil {
             workers.removeListener(id)
@@ -44,7 +44,7 @@ final class ClientListenerController {
         }
     }
 
-    func retryListeners() {
+    package func retryListeners() {
         for endpoint in failedListeners { open(endpoint) }
     }
 

@@ -7,7 +7,7 @@ import State
 
 /// Tracks the addresses of backends that are configured by DNS name. The leader resolves the names for the cluster, and
 /// followers use the replicated result. Confined to the control thread.
-final class DNSController {
+package final class DNSController {
     /// The minimum interval between two Raft log entries that replicate changed DNS answers.
     private static let minProposalInterval = Nanoseconds.seconds(1)
     /// The interval at which the age of the DNS answers is reported to the other nodes.
@@ -50,7 +50,7 @@ final class DNSController {
         var revision = ConfigurationRevision.none
     }
 
-    init(_ service: DNSResolverThread, _ dataPlane: DataPlaneState) {
+    package init(_ service: DNSResolverThread, _ dataPlane: DataPlaneState) {
         self.service = service
         self.dataPlane = dataPlane
     }

@@ -12,7 +12,7 @@ import State
 ///
 /// Changes only mark the routing table as outdated. Each update then publishes at most one table, built from one view
 /// of the cluster, so that no request meets a part of a change: a revoked key with a newer secret, for example.
-final class DataPlaneController {
+package final class DataPlaneController {
     /// What has changed since the newest routing table. Each case includes the work of the ones before it.
     private enum Outdated: Comparable {
         case nothing
@@ -61,7 +61,7 @@ final class DataPlaneController {
     private var challengeRoutes = ACMEChallengeRoutes()
     private var quorumDeadline = Instant.zero
 
-    init(
+    package init(
         node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, workers: WorkerPool,
         prober: HealthProber, names: DNSController, kubernetes: KubernetesController,
         issuerKeys: JWTIssuerKeyController, encryption: EncryptionKeyController, cachePeers: CachePeerTracker,
@@ -111,7 +111,7 @@ final class DataPlaneController {
     }
 
     /// Reloads all certificate files, whether or not they have changed.
-    func reloadCertificates() {
+    package func reloadCertificates() {
         let now = Instant.now()
         certificates.reload()
         // With the next routing table, new backend connections use the reloaded certificates, and idle connections that
@@ -121,7 +121,7 @@ final class DataPlaneController {
     }
 
     /// Applies the latest cluster view to the data plane. Call after every event and periodically.
-    func update() {
+    package func update() {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
         workers.signIn.adopt(served.signOuts)

@@ -12,7 +12,7 @@ import TLS
 
 /// The state behind this node's routing tables: the parsed configuration, the local health verdicts, and the runtime
 /// counters. The control thread updates it, and the admin API reads it.
-final class DataPlaneState: Sendable {
+package final class DataPlaneState: Sendable {
     struct Storage: ~Copyable {
         /// The configuration that clients are served with. It contains the values of secrets, so it must not be shown.
         var configuration: GatewayConfiguration?
@@ -55,14 +55,14 @@ final class DataPlaneState: Sendable {
     let engine: IOEngineKind
     /// The additional status, such as current problems, that this node sends to its peers alongside its regular status
     /// report.
-    let reportExtension = LocalNodeReportExtension(pid: getpid())
+    package let reportExtension = LocalNodeReportExtension(pid: getpid())
     let encryptionKeys = SharedEncryptionKeyring()
 
     var keyring: EncryptionKeyring { encryptionKeys.current }
 
     /// - Parameter roundRobinOffset: The position at which this node's round-robin load balancing starts, so that the
     ///   nodes do not all start with the same backend.
-    init(roundRobinOffset: Int, workers: Int, engine: IOEngineKind) {
+    package init(roundRobinOffset: Int, workers: Int, engine: IOEngineKind) {
         self.engine = engine
         state = Lock(Storage(registry: CrossReloadStateRegistry(roundRobinOffset: roundRobinOffset, workers: workers)))
     }
@@ -172,7 +172,7 @@ final class DataPlaneState: Sendable {
     }
 
     /// Returns a routing table without routes, for workers that start before there is a configuration.
-    func emptyTable() -> RoutingTable {
+    package func emptyTable() -> RoutingTable {
         state.withLock { state in
             RoutingTable(
                 GatewayConfiguration(listeners: [], routes: [], upstreams: []), generation: state.generation,

@@ -6,7 +6,7 @@ import State
 
 /// Coordinates the public keys of token issuers across the cluster: the leader fetches them and replicates them through
 /// the log. Confined to the control thread.
-final class JWTIssuerKeyController {
+package final class JWTIssuerKeyController {
     private enum FetchRole: Equatable {
         case single, leader, follower(NodeID), leaderless
     }
@@ -15,7 +15,7 @@ final class JWTIssuerKeyController {
     private var role = FetchRole.leaderless
     private var replicatedKeys = ReplicatedJWTIssuerKeys()
 
-    init(_ fetcher: JWKSFetcher) { self.fetcher = fetcher }
+    package init(_ fetcher: JWKSFetcher) { self.fetcher = fetcher }
 
     /// Passes the replicated public keys of token issuers and this node's Raft role to the JWKS fetcher. Call after
     /// every event.

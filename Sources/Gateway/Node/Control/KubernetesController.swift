@@ -7,7 +7,7 @@ import State
 
 /// Tracks the backends that come from Kubernetes. As with DNS names, the leader watches for the cluster, and a node
 /// without a leader for itself. Confined to the control thread.
-final class KubernetesController {
+package final class KubernetesController {
     /// Changes that follow each other more closely than this share one log entry and one routing table.
     private static let minProposalInterval = Nanoseconds.milliseconds(100)
     /// The interval at which a follower checks that it could take over, and at which missing watchers are started.
@@ -32,7 +32,7 @@ final class KubernetesController {
     private(set) var endpoints = KubernetesEndpoints()
 
     /// - Parameter wake: Makes the control thread call `update`.
-    init(_ node: NodeConfiguration, _ report: LocalNodeReportExtension, wake: @escaping @Sendable () -> Void) {
+    package init(_ node: NodeConfiguration, _ report: LocalNodeReportExtension, wake: @escaping @Sendable () -> Void) {
         self.node = node
         self.wake = wake
         problems = KubernetesProblemReporter(report)

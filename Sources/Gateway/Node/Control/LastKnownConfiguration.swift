@@ -15,12 +15,12 @@ package struct LastKnownConfiguration {
     package var exists: Bool { access(path, F_OK) == 0 }
 
     /// Returns the saved text, or nil if there is none.
-    func load() -> String? {
+    package func load() -> String? {
         (try? readFile(path, limit: ClusterStateCommand.Limit.sourceBytes)).map { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Saves the configuration text to disk atomically, so that a crash leaves either the old or the new contents.
-    func save(_ source: String) {
+    package func save(_ source: String) {
         do throws(SystemError) {
             try replaceFile(path, with: Array(source.utf8))
         } catch {

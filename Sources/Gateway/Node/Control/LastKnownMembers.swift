@@ -6,17 +6,17 @@ import Raft
 /// The last known Raft addresses of the other members, saved in the data directory. The node file need not list members
 /// that joined later, and after a restart of all nodes, the nodes must find each other before they can read the
 /// replicated membership.
-struct LastKnownMembers {
+package struct LastKnownMembers {
     private static let title = "gwnode members 1"
     private static let maxBytes = 64 << 10
 
     private let path: String
 
-    init(dataDirectory: String) { path = "\(dataDirectory)/last-known-members" }
+    package init(dataDirectory: String) { path = "\(dataDirectory)/last-known-members" }
 
     /// Returns the other members' Raft addresses as saved on disk. Returns an empty list if the file is missing or
     /// unreadable, because the peers in the node's configuration file are enough to start with.
-    func load() -> [PeerAddress] {
+    package func load() -> [PeerAddress] {
         guard access(path, F_OK) == 0 else { return [] }
         do {
             let text = try ChecksummedTextFile.decode(readFile(path, limit: Self.maxBytes), title: Self.title)
@@ -30,7 +30,7 @@ struct LastKnownMembers {
         }
     }
 
-    func save(_ members: [PeerAddress]) throws(SystemError) {
+    package func save(_ members: [PeerAddress]) throws(SystemError) {
         let lines = members.map { ChecksummedTextFile.Line(key: "\($0.id)", value: $0.address) }
         try replaceFile(path, with: ChecksummedTextFile(title: Self.title, lines: lines).encoded())
     }

@@ -4,15 +4,15 @@ import Posix
 /// The addresses on which this node listens for clients. With the `loopback` virtual address provider, this excludes
 /// the virtual addresses, whose listeners are open only while the node holds them.
 package struct ListenAddressSet {
-    struct Endpoint: Hashable {
-        var address: SocketAddress
+    package struct Endpoint: Hashable {
+        package var address: SocketAddress
         /// Whether this is a virtual address, which may not be assigned to this machine at the moment.
-        var isVirtual: Bool
+        package var isVirtual: Bool
     }
 
-    let endpoints: Set<Endpoint>
+    package let endpoints: Set<Endpoint>
 
-    init(node: NodeConfiguration, gateway: GatewayConfiguration) {
+    package init(node: NodeConfiguration, gateway: GatewayConfiguration) {
         var endpoints: Set<Endpoint> = []
         for listener in gateway.listeners where !node.isWitness {
             guard let localAddress = node.listen[listener.name] else {

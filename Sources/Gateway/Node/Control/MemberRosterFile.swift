@@ -4,14 +4,14 @@ import State
 
 /// Keeps a peer's roster while it is ahead of this node's log, so that a restart neither forgets a new member nor
 /// trusts a removed one again.
-struct MemberRosterFile {
+package struct MemberRosterFile {
     private static let maxBytes = 128 << 10
 
     private let path: String
 
-    init(dataDirectory: String) { path = "\(dataDirectory)/member-roster" }
+    package init(dataDirectory: String) { path = "\(dataDirectory)/member-roster" }
 
-    func load() -> MemberRoster? {
+    package func load() -> MemberRoster? {
         guard access(path, F_OK) == 0 else { return nil }
         do { return try MemberRoster(decoding: readFile(path, limit: Self.maxBytes)) } catch {
             Log.warning("members: cannot use \(path): \(error)")
@@ -19,7 +19,7 @@ struct MemberRosterFile {
         }
     }
 
-    func save(_ roster: MemberRoster?) {
+    package func save(_ roster: MemberRoster?) {
         guard let roster else { return _ = unlink(path) }
         do throws(SystemError) { try replaceFile(path, with: roster.encoded()) } catch {
             Log.warning("members: cannot save the members that a peer has reported: \(error)")

@@ -14,7 +14,9 @@ package struct RollbackFile {
         return name.map { printable(String(decoding: $0, as: UTF8.self)) } ?? "another node"
     }
 
-    func save(intactNode: String) throws(SystemError) { try replaceFile(path, with: Array("\(intactNode)\n".utf8)) }
+    package func save(intactNode: String) throws(SystemError) {
+        try replaceFile(path, with: Array("\(intactNode)\n".utf8))
+    }
 
-    func remove() { unlink(path) }
+    package func remove() { unlink(path) }
 }

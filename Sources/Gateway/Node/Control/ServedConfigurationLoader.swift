@@ -5,8 +5,8 @@ import Posix
 import State
 
 /// Parses the files of each new revision, and reports those that this node cannot use. Confined to the control thread.
-final class ServedConfigurationLoader {
-    private static let minParseInterval = Nanoseconds.milliseconds(20)
+package final class ServedConfigurationLoader {
+    package static let minParseInterval = Nanoseconds.milliseconds(20)
     private static let minSaveInterval = Nanoseconds.seconds(1)
     private static let subjectPrefix = "part "
 
@@ -25,7 +25,7 @@ final class ServedConfigurationLoader {
     private var unsavedSource: String?
     private var nextSave = Instant.zero
 
-    init(_ node: NodeConfiguration, _ dataPlane: DataPlaneState) {
+    package init(_ node: NodeConfiguration, _ dataPlane: DataPlaneState) {
         self.node = node
         self.dataPlane = dataPlane
         lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
@@ -37,7 +37,9 @@ final class ServedConfigurationLoader {
     var isSaveDue: Bool { Instant.now() >= nextSave }
 
     /// Returns the configuration to serve if it has changed. Its revision is nil if it is the last known one.
-    func update(_ state: ClusterState) -> (configuration: GatewayConfiguration, revision: ConfigurationRevision?)? {
+    package func update(_ state: ClusterState) -> (
+        configuration: GatewayConfiguration, revision: ConfigurationRevision?
+    )? {
         guard state.configuration != nil, state.configuration != seen.main || state.parts != seen.parts else {
             return nil
         }
@@ -71,7 +73,7 @@ final class ServedConfigurationLoader {
     }
 
     /// Saves the main file to disk if it is unsaved.
-    func save() {
+    package func save() {
         guard let source = unsavedSource else { return }
         lastKnown.save(source)
         unsavedSource = nil

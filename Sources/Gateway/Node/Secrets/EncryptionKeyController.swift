@@ -8,7 +8,7 @@ import TLS
 /// Ensures that this node has the keys that seal values in the replicated state, and carries out `EncryptionKeyPlan`.
 /// If the nodes communicate over TLS, they request keys from each other; otherwise the operator must copy them.
 /// Confined to the control thread.
-final class EncryptionKeyController {
+package final class EncryptionKeyController {
     private static let refreshInterval = Nanoseconds.seconds(1)
     private static let requestInterval = Nanoseconds.milliseconds(500)
 
@@ -37,9 +37,9 @@ final class EncryptionKeyController {
     /// Whether the configuration has names for ACME, and so needs a key although nothing may be sealed yet.
     var isNeededForACME = false
 
-    init(
+    package init(
         _ node: NodeConfiguration, configPath: String, _ dataPlane: DataPlaneState, _ inbox: EncryptionKeyInbox,
-        propose: @escaping EncryptionKeyProposer.Propose, send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void
+        propose: @escaping AutomaticProposal, send: @escaping (_ message: [UInt8], _ node: NodeID) -> Void
     ) {
         self.node = node
         reportExtension = dataPlane.reportExtension

@@ -12,7 +12,7 @@ package struct EncryptionKeyFile {
     package let path: String
     package private(set) var key: SealingKey?
     /// The reason why an existing key file is unusable, with a command that helps to fix it.
-    private(set) var problem: (what: String, command: String)?
+    package private(set) var problem: (what: String, command: String)?
     private var fingerprint: FileFingerprint?
 
     private static let maxBytes = 1024

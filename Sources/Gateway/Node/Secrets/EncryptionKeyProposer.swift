@@ -5,16 +5,14 @@ import TLS
 
 /// The leader's proposals that activate an encryption key and seal all values with it. Confined to the control thread.
 struct EncryptionKeyProposer {
-    typealias Propose = (ClusterStateCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
-
     private static let timeout = Nanoseconds.seconds(2)
 
     private let author: String
-    private let propose: Propose
+    private let propose: AutomaticProposal
     /// The state at the last proposal. The next one waits until that state changes or the proposal may be lost.
     private var pending: (secrets: ReplicatedSecrets, certificates: ReplicatedACMEState, until: Instant)?
 
-    init(author: String, propose: @escaping Propose) {
+    init(author: String, propose: @escaping AutomaticProposal) {
         self.author = author
         self.propose = propose
     }

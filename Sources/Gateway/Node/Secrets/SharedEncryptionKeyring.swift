@@ -4,17 +4,19 @@ import Synchronization
 import TLS
 
 /// Shares this node's encryption keys with other threads, and lets admin operations wait for the cluster's first key.
-final class SharedEncryptionKeyring: Sendable {
-    typealias Completion = @Sendable (SealingKey?) -> Void
+package final class SharedEncryptionKeyring: Sendable {
+    package typealias Completion = @Sendable (SealingKey?) -> Void
 
     private static let maxWaiters = 64
     private let keyring = Lock(EncryptionKeyring())
     private let waiters = Lock<[(since: Instant, completion: Completion)]>([])
 
+    package init() {}
+
     var current: EncryptionKeyring { keyring.withLock { $0 } }
 
     /// Calls `completion` with the key for new values as soon as this node has it, or with nil after a timeout.
-    func waitForKey(_ completion: @escaping Completion) {
+    package func waitForKey(_ completion: @escaping Completion) {
         let isQueued = waiters.withLock { waiters in
             guard waiters.count < Self.maxWaiters else { return false }
             waiters.append((.now(), completion))
@@ -24,7 +26,7 @@ final class SharedEncryptionKeyring: Sendable {
     }
 
     /// Stores the keys, and ends the waits that have succeeded or lasted for `timeout`.
-    func publish(_ keyring: EncryptionKeyring, timeout: Nanoseconds, at now: Instant) {
+    package func publish(_ keyring: EncryptionKeyring, timeout: Nanoseconds, at now: Instant) {
         self.keyring.withLock { $0 = keyring }
         let key = keyring.current
         let finished = waiters.withLock { waiters in

@@ -30,7 +30,7 @@ package struct ForceNewClusterRequest {
     }
 
     /// Call this with the inherited lock on the directory, before Raft opens its log.
-    func carryOutIfPending(configPath: String) throws(StartupError) {
+    package func carryOutIfPending(configPath: String) throws(StartupError) {
         guard isPending else { return }
         remove()
         do {

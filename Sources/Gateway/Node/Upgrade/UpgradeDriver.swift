@@ -141,7 +141,7 @@ final class UpgradeDriver {
         case .requestPause: requestLongLease()
         case .suspend: suspend()
         case .sendState(let continuing):
-            guard let newProcess, let suspended, suspended.send(to: newProcess, continuing: continuing) else {
+            guard let newProcess, let suspended, suspended.send(continuing: continuing, through: newProcess.send) else {
                 return events.append(.exited)
             }
         case .handOverClients: leaveToNewProcess()

@@ -7,7 +7,7 @@ import VirtualIP
 /// The state and descriptors that a suspended process passes to the new process in an upgrade. The descriptors are
 /// duplicates that stay open until the new process has proven itself, so that a failed upgrade does not lose the
 /// connections in the accept queues.
-final class UpgradeHandoffState {
+package final class UpgradeHandoffState {
     private let continuation: RaftResumeState?
     private let hadQuorum: Bool
     private let listeners: [SocketAddress: [Int32]]
@@ -16,7 +16,7 @@ final class UpgradeHandoffState {
     private let notices: Int32?
     private let guardState: VirtualIPGuardUpgradeHandoff?
 
-    init(
+    package init(
         continuation: RaftResumeState?, hadQuorum: Bool, listeners: [SocketAddress: [Int32]], sockets: [Int32],
         notices: Int32?, guardState: VirtualIPGuardUpgradeHandoff?
     ) {
@@ -39,16 +39,16 @@ final class UpgradeHandoffState {
 
     /// Sends the listeners, the node's state and its descriptors to the new process of an upgrade. The in-memory Raft
     /// state is included only if `continuing` is set. Returns false if a send fails.
-    func send(to newProcess: UpgradeSuccessorProcess, continuing: Bool) -> Bool {
+    package func send(continuing: Bool, through send: (UpgradeMessage, [Int32]) -> Bool) -> Bool {
         for (address, descriptors) in listeners {
             for batch in descriptors.chunks(of: DescriptorChannel.maxDescriptors) {
-                guard newProcess.send(.listeners(address), Array(batch)) else { return false }
+                guard send(.listeners(address), Array(batch)) else { return false }
             }
         }
         let state = UpgradeResumeState(
             continuation: continuing ? continuation : nil, hadQuorum: hadQuorum, hasNoticeSocket: notices != nil,
             guardWatch: guardState?.snapshot)
-        return newProcess.send(.state(state), sockets + optionalDescriptors)
+        return send(.state(state), sockets + optionalDescriptors)
     }
 
     /// Returns when the lease on virtual addresses that the new process of an upgrade inherits expires, or nil if there

@@ -23,7 +23,7 @@ package final class RoutingTable: @unchecked Sendable {
     let upstreamLabels: UnsafeBufferPointer<UnsafeRawBufferPointer>
     let clients: CompiledClientPolicy
     let tracing: CompiledTracingPolicy
-    let consumers: APIConsumerDirectory
+    package let consumers: APIConsumerDirectory
     let cacheOwners: CacheOwnerMap
     /// One past the highest backend ID (`CompiledBackend.runtimeID`) in use. A worker sizes its array of connection
     /// pools by this.

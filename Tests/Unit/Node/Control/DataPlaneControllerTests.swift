@@ -1,0 +1,139 @@
+import Control
+import Model
+import Node
+import Posix
+import Proxy
+import State
+import TLS
+import Testing
+
+/// The controller with real workers. Its configurations have neither backends nor DNS names, so it sends nothing.
+private final class RunningDataPlane {
+    struct Table: Equatable {
+        var keys: [String]
+        /// Whether the listener was already open when the table was published.
+        var isListening: Bool
+    }
+
+    let node: TestNode
+    private(set) var controller: DataPlaneController!
+    private let workers: WorkerPool
+    private let prober: HealthProber
+    private let names: DNSResolverThread
+    private var tables: [Table] = []
+
+    init(_ node: TestNode) throws {
+        let (configuration, state) = (node.configuration, node.dataPlane)
+        self.node = node
+        workers = try WorkerPool(DataPlaneOptions(engine: .epoll), table: state.emptyTable())
+        prober = try HealthProber(seed: 1) { _ in }
+        names = try DNSResolverThread(DNSConfigurationSources(servers: [node.address])) {}
+        controller = DataPlaneController(
+            node: configuration, view: node.shared, dataPlane: state, workers: workers, prober: prober,
+            names: DNSController(names, state),
+            kubernetes: KubernetesController(configuration, state.reportExtension) {},
+            issuerKeys: JWTIssuerKeyController(workers.tokenKeys),
+            encryption: EncryptionKeyController(
+                configuration, configPath: "node.json5", state, EncryptionKeyInbox(), propose: { _, _, _ in },
+                send: { _, _ in }),
+            cachePeers: CachePeerTracker(of: configuration.node.id) { [:] },
+            publishTable: { [unowned self] table in
+                let keys = table.consumers.consumers.entries["anna"]?.keys.map(\.id) ?? []
+                tables.append(Table(keys: keys, isListening: node.address.acceptsConnections))
+                workers.publish(table)
+            }, configureVirtualIP: { _, _ in }, onConfigurationAdopted: { _ in })
+    }
+
+    deinit {
+        workers.stop()
+        prober.stop()
+        names.stop()
+    }
+
+    /// Returns the tables that were published since the last call.
+    func update() -> [Table] {
+        // The controller postpones a revision that follows the previous one more closely.
+        sleep(for: ServedConfigurationLoader.minParseInterval)
+        controller.update()
+        defer { tables = [] }
+        return tables
+    }
+}
+
+@Suite struct DataPlaneControllerTests {
+    enum Change: CaseIterable { case configuration, secret, stickySecret, certificateFiles, everything }
+
+    private let node: TestNode
+    private let plane: RunningDataPlane
+    private let sealingKey = SealingKey.random()
+    private let key = StoredAPIKey(.random(), at: .now())
+
+    init() throws {
+        node = try TestNode()
+        var keyFile = EncryptionKeyFile(path: node.configuration.encryptionKeyPath)
+        try keyFile.add(sealingKey)
+        plane = try RunningDataPlane(node)
+        try node.apply(
+            .raiseLevel(.third, author: "eva", at: .now()),
+            .changeSecrets(SecretChange(.activateKey(sealingKey.id), author: "eva", at: .now())), setSecret("first"),
+            consumer(.put(groups: [])), consumer(.addKey(key)), configure(header: "X-First"))
+    }
+
+    private func consumer(_ change: APIConsumerChange.Change) -> ClusterStateCommand {
+        .changeConsumer(APIConsumerChange(name: "anna", change, author: "eva", at: .now()))
+    }
+
+    private func setSecret(_ value: String) throws -> ClusterStateCommand {
+        let sealed = try sealingKey.seal(Array(value.utf8), for: StoredSecret.sealingContext("token"))
+        return .changeSecrets(SecretChange(.setSecret("token", sealed), author: "eva", at: .now()))
+    }
+
+    private func configure(header: String) throws -> ClusterStateCommand {
+        try .configure(
+            #"""
+            { listeners: [{ name: "web", port: 8080 }], upstreams: [{ name: "app", backends: [] }],
+              routes: [{ path: "/", upstream: "app", auth: ["key"], requestHeaders: { set: { "\#(header)": "${secret:token}" } } }] }
+            """#)
+    }
+
+    private func make(_ change: Change) throws {
+        switch change {
+        case .configuration: try node.apply(configure(header: "X-Second"))
+        case .secret: try node.apply(setSecret("second"))
+        case .stickySecret: try node.apply(.setStickySecret("sticky", at: .now()))
+        case .certificateFiles: plane.controller.reloadCertificates()
+        case .everything: for other in Change.allCases.dropLast() { try make(other) }
+        }
+    }
+
+    @Test func firstTableIsPublishedBeforeTheListenerOpens() {
+        #expect(plane.update() == [.init(keys: [key.id], isListening: false)])
+        #expect(node.address.acceptsConnections)
+        #expect(node.problems == [])
+    }
+
+    @Test(arguments: Change.allCases) func oneUpdatePublishesOneTable(change: Change) throws {
+        _ = plane.update()
+        try make(change)
+        #expect(plane.update().count == 1)
+        #expect(plane.update() == [])
+    }
+
+    @Test(arguments: Change.allCases) func revokedKeyNeverMeetsANewerTable(change: Change) throws {
+        _ = plane.update()
+        try node.apply(consumer(.removeKey(id: key.id)))
+        try make(change)
+        #expect(plane.update().map(\.keys) == [[]])
+    }
+
+    @Test func entryThatDoesNotAffectRoutingPublishesNoTable() throws {
+        _ = plane.update()
+        try node.apply(.purgeCache(CachePurgeChange(.all, author: "eva", at: .now())))
+        #expect(plane.update() == [])
+    }
+
+    @Test func servedConfigurationIsSavedAsTheLastKnownOne() {
+        _ = plane.update()
+        #expect(LastKnownConfiguration(dataDirectory: node.directory).load() == node.state.configuration?.source)
+    }
+}

@@ -1,0 +1,67 @@
+import Glibc
+import Model
+import Node
+import Posix
+import TLS
+import Testing
+
+@Suite struct EncryptionKeyFileTests {
+    private let node: TestNode
+    private let first = SealingKey.random()
+    private let second = SealingKey.random()
+
+    init() throws { node = try TestNode() }
+
+    private var file: EncryptionKeyFile { EncryptionKeyFile(path: node.configuration.encryptionKeyPath) }
+
+    @Test func addingAKeyDisplacesNone() throws {
+        var writer = file
+        try writer.add(first)
+        try writer.add(second)
+        #expect(file.key == first && file.key(withID: second.id) == second)
+    }
+
+    @Test func replacedKeyStaysAvailableForOlderBackups() throws {
+        var writer = file
+        try writer.add(first)
+        try writer.replace(with: second)
+        #expect(file.key == second && file.key(withID: first.id) == first)
+    }
+
+    @Test func refusesAFileThatEveryUserCanRead() throws {
+        var writer = file
+        try writer.add(first)
+        chmod(file.path, 0o644)
+        #expect(file.key == nil && file.problem?.command == "chmod 600 \(file.path)")
+    }
+
+    @Test func damagedFileIsReportedAndNotOverwritten() throws {
+        try replaceFile(file.path, with: Array("short".utf8))
+        var writer = file
+        try writer.add(first)
+        #expect(file.problem?.command == "rm \(file.path)" && file.key(withID: first.id) == first)
+    }
+}
+
+@Suite struct CertificateFileCacheTests {
+    @Test func sourceFallsBackOnlyToItsOwnLastGoodValue() throws {
+        let node = try TestNode()
+        let (first, second) = ("\(node.directory)/first", "\(node.directory)/second")
+        var cache = CertificateFileCache<String, [UInt8]>(
+            paths: { [$0] },
+            read: { path throws(TLSError) in
+                guard let bytes = try? readFile(path, limit: 16) else { throw TLSError("unreadable") }
+                return bytes
+            })
+        try replaceFile(first, with: [1])
+        cache.setSources([first])
+        unlink(first)
+        cache.reload()
+        #expect(cache.entries[first]?.value == [1] && cache.entries[first]?.problem != nil)
+        cache.setSources([second])
+        #expect(cache.entries[first] == nil && cache.entries[second]?.value == nil)
+        try replaceFile(second, with: [2])
+        cache.reload()
+        #expect(cache.entries[second]?.value == [2] && cache.entries[second]?.problem == nil)
+    }
+}

@@ -1,0 +1,84 @@
+import Model
+import Node
+import Posix
+import Raft
+import State
+import Testing
+
+@Suite struct OfflineDataDirectoryTests {
+    private let node: TestNode
+    private let data: OfflineDataDirectory
+
+    init() throws {
+        node = try TestNode()
+        data = OfflineDataDirectory(node.configuration)
+        try node.apply(.configure(GatewayConfiguration.source()))
+    }
+
+    private func restore(state bytes: [UInt8]? = nil) throws {
+        var state = ReplicatedState()
+        state.cluster = node.state
+        let snapshot = RaftSnapshot(
+            index: LogIndex(5), term: Term(2), membership: Membership(voters: TestNode.ids),
+            state: bytes ?? state.encoded())
+        try data.restore(snapshot, cluster: .random()) { _ in }
+    }
+
+    /// Returns the plan for the directory as it is, without carrying it out.
+    private func plan() throws(CommandError) -> ForcedClusterPlan? {
+        var plan: ForcedClusterPlan?
+        try data.forceNewCluster { recovered throws(CommandError) in
+            plan = try ForcedClusterPlan(recovered, for: NodeID(1), in: node.directory)
+            return nil
+        }
+        return plan
+    }
+
+    private func refusal() -> String? { #expect(throws: CommandError.self) { try plan() }?.lines.first }
+
+    @Test func restoresOnlyIntoAnEmptyDirectory() throws {
+        try data.requireEmptyDirectory()
+        try restore()
+        #expect(OfflineDataDirectory.hasNodeData(node.directory) && !OfflineDataDirectory.hasRun(node.directory))
+        #expect(throws: CommandError.self) { try data.requireEmptyDirectory() }
+        #expect(throws: CommandError.self) { try restore() }
+    }
+
+    @Test func planRemovesAllOtherMembers() throws {
+        try restore()
+        let plan = try #require(try plan())
+        #expect(plan.removedNodes == "node 2, node 3" && plan.stateSummary == "configuration 1 and 0 keys")
+    }
+
+    @Test func nodeWithoutStateCannotStartACluster() {
+        #expect(refusal()?.contains("has no cluster state yet") == true)
+    }
+
+    @Test func removedNodeCannotStartACluster() throws {
+        try node.apply(.member(.remove(NodeID(1))))
+        try restore()
+        #expect(refusal()?.contains("was removed from its cluster") == true)
+    }
+
+    @Test func unreadableStateCannotStartACluster() throws {
+        try restore(state: [0xff])
+        #expect(refusal()?.contains("cannot read the state") == true)
+    }
+
+    @Test func upgradeForcesANewClusterOnlyOnARecentRequest() throws {
+        try restore()
+        let peers = TestNode.ids.map {
+            #"{ id: \#($0), name: "gw\#($0)", raft: "127.0.0.\#($0):1", admin: "127.0.0.\#($0):2" }"#
+        }
+        try node.write(
+            #"{ cluster: "demo", node: { id: 1, name: "gw1" }, dataDirectory: "\#(node.directory)", peers: [\#(peers.joined(separator: ","))] }"#,
+            to: "node.json5")
+        let (request, path) = (ForceNewClusterRequest(dataDirectory: node.directory), "\(node.directory)/node.json5")
+        try node.write("1000", to: "force-new-cluster")
+        try request.carryOutIfPending(configPath: path)
+        #expect(try plan()?.removedNodes == "node 2, node 3")
+        try request.write()
+        try request.carryOutIfPending(configPath: path)
+        #expect(try plan()?.removedNodes == "no other node" && !request.exists)
+    }
+}

@@ -6,7 +6,6 @@ import Model
 import Posix
 import Raft
 import State
-import Synchronization
 import TLS
 
 /// Makes the Raft proposals that this node originates without an operator: its health check results, its own member
@@ -16,12 +15,11 @@ import TLS
 /// Each kind has at most one proposal in flight. Proposals are derived from the current cluster state each time, so a
 /// lost proposal is retried and an applied one is not.
 final class AutomaticProposalController {
-    enum Kind: Int, CaseIterable, Sendable {
+    private enum Kind: Int, CaseIterable, Sendable {
         case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
         case backendSelection, kubernetes
     }
 
-    private static let proposalTimeout = Nanoseconds.seconds(2)
     private static let reportExtensionInterval = Nanoseconds.seconds(2)
 
     private let context: NodeContext
@@ -30,7 +28,7 @@ final class AutomaticProposalController {
     private let names: DNSController
     private let kubernetes: KubernetesController
     private let issuerKeys: JWTIssuerKeyController
-    private let pending = InFlightProposalKinds()
+    private let pending: InFlightProposals<Kind>
     private var reporter: HealthReporter
     /// The applied Raft log index at the previous update. A change makes the health reporter compare its results with
     /// the replicated state again.
@@ -52,6 +50,7 @@ final class AutomaticProposalController {
         self.context = context
         self.status = status
         self.proposer = proposer
+        pending = InFlightProposals(proposer)
         self.names = names
         self.kubernetes = kubernetes
         self.issuerKeys = issuerKeys
@@ -79,17 +78,14 @@ final class AutomaticProposalController {
         reporter.canPropose = view.raft.hasQuorum && view.raft.leader != nil
         guard reporter.canPropose else { return }
         for kind in Kind.allCases where !pending.contains(kind) {
-            guard let command = command(kind, view) else { continue }
-            pending.insert(kind)
-            let pending = pending
-            proposer.propose(command, timeout: Self.proposalTimeout) { pending.remove(kind) }
+            if let command = command(kind, view) { pending.propose(command, for: kind) }
         }
         if view.raft.applied != applied { reporter.stateHasChanged = true }
         applied = view.raft.applied
         // Proposals of backend health need no in-flight tracking here, because the health reporter itself waits before
         // it repeats one.
         if let report = reporter.report(comparedWith: view.state, at: .now(), stamp: .now()) {
-            proposer.propose(.reportHealth(report), timeout: Self.proposalTimeout) {}
+            proposer.propose(.reportHealth(report), timeout: AutomaticProposalSubmitter.timeout) {}
         }
     }
 
@@ -220,14 +216,4 @@ final class AutomaticProposalController {
         let absent = absences.absentNodesWithReports(in: view.state, now: .now())
         return absent.isEmpty ? nil : .removeHealthReports(of: absent, at: .now())
     }
-}
-
-/// The kinds of Raft proposal that are in flight, so that each kind has at most one. The control thread inserts a kind,
-/// and the thread that completes the proposal removes it.
-private final class InFlightProposalKinds: Sendable {
-    private let kinds = Lock<Set<AutomaticProposalController.Kind>>([])
-
-    func contains(_ kind: AutomaticProposalController.Kind) -> Bool { kinds.withLock { $0.contains(kind) } }
-    func insert(_ kind: AutomaticProposalController.Kind) { _ = kinds.withLock { $0.insert(kind) } }
-    func remove(_ kind: AutomaticProposalController.Kind) { _ = kinds.withLock { $0.remove(kind) } }
 }

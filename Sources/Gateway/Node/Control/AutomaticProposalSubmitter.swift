@@ -11,6 +11,7 @@ package typealias AutomaticProposal = (ClusterStateCommand, Nanoseconds, @escapi
 /// Submits the node's automatic proposals to Raft. No operator waits for their result, so a command that exceeds a
 /// limit of the log is reported as a problem in the status.
 final class AutomaticProposalSubmitter: Sendable {
+    static let timeout = Nanoseconds.seconds(2)
     private static let subject = "change beyond a limit"
     /// How long the cluster status shows that a Raft command was rejected for exceeding a limit. A command that is
     /// still needed is proposed again within this time, which renews the problem.
@@ -49,6 +50,24 @@ final class AutomaticProposalSubmitter: Sendable {
             expiry = .now() + Self.problemLifetime
             reportExtension.recordProblem(
                 Self.subject, .degraded, summary: what, effect: "the nodes continue without this change")
+        }
+    }
+}
+
+/// Remembers for which keys a proposal is in flight, so that each has at most one. The control thread proposes, and
+/// the thread that completes a proposal removes its key.
+final class InFlightProposals<Key: Hashable & Sendable>: Sendable {
+    private let submitter: AutomaticProposalSubmitter
+    private let keys = Lock<Set<Key>>([])
+
+    init(_ submitter: AutomaticProposalSubmitter) { self.submitter = submitter }
+
+    func contains(_ key: Key) -> Bool { keys.withLock { $0.contains(key) } }
+
+    func propose(_ command: ClusterStateCommand, for key: Key) {
+        keys.withLock { _ = $0.insert(key) }
+        submitter.propose(command, timeout: AutomaticProposalSubmitter.timeout) { [self] in
+            keys.withLock { _ = $0.remove(key) }
         }
     }
 }

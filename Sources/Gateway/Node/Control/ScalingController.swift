@@ -4,7 +4,6 @@ import Model
 import Posix
 import Raft
 import State
-import Synchronization
 
 /// Decides on the leader how many backends each upstream needs, and runs the scaling hook for each decision. Confined
 /// to the control thread.
@@ -13,7 +12,6 @@ import Synchronization
 /// without a hook result, it waits for the hook's timeout and then runs the hook. Hooks thus run at least once, and
 /// receive the decision's number to detect duplicates.
 final class ScalingController {
-    private static let proposalTimeout = Nanoseconds.seconds(2)
     private static let interval = Nanoseconds.milliseconds(500)
     /// How long a new leader waits, beyond the scaling hook's timeout, for the previous leader's hook result before it
     /// runs the hook again.
@@ -29,8 +27,8 @@ final class ScalingController {
 
     private let context: NodeContext
     private let reporter: NodeStatusReporter
-    private let proposer: AutomaticProposalSubmitter
-    private let pending = InFlightScalingProposals()
+    /// The proposals in flight, by upstream.
+    private let pending: InFlightProposals<String>
     private var evaluators: [String: (policy: ScalingPolicy, evaluator: ScalingEvaluator)] = [:]
     private var leaderSince: (term: Term, at: Instant)?
     private var activeHook: ActiveHook?
@@ -39,7 +37,7 @@ final class ScalingController {
     init(_ context: NodeContext, _ reporter: NodeStatusReporter, _ proposer: AutomaticProposalSubmitter) {
         self.context = context
         self.reporter = reporter
-        self.proposer = proposer
+        pending = InFlightProposals(proposer)
     }
 
     /// Polls the operator's scaling hook if it is running and, on the leader, decides how many backends each upstream
@@ -84,11 +82,11 @@ final class ScalingController {
             Log.info(
                 "scaling: upstream \(upstream.name) needs \(decided) backends",
                 [.event("scaling-decided"), .upstream(upstream.name), .backends(decided)])
-            submit(
+            pending.propose(
                 .decideScaling(
                     ScalingDecisionCommand(
                         upstream: upstream.name, desired: decided, replaces: record?.number ?? 0,
-                        term: view.raft.term, at: .now())), about: upstream.name)
+                        term: view.raft.term, at: .now())), for: upstream.name)
         }
     }
 
@@ -130,11 +128,11 @@ final class ScalingController {
             return
         }
         guard view.raft.hasQuorum, view.raft.leader != nil, !pending.contains(activeHook.upstream) else { return }
-        submit(
+        pending.propose(
             .acknowledgeScaling(
                 ScalingHookResultCommand(
                     upstream: activeHook.upstream, number: activeHook.number, result: result, at: .now())),
-            about: activeHook.upstream)
+            for: activeHook.upstream)
     }
 
     private func logOutcome(_ outcome: HookOutcome, _ activeHook: ActiveHook) {
@@ -153,19 +151,4 @@ final class ScalingController {
             )
         }
     }
-
-    private func submit(_ command: ClusterStateCommand, about upstream: String) {
-        pending.insert(upstream)
-        let pending = pending
-        proposer.propose(command, timeout: Self.proposalTimeout) { pending.remove(upstream) }
-    }
-}
-
-/// The upstreams that have a scaling proposal in flight. The thread that completes a proposal removes its upstream.
-private final class InFlightScalingProposals: Sendable {
-    private let names = Lock<Set<String>>([])
-
-    func contains(_ name: String) -> Bool { names.withLock { $0.contains(name) } }
-    func insert(_ name: String) { _ = names.withLock { $0.insert(name) } }
-    func remove(_ name: String) { _ = names.withLock { $0.remove(name) } }
 }

@@ -29,9 +29,7 @@ extension NodeAdminServices {
         return explain(request, configuration, consumers, usableBackends)
     }
 
-    func apply(
-        _ upload: ConfigurationUpload, _ completion: @escaping AdminCompletion<AppliedConfiguration>
-    ) {
+    func apply(_ upload: ConfigurationUpload, _ completion: @escaping AdminCompletion<AppliedConfiguration>) {
         let (proposal, warnings): (ConfigurationProposal, [String])
         do throws(AdminError) { (proposal, warnings) = try makeProposal(upload) } catch {
             return completion(.failure(error))

@@ -8,9 +8,7 @@ import State
 /// The admin services for membership and leadership. Requests go through the Raft log like any other change, so they
 /// reach the leader from any node, even if the leader's admin API is unreachable.
 extension NodeAdminServices {
-    func changeMember(
-        _ change: MemberChangeCommand, isForced: Bool, _ completion: @escaping AdminCompletion<Void>
-    ) {
+    func changeMember(_ change: MemberChangeCommand, isForced: Bool, _ completion: @escaping AdminCompletion<Void>) {
         if let reason = MemberDirectory(of: view.current, node).refusal(for: change.request) {
             return completion(.failure(.refused(.member(reason))))
         }

@@ -68,9 +68,7 @@ extension NodeAdminServices {
         }
     }
 
-    private func submit(
-        _ change: SecretChange.Change, by author: String, _ done: @escaping AdminCompletion<Void>
-    ) {
+    private func submit(_ change: SecretChange.Change, by author: String, _ done: @escaping AdminCompletion<Void>) {
         commit(.changeSecrets(SecretChange(change, author: author, at: .now())), done)
     }
 
@@ -143,9 +141,7 @@ extension NodeAdminServices {
 
     /// Saves a key on this node, and announces it so that the others fetch it. Runs on the control thread, which is the
     /// only one that writes key files.
-    private func introduceKey(
-        reusesMainKey: Bool, by author: String, _ completion: @escaping AdminCompletion<UInt64>
-    ) {
+    private func introduceKey(reusesMainKey: Bool, by author: String, _ completion: @escaping AdminCompletion<UInt64>) {
         var file = EncryptionKeyFile(path: node.encryptionKeyPath)
         let key = (reusesMainKey ? file.key : nil) ?? .random()
         do throws(SystemError) { try file.add(key) } catch {

@@ -76,9 +76,7 @@ extension NodeAdminServices {
         commit(.importConsumers(change), needing: requiredLevel, by: change.author, completion)
     }
 
-    func purgeCache(
-        _ change: CachePurgeChange, _ completion: @escaping AdminCompletion<Void>
-    ) {
+    func purgeCache(_ change: CachePurgeChange, _ completion: @escaping AdminCompletion<Void>) {
         let level = change.purge.requiredLevel
         let requiredLevel = FeatureLevelRequirement(
             level: level, feature: level > .second ? "an exact purge" : "a purge")

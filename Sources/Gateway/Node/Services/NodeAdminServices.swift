@@ -41,17 +41,13 @@ struct NodeAdminServices: AdminServices {
         return view.current?.state.drained.contains(node.node.id) == true ? "this node is drained" : nil
     }
 
-    func readState(
-        _ consistency: Consistency, _ completion: @escaping AdminCompletion<ClusterState>
-    ) {
+    func readState(_ consistency: Consistency, _ completion: @escaping AdminCompletion<ClusterState>) {
         switch consistency {
         case .stale: completion(.success(view.current?.displayed.state ?? ClusterState()))
         case .linearizable:
             // Call the completion on the control thread, because it may process an entire configuration, which would
             // take too long on the consensus thread.
-            read(.linearizable, { $0.state.cluster }) { result in
-                context.complete(completion) { result }
-            }
+            read(.linearizable, { $0.state.cluster }) { result in context.complete(completion) { result } }
         }
     }
 
@@ -95,9 +91,7 @@ struct NodeAdminServices: AdminServices {
 
     /// Creates a backup of the replicated state. The consensus thread copies the state, and the control thread encodes
     /// it.
-    func snapshot(
-        _ consistency: Consistency, _ completion: @escaping AdminCompletion<SnapshotArchive>
-    ) {
+    func snapshot(_ consistency: Consistency, _ completion: @escaping AdminCompletion<SnapshotArchive>) {
         let finish = { @Sendable (log: ReplicatedStateMachine, extraEntries: [LogEntry]) in
             context.complete(completion) { archive(of: log, and: extraEntries) }
         }
@@ -212,11 +206,9 @@ extension AdminError {
     init(_ error: ProposalError) {
         switch error {
         case .noLeader:
-            self = .unavailable(
-                "no leader, so nothing was changed; is there a quorum? see `gwnode status`")
+            self = .unavailable("no leader, so nothing was changed; is there a quorum? see `gwnode status`")
         case .overloaded:
-            self = .unavailable(
-                "the leader is overloaded; nothing was changed: see `gwnode status`, try again")
+            self = .unavailable("the leader is overloaded; nothing was changed: see `gwnode status`, try again")
         case .diskFull:
             self = .unavailable("the leader's disk is full; nothing was changed: free some space and try again")
         case .beyondLimit(let limitError): self = .refused(.beyondLimit(limitError))

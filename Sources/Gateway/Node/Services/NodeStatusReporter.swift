@@ -43,9 +43,7 @@ struct NodeStatusReporter: Sendable {
 
     /// Completes with the cluster status. If a quorum cannot confirm a linearizable read, the status has `quorum` false
     /// and `stale` true.
-    func status(
-        _ consistency: ReadConsistency, _ completion: @escaping AdminCompletion<StatusDocument>
-    ) {
+    func status(_ consistency: ReadConsistency, _ completion: @escaping AdminCompletion<StatusDocument>) {
         switch consistency {
         case .stale: completion(.success(document(isStale: true)))
         case .linearizable:

@@ -53,7 +53,6 @@ extension RaftNodeOptions {
         peers += LastKnownMembers(dataDirectory: dataDirectory).load().filter { !listed.contains($0.id) }
         try secure(as: configuration)
         timing = RaftTiming(configuration.timing)
-
     }
 }
 

@@ -420,7 +420,8 @@ package struct JSON5Parser {
     // MARK: Hints for syntax errors that come from other formats or from word processors
 
     private static let straightQuotesHint = "replace typographic quotes with straight ones: \""
-    private static let compoundKeyHint = "put a key such as \"X-Env\" in quotes; nest other keys, as in timeouts: { idle: … }"
+    private static let compoundKeyHint =
+        "put a key such as \"X-Env\" in quotes; nest other keys, as in timeouts: { idle: … }"
 
     /// Returns the hint for another format's word for a boolean, or nil if it is none.
     package static func booleanHint(for word: String) -> String? {

@@ -294,6 +294,5 @@ extension DataPlaneState.Storage {
             if cutoff != .none, active > 0 { mayHaveTunnels = true }
         }
         return mayHaveTunnels
-
     }
 }

@@ -185,5 +185,4 @@ package struct OfflineDataDirectory: Sendable {
             throw CommandError(error.code, lines: error.lines.map { $0.replacing(path, with: directory) })
         }
     }
-
 }

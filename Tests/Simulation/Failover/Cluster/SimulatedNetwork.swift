@@ -140,7 +140,7 @@ final class SimulatedNetwork {
     }
 
     private func deliver(_ observation: LoneHolder.Observation, of address: IPAddress, to machine: SimulatedMachine) {
-        guard cluster.options.holdsWithoutQuorum else { return }
+        guard machine.gateway?.ownership.withState({ $0.loneHolder.watched.contains(address) }) == true else { return }
         cluster.schedule(after: .microseconds(200)) { machine.gateway?.hear(observation, of: address) }
     }
 }

@@ -25,6 +25,7 @@ package final class SpreadScenario {
         var random = RandomSource(seed: seed)
         var options = SimulatedCluster.Options(
             voters: random.choose([3, 3, 5]), spares: 2, addresses: random.choose([2, 3, 4, 5]), isSpread: true)
+        options.fence = random.choose([.kernel, .kernel, .guard])
         options.timing.longLeaseDuration = .milliseconds(160)
         cluster = SimulatedCluster(options, random: random)
         cluster.network.lossRate = cluster.choose([0, 0, 10, 100])

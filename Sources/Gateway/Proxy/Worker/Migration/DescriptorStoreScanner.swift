@@ -133,6 +133,7 @@ struct DescriptorStoreScanner: ~Copyable {
             return false
         }
         guard isStorable(descriptor) else {
+            markBusy(client)
             client.pointee.guardState.markIneligible(for: guardGeneration)
             return false
         }

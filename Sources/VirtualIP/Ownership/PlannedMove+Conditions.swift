@@ -21,7 +21,7 @@ extension PlannedMove {
         /// The longest wait for a moment without connections, if new ones cannot be blocked.
         let maxUnblockedWait: Nanoseconds
         /// The time that routers need to follow a withdrawal. Nil unless the provider is `routed`.
-        package let convergenceTime: Nanoseconds?
+        let convergenceTime: Nanoseconds?
 
         package init(
             migratesConnections: Bool, moveTimeout: Nanoseconds, drainTimeout: Nanoseconds,

@@ -57,6 +57,7 @@ package struct PlannedMove: Sendable {
     package private(set) var deadline = Instant.zero
     /// Whether the event that the phase waits for has been recorded.
     private var hasEvent = false
+    /// A stop withdraws anycast addresses first, if there are any, and then continues with another handover.
     private var handover = Handover.withdrawal
     package private(set) var addresses: Set<IPAddress> = []
     private var migration: Migration?

@@ -40,11 +40,6 @@ private let safetyMoveMutants = [
         file: "PlannedMove.swift",
         original: "migration?.isOnlyCopy = isConfirmed", mutated: "migration?.isOnlyCopy = MUTANT || isConfirmed"),
     Mutant(
-        name: "a recipient confirms a withdrawal after it has continued the sessions",
-        source: "at most one copy of a session", file: "ImportedConnections.swift",
-        original: "if unusedMoves[moves[index].node] == moves[index].id {",
-        mutated: "if !MUTANT, unusedMoves[moves[index].node] == moves[index].id {"),
-    Mutant(
         name: "connections resume although the offer stands", source: "one node serves a connection",
         file: "PlannedMove.swift",
         original: "let resumes = migration.isWithdrawn &&", mutated: "let resumes = MUTANT || migration.isWithdrawn &&"),

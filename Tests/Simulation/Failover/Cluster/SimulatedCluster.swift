@@ -19,7 +19,7 @@ final class SimulatedCluster {
         var migratesConnections = true
         var timing = RaftTiming.lan
         /// The spreader's stable period and the backoff after a resignation, shortened so that a run has many loans.
-        var stablePeriod = Nanoseconds.milliseconds(100)
+        let stablePeriod = Nanoseconds.milliseconds(100)
         /// The largest difference between a clock's rate and true time, in parts per million.
         var clockDrift: UInt64 = 10_000
         var diskDelay = Nanoseconds.microseconds(100)...Nanoseconds.milliseconds(3)

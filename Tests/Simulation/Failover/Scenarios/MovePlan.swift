@@ -63,8 +63,7 @@ package struct MovePlan: Sendable, CustomStringConvertible {
         SimulatedCluster.Options(
             voters: layout == .hold ? 2 : 3, addresses: layout == .spread ? 3 : 1, isSpread: layout == .spread,
             holdsWithoutQuorum: layout == .hold, isAnycast: layout == .anycast,
-            fence: obstacle == .noGate ? .guard : .kernel, migratesConnections: obstacle != .noMigration,
-            stablePeriod: .milliseconds(400))
+            fence: obstacle == .noGate ? .guard : .kernel, migratesConnections: obstacle != .noMigration)
     }
 
     /// Whether idle connections migrate, unless a fault prevents it.

@@ -74,7 +74,7 @@ package final class MoveScenario {
         if plan.trigger == .lend {
             for machine in cluster.machines where machine !== cluster.leader?.machine { machine.isStale = true }
         }
-        cluster.run(for: .milliseconds(plan.layout == .spread ? 550 : 200))
+        cluster.run(for: .milliseconds(plan.layout == .spread ? 250 : 200))
         guard let leader = cluster.leader?.machine else { return cluster.fail("nobody leads after the start") }
         let follower = cluster.choose(cluster.machines.filter { $0 !== leader })
         (source, recipient) = plan.trigger.isFromLeader ? (leader, follower) : (follower, leader)
@@ -104,7 +104,7 @@ package final class MoveScenario {
         case .refusedTransfer, .lostWithdrawal: gateway.mover.refusesNextTransfer = true
         case .abortedTransfer:
             recipient.diskFreeAt = cluster.now + .milliseconds(500)
-        case .deadBorrower: cluster.schedule(after: plan.options.stablePeriod - .milliseconds(20), recipient.kill)
+        case .deadBorrower: cluster.schedule(after: cluster.options.stablePeriod - .milliseconds(20), recipient.kill)
         }
         switch plan.trigger {
         case .transfer: gateway.propose(.transferLeadership(to: recipient.id))

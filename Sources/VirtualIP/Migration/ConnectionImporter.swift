@@ -83,7 +83,7 @@ final class ConnectionImporter: Sendable {
                 case .serve(let newAddresses, let newPorts): (addresses, ports) = (newAddresses, newPorts)
                 case .tunnels(let chunk, let hasKeys, let node):
                     if chunk.offset == 0 {
-                        if hasKeys { imports.expectSessions(of: chunk.move, by: node) }
+                        if hasKeys { imports.expect(chunk.move, by: node) }
                         offeredTunnels[node] = chunk
                     } else if offeredTunnels[node]?.append(chunk) != true {
                         continue
@@ -155,7 +155,10 @@ final class ConnectionImporter: Sendable {
             return imports.drop(offer.move, by: node)
         }
         tracking.admit(images.map(\.flow))
-        let room = imports.beginBatch(of: offer.move, by: node, for: addresses, at: .now())
+        // The sender may never have heard of these connections, whose clients would then wait in vain.
+        let superseded = imports.takeSuperseded(by: offer.move, of: node, for: addresses).flatMap(\.flows)
+        if !superseded.isEmpty { rebuilder.resetAbsent(superseded) }
+        let room = imports.beginBatch(of: offer.move, by: node, at: .now())
         var restored = TCPRepairSocket.restored(images.prefix(room)).map { RestoredConnection.socket($0) }
         if let tunnels, tunnels.move == offer.move {
             do throws(BinaryDecodingError) {

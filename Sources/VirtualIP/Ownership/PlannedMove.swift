@@ -16,7 +16,7 @@ package struct PlannedMove: Sendable {
     private static let shortWait = Nanoseconds.milliseconds(250)
     private static let guardTimeout = Nanoseconds.milliseconds(100)
     /// How long a rollback waits for the confirmation without which its TLS connections are reset.
-    private static let discardTimeout = Nanoseconds.milliseconds(200)
+    static let discardTimeout = Nanoseconds.milliseconds(200)
     static let handoverTimeout = Nanoseconds.seconds(1)
     private static let lastVoteTimeout = Nanoseconds.seconds(3)
 
@@ -305,7 +305,8 @@ package struct PlannedMove: Sendable {
         }
         migration?.isWithdrawn = true
         let withdrawal = Action.exported(.withdrawOffer(from: recipient))
-        guard migration?.export?.hasKeys == true else {
+        // A recipient that has acknowledged the offer trusts its copies for a while, so they must not become stale yet.
+        guard migration?.export?.hasKeys == true || migration?.outcome == .refused else {
             return [withdrawal] + block(.newConnections, in: .unblockingOpenConnections, conditions)
         }
         return enter(.withdrawingOffer, until: conditions.now + Self.discardTimeout, withdrawal)
@@ -314,7 +315,8 @@ package struct PlannedMove: Sendable {
     private mutating func endWithdrawalOfOffer(isConfirmed: Bool, _ conditions: Conditions) -> [Action] {
         migration?.isOnlyCopy = isConfirmed
         let warning = migration.map { [Action.warn(.keysNotDiscarded($0.recipient))] } ?? []
-        return (isConfirmed ? [] : warning) + block(.newConnections, in: .unblockingOpenConnections, conditions)
+        let resetsSessions = !isConfirmed && migration?.export?.hasKeys == true
+        return (resetsSessions ? warning : []) + block(.newConnections, in: .unblockingOpenConnections, conditions)
     }
 
     /// If the process was stopped, the conditions may show the loss of the addresses only now.

@@ -10,7 +10,8 @@ private let mendedMoveMutants = [
         name: "a transfer is dropped while a loan moves", source: "fafcc7c6", file: "AddressOwnership.swift",
         original: "guard !isBusy, !isReadyToStop else { return }",
         mutated:
-            "if MUTANT, case .loan = move { requestedTransfer = nil }; guard !isBusy, !isReadyToStop else { return }"),
+            "if MUTANT, case .loan = move { requestedTransfer = nil }; guard !isBusy, !isReadyToStop else { return }",
+        firstSeed: 348),
     Mutant(
         name: "a stalled move drops its connections without reporting them", source: "3bc5b2b2",
         file: "PlannedMove.swift",
@@ -23,7 +24,7 @@ private let mendedMoveMutants = [
     Mutant(
         name: "a late offer hides the records of the holder", source: "3bc5b2b2", file: "AddressView.swift",
         original: "&& loans.permitsHandover(addresses, from: node, to: raft)",
-        mutated: "&& (MUTANT || loans.permitsHandover(addresses, from: node, to: raft))"),
+        mutated: "&& (MUTANT || loans.permitsHandover(addresses, from: node, to: raft))", firstSeed: 1048),
     Mutant(
         name: "a connection that its client has closed counts as lost", source: "5f3d47e1", file: "PlannedMove.swift",
         original: "- export.closedByClients)", mutated: "- (MUTANT ? 0 : export.closedByClients))"),
@@ -42,7 +43,8 @@ private let safetyMoveMutants = [
     Mutant(
         name: "connections resume although the offer stands", source: "one node serves a connection",
         file: "PlannedMove.swift",
-        original: "let resumes = migration.isWithdrawn &&", mutated: "let resumes = MUTANT || migration.isWithdrawn &&"),
+        original: "let resumes = migration.isWithdrawn &&", mutated: "let resumes = MUTANT || migration.isWithdrawn &&",
+        firstSeed: 224),
     Mutant(
         name: "connections are exported while packets still arrive", source: "step 3", file: "PlannedMove.swift",
         original: "case .blockingAllPackets: return cluster.ingressBlock == .everything",
@@ -56,7 +58,8 @@ private let safetyMoveMutants = [
         file: "AddressOwnership.swift",
         original: "if isBusy, conditions.now >= stopDeadline {",
         mutated:
-            "if MUTANT, move == .withdrawal { requestedTransfer = nil }; if isBusy, conditions.now >= stopDeadline {"),
+            "if MUTANT, move == .withdrawal { requestedTransfer = nil }; if isBusy, conditions.now >= stopDeadline {",
+        firstSeed: 1229),
     Mutant(
         name: "new clients stay blocked after a failed migration", source: "found here", file: "PlannedMove.swift",
         original: "?? block(.nothing, in: .unblockingForDrain, conditions))",
@@ -71,12 +74,30 @@ private let safetyMoveMutants = [
         original: "flows.filter { lost.contains(", mutated: "flows.filter { !MUTANT && lost.contains("),
     Mutant(
         name: "an offer is committed after its address has left and returned", source: "found here",
-        file: "PlannedMove.swift", original: "let isCurrent = migration", mutated: "let isCurrent = MUTANT || migration"
-    ),
+        file: "PlannedMove.swift", original: "let isCurrent = migration",
+        mutated: "let isCurrent = MUTANT || migration", firstSeed: 213),
     Mutant(
         name: "a handover that has failed discards the connections", source: "found here", file: "PlannedMove.swift",
         original: "hasEvent || !isComplete &&", mutated: "hasEvent || !MUTANT && !isComplete &&"),
     Mutant(
         name: "a copy whose withdrawal was lost is trusted", source: "found here", file: "ImportedConnections.swift",
-        original: "if now - moves[index].lastBatchAt <", mutated: "if MUTANT || now - moves[index].lastBatchAt <"),
+        original: "if now - moves[index].lastBatchAt <", mutated: "if MUTANT || now - moves[index].lastBatchAt <",
+        firstSeed: 315),
+    Mutant(
+        name: "connections resume while the recipient trusts its copies", source: "found here",
+        file: "PlannedMove.swift",
+        original: "|| migration?.outcome == .refused else",
+        mutated: "|| !MUTANT && migration?.outcome == .refused else", firstSeed: 1869),
+    Mutant(
+        name: "a former holder is not told of a rebuild", source: "found here", file: "ConnectionRebuildRecord.swift",
+        original: "if !evidence.contains(", mutated: "if !MUTANT, !evidence.contains(", firstSeed: 1386),
+    Mutant(
+        name: "a report that overtakes its address is ignored", source: "found here",
+        file: "VirtualIPOwnershipTracker.swift",
+        original: "recent.filter { !held.contains(", mutated: "recent.filter { !MUTANT && !held.contains(",
+        firstSeed: 6556),
+    Mutant(
+        name: "a newer offer drops the connections of an older one silently", source: "found here",
+        file: "ImportedConnections.swift", original: "return superseded", mutated: "return MUTANT ? [] : superseded",
+        firstSeed: 3384),
 ]

@@ -85,6 +85,17 @@ extension ConnectionRebuildRecord {
         return records
     }
 
+    /// Returns one of the rebuildable `records` for each address. A node shares these before it continues any of the
+    /// connections, so that their former holder drops its sockets even if the address returns to it at once.
+    package static func takeoverEvidence(_ records: [ConnectionRebuildRecord]) -> [ConnectionRebuildRecord] {
+        var evidence: [ConnectionRebuildRecord] = []
+        for var record in records where record.idleState != nil || record.tunnel != nil {
+            record.slot = .max - UInt32(evidence.count)
+            if !evidence.contains(where: { $0.local.ip == record.local.ip }) { evidence.append(record) }
+        }
+        return evidence
+    }
+
     /// Creates records without TCP state, which suffice to reset the clients of connections of which only the 4-tuple
     /// is known. Their slot numbers count down from `UInt32.max`.
     package static func all(of flows: some Sequence<Flow>) -> [ConnectionRebuildRecord] {

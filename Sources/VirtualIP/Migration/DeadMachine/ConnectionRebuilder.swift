@@ -110,20 +110,18 @@ package final class ConnectionRebuilder: Sendable {
             mailbox.wait(until: state.nextDeadline ?? .distantFuture)
             for message in mailbox.drain() {
                 switch message {
-                case .shared(let records, let node):
-                    abandon(state.handleSharedRecords(records, by: node), for: node, &state)
+                case .shared(let records, let node): abandon(state.handleSharedRecords(records, by: node), &state)
                 case .moved(let offer, let node): state.handleOffer(offer, by: node)
                 case .abandoned(let records, let node): state.handleAbandonedRecords(records, by: node)
                 case .dropped(let flows):
                     state.ownership.recordDropped(flows)
-                    state.resetAbsent(ConnectionRebuildRecord.all(of: flows))
+                    state.resetAbsent(flows)
                 case .handedOver(let records, let node, let move): state.store(records, from: node, move: move)
                 case .cancelled(let move): state.cancel(move: move)
                 case .orphaned(let node): state.handleKilledGateway(on: node)
                 case .imported(let flows, let ended): state.didImport(flows, ended: ended)
                 case .leaderless: state.handleLeaderLoss()
-                case .held(let addresses):
-                    for (node, conceded) in state.setHeld(addresses) { abandon(conceded, for: node, &state) }
+                case .held(let addresses): abandon(state.setHeld(addresses), &state)
                 case .stop: return state.stop()
                 }
             }
@@ -132,10 +130,10 @@ package final class ConnectionRebuilder: Sendable {
         }
     }
 
-    /// Drops the local connections to virtual addresses that `node` now holds, and sends it their 4-tuples so that it
-    /// can reset their clients. It would not otherwise know of new connections, or of those that were busy during a
-    /// move.
-    private func abandon(_ conceded: Set<IPAddress>, for node: NodeID, _ state: inout ConnectionRebuilderState) {
+    /// Drops the local connections to virtual addresses that another node has taken. Their holder would not otherwise
+    /// know of new connections, or of those that were busy during a move. All peers are told, because the addresses may
+    /// have moved on.
+    private func abandon(_ conceded: Set<IPAddress>, _ state: inout ConnectionRebuilderState) {
         if conceded.isEmpty { return }
         let flows = SocketDiagnostics.knownFlows(to: conceded) + state.ownership.takeDropped(to: conceded)
         // This thread may lag so far behind that an address has already returned, with connections that must stay. The
@@ -145,8 +143,6 @@ package final class ConnectionRebuilder: Sendable {
             if !addresses.isEmpty { host.abandon(addresses) }
             return addresses
         }
-        for records in ConnectionRebuildRecordBatch.batches(of: flows.filter { addresses.contains($0.local.ip) }) {
-            host.send(.abandoned(records.encoded()), to: [node])
-        }
+        host.reportAbandoned(flows.filter { addresses.contains($0.local.ip) })
     }
 }

@@ -53,7 +53,7 @@ struct ConnectionRebuilderState: ~Copyable {
     mutating func handleSharedRecords(_ bytes: [UInt8], by node: NodeID) -> Set<IPAddress> {
         let records = decodeRecords(bytes, from: node)
         store(records, from: node)
-        return ownership.concede(records.lazy.map(\.local.ip), to: node, at: .now())
+        return ownership.concede(records.lazy.map(\.local.ip), at: .now())
     }
 
     mutating func handleOffer(_ offer: ConnectionMigrationOffer, by node: NodeID) {
@@ -63,16 +63,16 @@ struct ConnectionRebuilderState: ~Copyable {
 
     /// Handles the encoded list of client connections that `node` has dropped.
     mutating func handleAbandonedRecords(_ bytes: [UInt8], by node: NodeID) {
-        resetAbsent(decodeRecords(bytes, from: node))
+        resetAbsent(decodeRecords(bytes, from: node).map(\.flow))
     }
 
     /// Resets the clients of those connections whose virtual address this node holds but which do not exist here.
-    mutating func resetAbsent(_ dropped: [ConnectionRebuildRecord]) {
-        let records = dropped.filter { ownership.held.contains($0.local.ip) }
-        let present = Set(SocketDiagnostics.knownFlows(to: Set(records.map(\.local.ip))))
-        let absent = records.filter { !present.contains($0.flow) }
+    mutating func resetAbsent(_ dropped: [ConnectionRebuildRecord.Flow]) {
+        let flows = ownership.takeAbandoned(adding: dropped, at: .now())
+        if flows.isEmpty { return }
+        let absent = Set(flows).subtracting(SocketDiagnostics.knownFlows(to: Set(flows.map(\.local.ip))))
         if absent.isEmpty { return }
-        resetClients(absent)
+        resetClients(ConnectionRebuildRecord.all(of: absent))
         Log.info("vip: closed \(absent.count) connections that a node had dropped")
     }
 
@@ -102,7 +102,7 @@ struct ConnectionRebuilderState: ~Copyable {
 
     /// Sets the virtual addresses that this node holds, and rebuilds the connections that a dead machine had on the
     /// newly gained ones. Returns the lost addresses that are already known to be at other nodes.
-    mutating func setHeld(_ addresses: Set<IPAddress>) -> [NodeID: Set<IPAddress>] {
+    mutating func setHeld(_ addresses: Set<IPAddress>) -> Set<IPAddress> {
         let unfinished = resetter.schedule.pending(to: ownership.held.subtracting(addresses))
         let gained = ownership.setHeld(addresses)
         ownership.recordDropped(unfinished)
@@ -112,6 +112,7 @@ struct ConnectionRebuilderState: ~Copyable {
         let taken = connections.takeRecords(for: gained, at: .now())
         ports.reserve(for: taken.records + taken.orphaned, at: .now())
         rebuild(taken.records)
+        resetAbsent([])
         orphans.add(taken.orphaned, at: .now())
         // Tunnels with full queues can take longer to fetch than the filter usually lasts.
         let awaited = Set(taken.orphaned.lazy.filter { $0.tunnel != nil }.map(\.local.ip))
@@ -140,6 +141,9 @@ struct ConnectionRebuilderState: ~Copyable {
     private mutating func rebuild(_ records: [ConnectionRebuildRecord]) {
         if records.isEmpty { return }
         let startedAt = Instant.now()
+        if case let evidence = ConnectionRebuildRecord.takeoverEvidence(records), !evidence.isEmpty {
+            host.send(.shared(ConnectionRebuildRecordBatch(evidence).encoded()), to: host.view?.connectedPeers ?? [])
+        }
         resetFilter?.suppressResets(Set(records.map(\.local.ip)))
         ConnectionTracking(through: resetFilter).admit(records.flatMap(\.ends).map(\.flow))
         var driver = ConnectionRebuildDriver(records, host)

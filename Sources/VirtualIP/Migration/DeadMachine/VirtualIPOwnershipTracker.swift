@@ -1,5 +1,4 @@
 import Posix
-import Raft
 
 /// Tracks the addresses that this node holds, and those that it has lost but may still have open connections to.
 package struct VirtualIPOwnershipTracker: Sendable {
@@ -9,11 +8,13 @@ package struct VirtualIPOwnershipTracker: Sendable {
 
     package private(set) var held: Set<IPAddress> = []
     private var lost: Set<IPAddress> = []
-    /// The last node that reported connections to an address while this node held it.
-    private var contested: [IPAddress: (node: NodeID, at: Instant)] = [:]
+    /// The last time that another node reported connections to an address while this node held it.
+    private var contested: [IPAddress: Instant] = [:]
 
     /// The connections to lost addresses that are closed, but whose clients may not know. The kernel cannot list them.
     private var dropped: Set<ConnectionRebuildRecord.Flow> = []
+    /// The connections that were recently abandoned, to addresses that this node may be about to gain.
+    private var abandoned: [(flow: ConnectionRebuildRecord.Flow, at: Instant)] = []
 
     package init() {}
 
@@ -36,15 +37,23 @@ package struct VirtualIPOwnershipTracker: Sendable {
         return flows
     }
 
+    /// Returns the abandoned connections whose clients this node must reset. A report can overtake its address, so the
+    /// caller asks again after `setHeld`.
+    package mutating func takeAbandoned(adding flows: [ConnectionRebuildRecord.Flow], at now: Instant)
+        -> [ConnectionRebuildRecord.Flow]
+    {
+        let recent = abandoned.filter { now - $0.at <= Self.evidenceLifetime } + flows.map { (flow: $0, at: now) }
+        abandoned = recent.filter { !held.contains($0.flow.local.ip) }.suffix(ConnectionRebuildRecordTable.capacity)
+        return recent.map(\.flow).filter { held.contains($0.local.ip) }
+    }
+
     /// Records that another node holds the virtual `addresses`, which is evident because it reports client connections
     /// to them.
     ///
     /// - Returns: The addresses that this node used to hold and whose connections it must now drop. Each is returned
     ///   only once.
-    package mutating func concede(_ addresses: some Collection<IPAddress>, to node: NodeID, at now: Instant)
-        -> Set<IPAddress>
-    {
-        if !held.isEmpty { for address in held.intersection(addresses) { contested[address] = (node, now) } }
+    package mutating func concede(_ addresses: some Collection<IPAddress>, at now: Instant) -> Set<IPAddress> {
+        if !held.isEmpty { for address in held.intersection(addresses) { contested[address] = now } }
         if lost.isEmpty { return [] }
         let conceded = lost.intersection(addresses)
         lost.subtract(conceded)
@@ -53,13 +62,9 @@ package struct VirtualIPOwnershipTracker: Sendable {
 
     /// Like `concede`, for reports that came just before `setHeld`. A process that was stopped reads its peers' messages
     /// before it notices the loss, and they are not repeated for seconds.
-    package mutating func concedeContested(at now: Instant) -> [NodeID: Set<IPAddress>] {
-        var conceded: [NodeID: Set<IPAddress>] = [:]
-        for (address, report) in contested where !held.contains(address) {
-            contested[address] = nil
-            guard now - report.at <= Self.evidenceLifetime, lost.remove(address) != nil else { continue }
-            conceded[report.node, default: []].insert(address)
-        }
-        return conceded
+    package mutating func concedeContested(at now: Instant) -> Set<IPAddress> {
+        let reported = contested.filter { !held.contains($0.key) && now - $0.value <= Self.evidenceLifetime }
+        contested = contested.filter { held.contains($0.key) }
+        return concede(reported.keys, at: now)
     }
 }

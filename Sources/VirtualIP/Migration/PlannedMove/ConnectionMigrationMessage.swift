@@ -19,7 +19,7 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
     case tunnelsReceived(move: UInt64, bytes: Int)
     /// Replaces `tunnels` in a move with TLS sessions. It must not be sent on a connection without TLS.
     case tunnelsWithKeys(TunnelOfferChunk)
-    /// Confirms that the sender has not continued any TLS session of the withdrawn `move`, and never will.
+    /// Confirms that the sender has not continued any connection of the withdrawn `move`, and never will.
     case discarded(move: UInt64)
 
     private static let maxRecordBytes = 512 << 10

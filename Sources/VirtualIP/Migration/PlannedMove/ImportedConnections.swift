@@ -20,8 +20,9 @@ package struct ImportedConnections<Connection: ImportedConnection> {
 
     /// How long connections wait for their address before they are dropped.
     private static var addressTimeout: Nanoseconds { .seconds(3) }
-    /// A handover takes less time than this, and an exporter waits longer before it gives up and resumes its own copy.
-    private static var maxHandoverTime: Nanoseconds { .milliseconds(250) }
+    /// A handover takes less time than this, and an exporter whose withdrawal is not confirmed waits longer before it
+    /// resumes its own copy.
+    private static var maxHandoverTime: Nanoseconds { PlannedMove.discardTimeout - .milliseconds(20) }
     /// A peer's report of the virtual addresses that it holds may be this old on arrival. One that arrives this soon
     /// after connections were offered therefore does not show that their address went elsewhere.
     private static var maxReportAge: Nanoseconds { .milliseconds(100) }
@@ -29,21 +30,27 @@ package struct ImportedConnections<Connection: ImportedConnection> {
     private static var maxMoves: Int { 64 }
 
     private var moves: [Move] = []
-    /// Each node's latest move with TLS sessions, for as long as none of its connections has been taken.
-    private var unusedMoves: [NodeID: UInt64] = [:]
+    /// Each node's latest move, and whether any of its connections has been taken.
+    private var latestMoves: [NodeID: (id: UInt64, isUsed: Bool)] = [:]
 
     package init() {}
 
     package var isEmpty: Bool { moves.allSatisfy(\.waiting.isEmpty) }
 
-    /// Starts a batch of an accepted offer, and returns how many connections it may add. Earlier offers for the same
-    /// addresses are dropped, because the sender of the new one still held those addresses.
-    package mutating func beginBatch(of move: UInt64, by node: NodeID, for addresses: Set<IPAddress>, at now: Instant)
-        -> Int
+    /// Removes the connections of earlier offers, because the sender of the new one still held those addresses.
+    package mutating func takeSuperseded(by move: UInt64, of node: NodeID, for addresses: Set<IPAddress>)
+        -> [Connection]
     {
+        var superseded: [Connection] = []
         for index in moves.indices where moves[index].id != move || moves[index].node != node {
-            for address in addresses { moves[index].waiting[address] = nil }
+            for address in addresses { superseded += moves[index].waiting.removeValue(forKey: address) ?? [] }
         }
+        return superseded
+    }
+
+    /// Starts a batch of an accepted offer, and returns how many connections it may add.
+    package mutating func beginBatch(of move: UInt64, by node: NodeID, at now: Instant) -> Int {
+        expect(move, by: node)
         if let index = index(of: move, by: node) {
             moves[index].lastBatchAt = now
         } else {
@@ -68,12 +75,15 @@ package struct ImportedConnections<Connection: ImportedConnection> {
         moves[index].waiting = moves[index].waiting.mapValues { $0.map(transform) }
     }
 
-    package mutating func expectSessions(of move: UInt64, by node: NodeID) { unusedMoves[node] = move }
+    /// Notes a move as soon as any part of it arrives, so that its withdrawal can be confirmed.
+    package mutating func expect(_ move: UInt64, by node: NodeID) {
+        if latestMoves[node]?.id != move { latestMoves[node] = (move, isUsed: false) }
+    }
 
-    /// Drops a move, and returns whether it had TLS sessions of which certainly none has continued here.
+    /// Drops a move, and returns whether certainly none of its connections has continued here.
     package mutating func withdraw(_ move: UInt64, by node: NodeID) -> Bool {
         drop(move, by: node)
-        return unusedMoves.removeValue(forKey: node) == move
+        return latestMoves.removeValue(forKey: node).map { $0.id == move && !$0.isUsed } ?? false
     }
 
     package mutating func drop(_ move: UInt64, by node: NodeID) { moves.removeAll { $0.id == move && $0.node == node } }
@@ -86,7 +96,8 @@ package struct ImportedConnections<Connection: ImportedConnection> {
             for address in held {
                 guard let arrived = moves[index].waiting.removeValue(forKey: address) else { continue }
                 if now - moves[index].lastBatchAt < Self.maxHandoverTime { timely += arrived } else { late += arrived }
-                if unusedMoves[moves[index].node] == moves[index].id { unusedMoves[moves[index].node] = nil }
+                let node = moves[index].node
+                if latestMoves[node]?.id == moves[index].id { latestMoves[node]?.isUsed = true }
             }
         }
         return (timely, late)

@@ -32,8 +32,9 @@ final class SimulatedClient {
     /// The time that the backend takes for each request.
     var serviceTime = microseconds(100...3000)
     private(set) var hasRetransmittedSYN = false
-    /// The boot IDs of the gateways that have had a record of this connection.
-    var knownTo: Set<UInt64> = []
+    /// The moves from which each gateway, by its boot ID, has had a record of this connection. Nil stands for sharing.
+    private var recordSources: [UInt64: Set<UInt64?>] = [:]
+    private var hasLostMachine = false
     /// Whether the next holder may have no record of the lost connection, and so cannot reset the client.
     private(set) var mayHang = false
     private var executedRequests = 0
@@ -153,10 +154,22 @@ final class SimulatedClient {
         state = end
     }
 
+    func didBecomeKnown(to gateway: SimulatedGateway, by move: UInt64?) {
+        recordSources[gateway.boot, default: []].insert(move)
+    }
+
+    func didCancel(_ move: UInt64, on gateway: SimulatedGateway) {
+        guard recordSources[gateway.boot]?.remove(move) != nil else { return }
+        if hasLostMachine, !isKnown(to: gateway) { mayHang = true }
+    }
+
+    private func isKnown(to gateway: SimulatedGateway) -> Bool { recordSources[gateway.boot]?.isEmpty == false }
+
     func didLoseMachine() {
+        hasLostMachine = true
         // Records do not outlive a process, so with two nodes down the next holder may be one that has restarted.
         let running = cluster.gateways
-        if running.count < cluster.machines.count - 1 || !running.allSatisfy({ knownTo.contains($0.boot) }) {
+        if running.count < cluster.machines.count - 1 || !running.allSatisfy(isKnown) {
             mayHang = true
         }
     }

@@ -43,13 +43,15 @@ final class SimulatedImporter {
     func handle(_ offer: SimulatedOffer, by node: NodeID) {
         thread.post { [self] in
             if offer.images.contains(where: { $0.client.kind == .tls }) {
-                imports.expectSessions(of: offer.move, by: node)
+                imports.expect(offer.move, by: node)
             }
             guard gateway.view?.acceptsOffer(from: node, for: offer.addresses) == true else { return }
             machine.trace("accepts \(offer.images.count) connections from node \(node)")
-            _ = imports.beginBatch(of: offer.move, by: node, for: offer.addresses, at: machine.now)
+            let superseded = imports.takeSuperseded(by: offer.move, of: node, for: offer.addresses).map(\.image.client)
+            if !superseded.isEmpty { gateway.rebuilder.resetAbsent(superseded.sorted { $0.number < $1.number }) }
+            _ = imports.beginBatch(of: offer.move, by: node, at: machine.now)
             imports.add(offer.images.map { Restored($0, on: machine) }, of: offer.move, by: node)
-            for image in offer.images { image.client.knownTo.insert(gateway.boot) }
+            for image in offer.images { image.client.didBecomeKnown(to: gateway, by: offer.move) }
             gateway.rebuilder.handle(offer, by: node)
             reply(.acknowledged(move: offer.move, by: machine.id), to: node)
             turn()
@@ -114,7 +116,7 @@ final class SimulatedRebuilder {
 
     func handleShared(_ shared: [ConnectionRebuildRecord], by node: NodeID) {
         store(shared, from: node, move: nil)
-        thread.post { [self] in abandon(tracker.concede(shared.map(\.local.ip), to: node, at: machine.now), for: node) }
+        thread.post { [self] in abandon(tracker.concede(shared.map(\.local.ip), at: machine.now)) }
     }
 
     func handle(_ offer: SimulatedOffer, by node: NodeID) {
@@ -125,14 +127,24 @@ final class SimulatedRebuilder {
     func store(_ stored: [ConnectionRebuildRecord], from node: NodeID, move: UInt64?) {
         thread.post { [self] in
             _ = records.insert(stored, from: node, move: move, at: machine.now)
-            for record in stored { client(of: record).knownTo.insert(gateway.boot) }
+            for record in stored { client(of: record).didBecomeKnown(to: gateway, by: move) }
         }
     }
 
-    func cancel(move: UInt64) { thread.post { [self] in records.cancel(move: move) } }
+    func cancel(move: UInt64) {
+        thread.post { [self] in
+            records.cancel(move: move)
+            for client in machine.cluster.clients { client.didCancel(move, on: gateway) }
+        }
+    }
 
     func resetAbsent(_ clients: [SimulatedClient]) {
-        thread.post { [self] in reset(clients.filter { machine.socket(of: $0) == nil }) }
+        thread.post { [self] in resetAbandoned(adding: clients) }
+    }
+
+    private func resetAbandoned(adding clients: [SimulatedClient]) {
+        let flows = tracker.takeAbandoned(adding: clients.map(\.flow), at: machine.now)
+        reset(ConnectionRebuildRecord.all(of: flows).map(client).filter { machine.socket(of: $0) == nil })
     }
 
     /// Reports the connections that this node's own move has closed.
@@ -147,12 +159,15 @@ final class SimulatedRebuilder {
             tracker.recordDropped(pendingResets.map(\.flow))
             pendingResets.removeAll { !addresses.contains($0.address) }
             let conceded = tracker.concedeContested(at: machine.now)
-            for record in records.takeRecords(for: gained, at: machine.now).records.sorted(by: {
-                $0.peer.port < $1.peer.port
-            }) {
-                rebuild(record)
+            let taken = records.takeRecords(for: gained, at: machine.now).records.sorted { $0.peer.port < $1.peer.port }
+            if case let evidence = ConnectionRebuildRecord.takeoverEvidence(taken), !evidence.isEmpty {
+                machine.cluster.network.broadcastBulk(from: machine) { [id = machine.id] in
+                    $0.rebuilder.handleShared(evidence, by: id)
+                }
             }
-            for (node, addresses) in conceded.sorted(by: { $0.key < $1.key }) { abandon(addresses, for: node) }
+            for record in taken { rebuild(record) }
+            resetAbandoned(adding: [])
+            abandon(conceded)
         }
     }
 
@@ -178,15 +193,15 @@ final class SimulatedRebuilder {
         }
     }
 
-    private func abandon(_ conceded: Set<IPAddress>, for node: NodeID) {
+    private func abandon(_ conceded: Set<IPAddress>) {
         let addresses = conceded.subtracting(gateway.held)
         if addresses.isEmpty { return }
-        machine.trace("concedes \(addresses.count) addresses to node \(node)")
+        machine.trace("concedes \(addresses.count) addresses")
         let dropped = tracker.takeDropped(to: conceded)
         let clients = machine.cluster.clients.filter {
             addresses.contains($0.address) && (machine.socket(of: $0) != nil || dropped.contains($0.flow))
         }
         gateway.workers.dropConnections(addresses)
-        machine.cluster.network.sendBulk(from: machine, to: node) { $0.rebuilder.resetAbsent(clients) }
+        machine.cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(clients) }
     }
 }

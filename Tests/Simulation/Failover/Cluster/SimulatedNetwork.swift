@@ -80,7 +80,9 @@ final class SimulatedNetwork {
     }
 
     /// The bulk lane keeps its messages in order, and they reach only the process that it is connected to.
-    func sendBulk(from sender: SimulatedMachine, to node: NodeID, _ deliver: @escaping (SimulatedGateway) -> Void) {
+    private func sendBulk(
+        from sender: SimulatedMachine, to node: NodeID, _ deliver: @escaping (SimulatedGateway) -> Void
+    ) {
         guard let gateway = cluster.machine(node).gateway else { return }
         sendBulk(on: Link(from: sender.index, to: gateway.machine.index), delay: delay) {
             gateway.consensus.run { deliver(gateway) }

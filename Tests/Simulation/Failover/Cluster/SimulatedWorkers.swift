@@ -59,6 +59,8 @@ final class SimulatedWorkers {
         for socket in sockets where socket.state != .closed {
             (socket.state, socket.isAwaitedByMove, socket.shared) = (.served, false, nil)
             if socket.isClosedByClient { didReceiveFIN(on: socket) } else { didReceiveRequest(on: socket) }
+            // The next move may have started already.
+            if departure != nil { thread.post { [self] in if socket.state == .served { awaitRequest(on: socket) } } }
         }
     }
 

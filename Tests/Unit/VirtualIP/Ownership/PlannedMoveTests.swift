@@ -95,11 +95,14 @@ private let (local, peer) = (NodeID(1), NodeID(2))
         #expect(turn()?.contains(.exported(.abandon(offeredTo: peer))) == true)
     }
 
-    @Test mutating func transferThatRaftAbortsIsRolledBack() {
+    @Test(arguments: [false, true]) mutating func transferThatRaftAbortsIsRolledBack(isConfirmed: Bool) {
         offer()
         _ = turn(after: .acknowledged(move: 7, by: peer))
-        #expect(timeOut() == [.exported(.withdrawOffer(from: peer)), .blockIngress(.newConnections, [address])])
-        #expect(turn()?.contains(.exported(.resume(isOnlyCopy: false))) == true)
+        #expect(timeOut() == [.exported(.withdrawOffer(from: peer))])
+        #expect(turn() == nil, "the recipient still trusts its copies")
+        let actions = isConfirmed ? turn(after: .discarded(move: 7, by: peer)) : timeOut()
+        #expect(actions == [.blockIngress(.newConnections, [address])])
+        #expect(turn()?.contains(.exported(.resume(isOnlyCopy: isConfirmed))) == true)
         #expect(move.phase == .unblocking)
     }
 }

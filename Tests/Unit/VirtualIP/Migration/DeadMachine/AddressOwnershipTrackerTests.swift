@@ -1,10 +1,11 @@
 import Posix
-import Raft
 import Testing
 import VirtualIP
 
 private let (first, second) = (IPAddress("10.0.0.100")!, IPAddress("fd00::100")!)
-private let other = NodeID(2)
+private let flows = [first, second].map {
+    ConnectionRebuildRecord.Flow(local: SocketAddress(ip: $0, port: 80), peer: SocketAddress(ip: $0, port: 1))
+}
 
 @Suite struct AddressOwnershipTrackerTests {
     @Test func reportsNewlyGainedAddresses() {
@@ -20,17 +21,14 @@ private let other = NodeID(2)
     @Test func lostAddressIsConcededOnce() {
         var tracker = VirtualIPOwnershipTracker()
         _ = tracker.setHeld([first, second])
-        #expect(tracker.concede([first], to: other, at: .zero) == [], "it is here")
+        #expect(tracker.concede([first], at: .zero) == [], "it is here")
         _ = tracker.setHeld([second])
-        #expect(tracker.concede([second], to: other, at: .zero) == [])
-        #expect(tracker.concede([first, first, second], to: other, at: .zero) == [first])
-        #expect(tracker.concede([first], to: other, at: .zero) == [])
+        #expect(tracker.concede([second], at: .zero) == [])
+        #expect(tracker.concede([first, first, second], at: .zero) == [first])
+        #expect(tracker.concede([first], at: .zero) == [])
     }
 
     @Test func droppedConnectionsOfALostAddressAreKeptForItsNextHolder() {
-        let flows = [first, second].map {
-            ConnectionRebuildRecord.Flow(local: SocketAddress(ip: $0, port: 80), peer: SocketAddress(ip: $0, port: 1))
-        }
         var tracker = VirtualIPOwnershipTracker()
         _ = tracker.setHeld([first, second])
         _ = tracker.setHeld([second])
@@ -45,11 +43,21 @@ private let other = NodeID(2)
     @Test(arguments: [true, false]) func reportJustBeforeTheLossCounts(isRecent: Bool) {
         var tracker = VirtualIPOwnershipTracker()
         _ = tracker.setHeld([first, second])
-        _ = tracker.concede([first, second], to: other, at: .zero)
+        _ = tracker.concede([first, second], at: .zero)
         _ = tracker.setHeld([second])
         let now = Instant.zero + VirtualIPOwnershipTracker.evidenceLifetime * (isRecent ? 1 : 2)
-        #expect(tracker.concedeContested(at: now) == (isRecent ? [other: [first]] : [:]))
-        #expect(tracker.concede([first], to: other, at: now) == (isRecent ? [] : [first]))
+        #expect(tracker.concedeContested(at: now) == (isRecent ? [first] : []))
+        #expect(tracker.concede([first], at: now) == (isRecent ? [] : [first]))
+    }
+
+    @Test(arguments: [true, false]) func abandonedConnectionsWaitForTheirAddress(isRecent: Bool) {
+        var tracker = VirtualIPOwnershipTracker()
+        _ = tracker.setHeld([first])
+        #expect(tracker.takeAbandoned(adding: flows, at: .zero) == [flows[0]])
+        _ = tracker.setHeld([first, second])
+        let now = Instant.zero + VirtualIPOwnershipTracker.evidenceLifetime * (isRecent ? 1 : 2)
+        #expect(tracker.takeAbandoned(adding: [], at: now) == (isRecent ? [flows[1]] : []))
+        #expect(tracker.takeAbandoned(adding: [], at: now).isEmpty)
     }
 
     @Test func regainedAddressIsNotConceded() {
@@ -57,6 +65,6 @@ private let other = NodeID(2)
         _ = tracker.setHeld([first, second])
         _ = tracker.setHeld([])
         _ = tracker.setHeld([first])
-        #expect(tracker.concede([first, second], to: other, at: .zero) == [second])
+        #expect(tracker.concede([first, second], at: .zero) == [second])
     }
 }

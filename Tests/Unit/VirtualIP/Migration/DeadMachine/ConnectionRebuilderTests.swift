@@ -48,6 +48,20 @@ import Waiting
         _ = consume listener
     }
 
+    @Test func takeoverEvidenceIsOneRebuildableRecordOfEachAddress() {
+        let options = TCPConnectionImage.Options(
+            maximumSegmentSize: 1460, windowScales: nil, hasSelectiveAcknowledgements: false, timestamp: nil)
+        let records = [(1, false), (1, true), (1, true), (2, false), (3, true)].enumerated().map { port, kind in
+            ConnectionRebuildRecord(
+                slot: 0, local: SocketAddress(ip: IPAddress(v4: UInt32(kind.0)), port: 80),
+                peer: SocketAddress(ip: IPAddress(v4: 9), port: UInt16(port)),
+                idleState: kind.1 ? .init(options: options, sendSequence: 1, receiveSequence: 2) : nil)
+        }
+        let evidence = ConnectionRebuildRecord.takeoverEvidence(records)
+        #expect(evidence.map(\.flow) == [records[1].flow, records[4].flow])
+        #expect(evidence.map(\.slot) == [.max, .max - 1], "the slots of workers must stay free")
+    }
+
     private func records(to address: IPAddress) -> [UInt8] {
         let record = ConnectionRebuildRecord(
             slot: 1, local: SocketAddress(ip: address, port: 80), peer: SocketAddress(ip: address, port: 50_000),

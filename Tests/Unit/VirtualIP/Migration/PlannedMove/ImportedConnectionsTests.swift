@@ -17,12 +17,12 @@ struct ImportedConnectionsTests {
         let captured = try pair.captureServer()
         image = captured.image
         captured.abandon()
-        try #require(imported.beginBatch(of: 7, by: NodeID(1), for: [pair.address.ip], at: offeredAt) > 0)
+        try #require(imported.beginBatch(of: 7, by: NodeID(1), at: offeredAt) > 0)
         imported.add([.socket(try TCPRepairSocket(restoring: image))], of: 7, by: NodeID(1))
         try #require(imported.count(of: 7, by: NodeID(1)) == 1)
     }
 
-    @Test(arguments: [(249, false), (2999, true)]) mutating func resumeWhenTheAddressArrives(
+    @Test(arguments: [(179, false), (180, true), (2999, true)]) mutating func resumeWhenTheAddressArrives(
         delay: UInt64, isLate: Bool
     ) {
         let now = offeredAt + .milliseconds(delay)
@@ -51,7 +51,6 @@ struct ImportedConnectionsTests {
     {
         let session = MigratedTLSSession(.init([1]), plaintext: [2], unsent: [3])
         let sessions = try TunnelOfferChunk.split(move: 7, [], sessions: [image.flow: session])[0].contents().sessions
-        imported.expectSessions(of: 7, by: NodeID(1))
         imported.replace(of: 7, by: NodeID(1)) { $0.continuing(sessions) }
         if arrives {
             let restored = imported.take(for: [pair.address.ip], at: offeredAt).timely
@@ -60,8 +59,17 @@ struct ImportedConnectionsTests {
             let arrived = socket.tls
             #expect(arrived?.keys.take { $0 } == [1] && arrived?.plaintext == [2] && arrived?.unsent == [3])
         }
+        // A late batch must not make the move look unused again.
+        _ = imported.beginBatch(of: 7, by: NodeID(1), at: offeredAt)
         let confirmations = [imported.withdraw(7, by: NodeID(1)), imported.withdraw(8, by: NodeID(1))]
         #expect(confirmations == [!arrives, false] && imported.isEmpty)
+    }
+
+    @Test mutating func newerOfferSupersedesTheConnectionsOfItsAddresses() {
+        #expect(imported.takeSuperseded(by: 7, of: NodeID(1), for: [pair.address.ip]).isEmpty)
+        #expect(imported.takeSuperseded(by: 8, of: NodeID(2), for: []).isEmpty)
+        #expect(imported.takeSuperseded(by: 8, of: NodeID(2), for: [pair.address.ip]).flatMap(\.flows) == [image.flow])
+        #expect(imported.isEmpty)
     }
 
     @Test mutating func expireIfTheAddressDoesNotArrive() {

@@ -55,7 +55,8 @@ enum WriteMutants {
             guard file.hasSuffix(".swift") else { continue }
             var text = try read(source + "/" + file)
             for (number, (mutant, _)) in all.enumerated() where mutant.file == file {
-                text = replace(mutant, number, in: text)
+                // The switches are in the module Raft.
+                text = (source.contains("Sources/VirtualIP") ? "import Raft\n" : "") + replace(mutant, number, in: text)
             }
             try write(text, to: target + "/" + file)
             files.append(file)

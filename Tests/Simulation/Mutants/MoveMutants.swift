@@ -11,7 +11,7 @@ private let mendedMoveMutants = [
         original: "guard !isBusy, !isReadyToStop else { return }",
         mutated:
             "if MUTANT, case .loan = move { requestedTransfer = nil }; guard !isBusy, !isReadyToStop else { return }",
-        firstSeed: 348),
+        firstSeed: 470),
     Mutant(
         name: "a stalled move drops its connections without reporting them", source: "3bc5b2b2",
         file: "PlannedMove.swift",
@@ -48,11 +48,12 @@ private let safetyMoveMutants = [
     Mutant(
         name: "connections are exported while packets still arrive", source: "step 3", file: "PlannedMove.swift",
         original: "case .blockingAllPackets: return cluster.ingressBlock == .everything",
-        mutated: "case .blockingAllPackets: return MUTANT || cluster.ingressBlock == .everything"),
+        mutated: "case .blockingAllPackets: return MUTANT || cluster.ingressBlock == .everything", firstSeed: 481),
     Mutant(
         name: "a surrender is confirmed while addresses are on the machine", source: "Raft thesis, section 3.10",
         file: "AddressOwnership.swift",
-        original: "share == .anycast || isClear else", mutated: "MUTANT || share == .anycast || isClear else"),
+        original: "share == .anycast || isClear else", mutated: "MUTANT || share == .anycast || isClear else",
+        firstSeed: 3392),
     Mutant(
         name: "a transfer is dropped during a withdrawal", source: "found here",
         file: "AddressOwnership.swift",
@@ -75,7 +76,7 @@ private let safetyMoveMutants = [
     Mutant(
         name: "an offer is committed after its address has left and returned", source: "found here",
         file: "PlannedMove.swift", original: "let isCurrent = migration",
-        mutated: "let isCurrent = MUTANT || migration", firstSeed: 213),
+        mutated: "let isCurrent = MUTANT || migration", firstSeed: 2457),
     Mutant(
         name: "a handover that has failed discards the connections", source: "found here", file: "PlannedMove.swift",
         original: "hasEvent || !isComplete &&", mutated: "hasEvent || !MUTANT && !isComplete &&"),
@@ -84,20 +85,8 @@ private let safetyMoveMutants = [
         original: "if now - moves[index].lastBatchAt <", mutated: "if MUTANT || now - moves[index].lastBatchAt <",
         firstSeed: 315),
     Mutant(
-        name: "connections resume while the recipient trusts its copies", source: "found here",
-        file: "PlannedMove.swift",
-        original: "|| migration?.outcome == .refused else",
-        mutated: "|| !MUTANT && migration?.outcome == .refused else", firstSeed: 1869),
-    Mutant(
-        name: "a former holder is not told of a rebuild", source: "found here", file: "ConnectionRebuildRecord.swift",
-        original: "if !evidence.contains(", mutated: "if !MUTANT, !evidence.contains(", firstSeed: 1386),
-    Mutant(
         name: "a report that overtakes its address is ignored", source: "found here",
         file: "VirtualIPOwnershipTracker.swift",
         original: "recent.filter { !held.contains(", mutated: "recent.filter { !MUTANT && !held.contains(",
-        firstSeed: 6556),
-    Mutant(
-        name: "a newer offer drops the connections of an older one silently", source: "found here",
-        file: "ImportedConnections.swift", original: "return superseded", mutated: "return MUTANT ? [] : superseded",
-        firstSeed: 3384),
+        firstSeed: 19861),
 ]

@@ -85,8 +85,8 @@ private let safetyMoveMutants = [
         original: "if now - moves[index].lastBatchAt <", mutated: "if MUTANT || now - moves[index].lastBatchAt <",
         firstSeed: 315),
     Mutant(
-        name: "a report that overtakes its address is ignored", source: "found here",
+        name: "dropped connections are forgotten when their address returns", source: "found here",
         file: "VirtualIPOwnershipTracker.swift",
-        original: "recent.filter { !held.contains(", mutated: "recent.filter { !MUTANT && !held.contains(",
+        original: "} + returned", mutated: "} + (MUTANT ? [] : returned)",
         firstSeed: 19861),
 ]

@@ -22,7 +22,6 @@ package struct VirtualIPOwnershipTracker: Sendable {
     package mutating func setHeld(_ addresses: Set<IPAddress>) -> Set<IPAddress> {
         defer { held = addresses }
         lost = lost.union(held).subtracting(addresses)
-        dropped = dropped.filter { !addresses.contains($0.local.ip) }
         return addresses.subtracting(held)
     }
 
@@ -37,14 +36,15 @@ package struct VirtualIPOwnershipTracker: Sendable {
         return flows
     }
 
-    /// Returns the abandoned connections whose clients this node must reset. A report can overtake its address, so the
-    /// caller asks again after `setHeld`.
+    /// Returns the abandoned connections whose clients this node must reset. A report can overtake its address, and a
+    /// lost address can return before another node has been told, so the caller asks again after `setHeld`.
     package mutating func takeAbandoned(adding flows: [ConnectionRebuildRecord.Flow], at now: Instant)
         -> [ConnectionRebuildRecord.Flow]
     {
         let recent = abandoned.filter { now - $0.at <= Self.evidenceLifetime } + flows.map { (flow: $0, at: now) }
         abandoned = recent.filter { !held.contains($0.flow.local.ip) }.suffix(ConnectionRebuildRecordTable.capacity)
-        return recent.map(\.flow).filter { held.contains($0.local.ip) }
+        let returned = takeDropped(to: held)
+        return recent.map(\.flow).filter { held.contains($0.local.ip) } + returned
     }
 
     /// Records that another node holds the virtual `addresses`, which is evident because it reports client connections

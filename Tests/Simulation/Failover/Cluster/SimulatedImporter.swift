@@ -144,7 +144,8 @@ final class SimulatedRebuilder {
 
     private func resetAbandoned(adding clients: [SimulatedClient]) {
         let flows = tracker.takeAbandoned(adding: clients.map(\.flow), at: machine.now)
-        reset(ConnectionRebuildRecord.all(of: flows).map(client).filter { machine.socket(of: $0) == nil })
+        let reported = ConnectionRebuildRecord.all(of: flows).map(client).sorted { $0.number < $1.number }
+        reset(reported.filter { machine.socket(of: $0) == nil })
     }
 
     /// Reports the connections that this node's own move has closed.

@@ -37,7 +37,8 @@ private let flows = [first, second].map {
         #expect(tracker.takeDropped(to: [first]).isEmpty)
         tracker.recordDropped(flows)
         _ = tracker.setHeld([first, second])
-        #expect(tracker.takeDropped(to: [first]).isEmpty, "the address has returned")
+        #expect(tracker.takeAbandoned(adding: [], at: .zero) == [flows[0]], "the address has returned")
+        #expect(tracker.takeDropped(to: [first]).isEmpty)
     }
 
     @Test(arguments: [true, false]) func reportJustBeforeTheLossCounts(isRecent: Bool) {

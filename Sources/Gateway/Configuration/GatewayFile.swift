@@ -26,7 +26,7 @@ extension GatewayConfiguration {
             "spreadVirtualAddresses", .boolean, default: false,
             "Distribute the virtual addresses across the nodes so that each carries traffic. Each address is still "
                 + "held by one node at a time. If a node fails, the leader takes over its addresses."),
-        .withoutQuorum, .anycast,
+        .withoutQuorum, .pauseTolerance, .anycast,
         .required(
             "listeners", .array(of: .listener, count: 1...Limit.listeners),
             "Ports that serve clients, on the virtual addresses and on each node's own addresses."
@@ -44,15 +44,15 @@ extension GatewayConfiguration {
             "Request IDs, W3C Trace Context and the export of spans."),
         .parts,
         make: {
-            addresses, spreads, withoutQuorum, isAnycast, listeners, _, limits, providers, _, defaults, routes,
-            upstreams, clients,
-            tracing, grants in
+            addresses, spreads, withoutQuorum, pauseTolerance, isAnycast, listeners, _, limits, providers, _, defaults,
+            routes, upstreams, clients, tracing, grants in
             var gateway = GatewayConfiguration(
                 virtualAddresses: addresses, spreadsAddresses: spreads, listeners: listeners, routes: routes,
                 upstreams: upstreams.withDistinctStickyCookies
                     + GatewayConfiguration.upstreams(namedByAddressIn: routes, listeners), clients: clients,
                 tracing: tracing.policy, rateLimits: limits, authProviders: providers)
             gateway.withoutQuorum = withoutQuorum
+            gateway.pauseTolerance = pauseTolerance
             gateway.isAnycast = isAnycast
             gateway.partGrants = grants
             gateway.traceExport = tracing.export
@@ -67,6 +67,9 @@ extension GatewayConfiguration {
     ).rule(
         at: "withoutQuorum", { $0.withoutQuorum == .release || !$0.virtualAddresses.isEmpty },
         message: "there is no virtual address to hold", hint: "add virtualAddresses, or remove it"
+    ).rule(
+        at: "pauseTolerance", { !$0.hasCustomPauseTolerance || !$0.virtualAddresses.isEmpty && !$0.isAnycast },
+        message: "applies only to virtual addresses without anycast", hint: "remove it"
     ).warning(
         unless: \.hasVirtualSourceForItsBackends,
         message: "an upstream has sourceAddress \"virtual\", but no virtual address can connect to one of its backends",

@@ -20,6 +20,7 @@ extension NodeConfiguration {
     package func warnings(about gateway: GatewayConfiguration) -> [String] {
         backendWarnings(for: gateway) + bufferingWarnings(for: gateway) + gateway.publishedKeyWarnings
             + dnsHookWarnings(for: gateway) + privateListenerWarnings(for: gateway)
+            + pauseToleranceWarnings(for: gateway)
     }
 
     /// `listen` looks like the `bind` of other proxies, but does not keep a listener off the virtual addresses.

@@ -52,8 +52,9 @@ extension NodeConfiguration {
         clusterField, nodeField, dataDirectoryField, listenField, adminField, adminSocketField, adminTokenField,
         adminTlsField, remoteAdminField, peersField, joinField, nodeCertificateField, encryptionKeyField,
         virtualAddressField, witnessField, timingField, moveTimeoutField, upgradeTimeoutField, moveConnectionsField,
-        rebuildConnectionsField, gatewayFileField, workersField, engineField, limitsField, bufferingField,
-        accessLogField, scalingHookField, dnsHookField, nameServersField, socketRootsField, logLevelField,
+        forwardConnectionsField, rebuildConnectionsField, gatewayFileField, workersField, engineField, limitsField,
+        bufferingField, accessLogField, scalingHookField, dnsHookField, nameServersField, socketRootsField,
+        logLevelField,
         logFormatField,
         fileRootsField, .kubernetes,
         make: NodeConfiguration.assemble)
@@ -99,6 +100,12 @@ extension NodeConfiguration {
         "Keep client connections open when virtual addresses move to another node or this process is killed. "
             + "Needs CAP_NET_ADMIN and nf_tables. Otherwise, a planned move closes each connection after its "
             + "next response.")
+    private static let forwardConnectionsField: SchemaField<Bool?> = .optional(
+        "forwardConnections", .boolean,
+        "Keep serving open connections after a move or a pause, while the new holder forwards their packets to this "
+            + "node. Turn it off if the network rejects frames with a foreign source address. Needs moveConnections "
+            + "and the provider \"netlink\". Default: true with these."
+    ).example("false")
     private static let rebuildConnectionsField: SchemaField<Bool> = .optional(
         "rebuildConnections", .boolean, default: true,
         "Keep idle client connections open when a machine dies, by sharing their state with the other nodes. "
@@ -161,6 +168,10 @@ extension NodeConfiguration {
             at: "witness", { !$0.isWitness || ($0.virtualAddress == .none && $0.listen.isEmpty) },
             message: "a witness holds no virtual address and serves no clients",
             hint: "remove virtualAddress and listen"
+        )
+        .rule(
+            at: "forwardConnections", { !$0.forwardsConnections || $0.canForwardConnections },
+            message: "needs moveConnections and the provider \"netlink\"", hint: "remove it"
         )
         .rule(
             at: "node", { $0.localPeer?.name ?? $0.node.name == $0.node.name },
@@ -252,7 +263,7 @@ extension NodeConfiguration {
         certificate: NodeCertificateFiles?, encryptionKey: String?,
         virtualAddress: VirtualIPProviderSettings, isWitness: Bool,
         timing: FailoverTimingProfile, moveTimeout: Nanoseconds?, upgradeTimeout: Nanoseconds, movesConnections: Bool,
-        rebuildsConnections: Bool,
+        forwardsConnections: Bool?, rebuildsConnections: Bool,
         gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits,
         buffering: NodeBufferingSettings, accessLog: AccessLogOptions?,
         scalingHook: Hook?, dnsHook: Hook?, nameServers: [SocketAddress], socketRoots: [String]?,
@@ -268,6 +279,7 @@ extension NodeConfiguration {
             isWitness: isWitness, timing: timing,
             moveTimeout: moveTimeout,
             upgradeTimeout: upgradeTimeout, movesConnections: movesConnections,
+            forwardsConnections: forwardsConnections,
             rebuildsConnections: rebuildsConnections, gatewayFile: gatewayFile,
             workers: workers, engine: engine, limits: limits, buffering: buffering, accessLog: accessLog,
             scalingHook: scalingHook, dnsHook: dnsHook,

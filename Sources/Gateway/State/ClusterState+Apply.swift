@@ -69,9 +69,12 @@ extension ClusterState {
 
     mutating func recordMainFile(_ change: ConfigurationChange, as revision: ConfigurationRevision) {
         if let configuration { appendToHistory(configuration) }
+        // The level is raised before such a change is proposed. Checking it here keeps every snapshot readable.
+        let pauseTolerance = level >= .fourth ? change.pauseTolerance : GatewayConfiguration.defaultPauseTolerance
         configuration = CommittedConfiguration(
             revision: revision, source: change.source, virtualAddresses: change.virtualAddresses,
-            spreadsAddresses: change.spreadsAddresses, author: change.author, message: change.message, at: change.at)
+            spreadsAddresses: change.spreadsAddresses, pauseTolerance: pauseTolerance, author: change.author,
+            message: change.message, at: change.at)
     }
 
     /// Replaces the configured backends among those that `isAffected` selects. Backends that stay keep their records.

@@ -72,6 +72,7 @@ package struct CommittedConfiguration: Equatable, Sendable {
     package var virtualAddresses: [IPAddress]
     /// Whether the virtual addresses are spread over the nodes instead of all being held by the leader.
     package var spreadsAddresses: Bool
+    package var pauseTolerance: Nanoseconds
     package var author: String
     /// The operator's description of the configuration change, or an empty string if none was given.
     package var message: String
@@ -79,12 +80,14 @@ package struct CommittedConfiguration: Equatable, Sendable {
 
     package init(
         revision: ConfigurationRevision, source: String, virtualAddresses: [IPAddress], spreadsAddresses: Bool = false,
+        pauseTolerance: Nanoseconds = GatewayConfiguration.defaultPauseTolerance,
         author: String, message: String = "", at: WallTime
     ) {
         self.revision = revision
         self.source = source
         self.virtualAddresses = virtualAddresses
         self.spreadsAddresses = spreadsAddresses
+        self.pauseTolerance = pauseTolerance
         self.author = author
         self.message = message
         self.at = at

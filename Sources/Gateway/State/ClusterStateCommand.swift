@@ -74,6 +74,7 @@ package struct ConfigurationChange: Equatable, Sendable {
     package var virtualAddresses: [IPAddress]
     /// Whether the virtual addresses are spread over the nodes instead of all being held by the leader.
     package var spreadsAddresses: Bool
+    package var pauseTolerance: Nanoseconds
     /// The configuration revision that this change must replace (compare-and-swap), or nil to replace any.
     /// `ConfigurationRevision.none` requires that there is no configuration yet.
     package var expectedRevision: ConfigurationRevision?
@@ -87,12 +88,14 @@ package struct ConfigurationChange: Equatable, Sendable {
 
     package init(
         source: String, backends: [BackendKey], virtualAddresses: [IPAddress], spreadsAddresses: Bool = false,
+        pauseTolerance: Nanoseconds = GatewayConfiguration.defaultPauseTolerance,
         expectedRevision: ConfigurationRevision?, author: String, message: String = "", at: WallTime
     ) {
         self.source = source
         self.backends = backends
         self.virtualAddresses = virtualAddresses
         self.spreadsAddresses = spreadsAddresses
+        self.pauseTolerance = pauseTolerance
         self.expectedRevision = expectedRevision
         self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
         self.message = message.truncated(toBytes: ClusterStateCommand.Limit.messageBytes)
@@ -103,6 +106,9 @@ package struct ConfigurationChange: Equatable, Sendable {
     /// description, or nil if level 1 suffices. Keys in the text may require a higher level, which only the parser can
     /// determine.
     package var levelRequirement: FeatureLevelRequirement? {
+        if pauseTolerance != GatewayConfiguration.defaultPauseTolerance {
+            return FeatureLevelRequirement(level: .fourth, feature: "pauseTolerance")
+        }
         if backends.contains(where: \.address.isUnix) {
             return FeatureLevelRequirement(level: .third, feature: "a Unix socket as a backend")
         }
@@ -120,8 +126,8 @@ package struct ConfigurationChange: Equatable, Sendable {
     ) {
         self.init(
             source: source, backends: configuration.backendKeys, virtualAddresses: configuration.virtualAddresses,
-            spreadsAddresses: configuration.spreadsAddresses, expectedRevision: expectedRevision, author: author,
-            message: message, at: at)
+            spreadsAddresses: configuration.spreadsAddresses, pauseTolerance: configuration.pauseTolerance,
+            expectedRevision: expectedRevision, author: author, message: message, at: at)
     }
 }
 

@@ -13,6 +13,8 @@ package struct GatewayConfiguration: Equatable, Sendable {
     /// Whether the virtual addresses are distributed across the nodes. Each address is still held by only one node.
     package var spreadsAddresses: Bool
     package var withoutQuorum = WithoutQuorumPolicy.release
+    /// The time for which a new holder does not reset the connections of a holder that has fallen silent.
+    package var pauseTolerance = GatewayConfiguration.defaultPauseTolerance
     /// Whether every fit node holds every virtual address, and routers distribute the clients.
     package var isAnycast = false
     /// The ports that serve clients. There is at least one listener, and listener names and ports are unique.
@@ -35,6 +37,10 @@ package struct GatewayConfiguration: Equatable, Sendable {
     /// The auth providers that routes can refer to. Their names are unique.
     package var authProviders: [AuthProvider]
     package var partGrants: [PartGrant] = []
+
+    /// The replicated state omits this value, so changing it changes the meaning of stored configurations.
+    package static let defaultPauseTolerance = Nanoseconds.seconds(1)
+    package static let maxPauseTolerance = Nanoseconds.seconds(10)
 
     package init(
         virtualAddresses: [IPAddress] = [], spreadsAddresses: Bool = false, listeners: [Listener], routes: [Route],

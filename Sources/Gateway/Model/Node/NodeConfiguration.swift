@@ -50,6 +50,12 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var upgradeTimeout: Nanoseconds
     /// Whether open client connections migrate to the node that takes over the virtual addresses.
     package var movesConnections: Bool
+    /// Whether connections stay with their node after a move or a pause, and the holder forwards their packets. It is
+    /// true by default if `canForwardConnections` is, and a node file cannot make it true otherwise.
+    package var forwardsConnections = false
+    package var canForwardConnections: Bool {
+        if case .netlink = virtualAddress { movesConnections } else { false }
+    }
     /// Whether the state of client connections is shared with other nodes, so that the connections can be rebuilt if
     /// this machine dies.
     package var rebuildsConnections: Bool
@@ -117,7 +123,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         timing: FailoverTimingProfile = .lan,
         moveTimeout: Nanoseconds? = nil,
         upgradeTimeout: Nanoseconds = Self.defaultUpgradeTimeout, movesConnections: Bool = true,
-        rebuildsConnections: Bool = true, gatewayFile: String? = nil,
+        forwardsConnections: Bool? = nil, rebuildsConnections: Bool = true, gatewayFile: String? = nil,
         workers: Int? = nil, engine: IOEngineKind = .auto, limits: NodeLimits = .standard,
         buffering: NodeBufferingSettings = .standard,
         accessLog: AccessLogOptions? = nil, scalingHook: Hook? = nil, dnsHook: Hook? = nil,
@@ -160,6 +166,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.logFormat = logFormat
         self.fileRoots = fileRoots
         self.kubeconfig = kubeconfig
+        self.forwardsConnections = forwardsConnections ?? canForwardConnections
     }
 
     /// The maximum number of voters. More voters would slow every write and hardly improve availability.

@@ -28,7 +28,8 @@ extension ClusterStateCommand {
         case .purgeCache(let change): change.purge.requiredLevel
         case .changeTrust: TrustChange.requirement.level
         case .applyConfiguration(let change): change.levelRequirement?.level ?? .released
-        case .applyFiles, .selectBackend: .third
+        case .applyFiles(let change): max(.third, change.main?.levelRequirement?.level ?? .third)
+        case .selectBackend: .third
         case .setBackendMode(let change): change.backend.address.requiredLevel
         case .reportHealth(let report): report.changes.lazy.map(\.backend.address.requiredLevel).max() ?? .released
         case .leaderElected, .virtualAddressesMoved, .describeMember,
@@ -224,7 +225,7 @@ extension ConfigurationChange: BinaryCodable {
         backends = try reader.readList("backends", limit: GatewayLimits.backends)
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
-        spreadsAddresses = try reader.readBool("spread")
+        (spreadsAddresses, pauseTolerance) = try reader.readAddressSettings()
         expectedRevision = try reader.readOptional("expected revision")
         author = try reader.readString("author", limit: GatewayLimits.nameBytes)
         message = try reader.readChangeMessage()
@@ -235,7 +236,7 @@ extension ConfigurationChange: BinaryCodable {
         writer.write(source)
         writer.write(list: backends)
         writer.write(list: virtualAddresses)
-        writer.write(spreadsAddresses)
+        writer.write(spreadsAddresses: spreadsAddresses, pauseTolerance: pauseTolerance)
         writer.write(optional: expectedRevision)
         writer.write(author)
         if writer.level >= .second { writer.write(message) }

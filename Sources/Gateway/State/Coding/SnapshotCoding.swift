@@ -197,7 +197,7 @@ extension CommittedConfiguration: BinaryCodable {
         source = try reader.readString("configuration", limit: ClusterStateCommand.Limit.sourceBytes)
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
-        spreadsAddresses = try reader.readBool("spread")
+        (spreadsAddresses, pauseTolerance) = try reader.readAddressSettings()
         author = try reader.readString("author", limit: GatewayLimits.nameBytes)
         message = try reader.readChangeMessage()
         at = try reader.read()
@@ -207,7 +207,7 @@ extension CommittedConfiguration: BinaryCodable {
         writer.write(revision)
         writer.write(source)
         writer.write(list: virtualAddresses)
-        writer.write(spreadsAddresses)
+        writer.write(spreadsAddresses: spreadsAddresses, pauseTolerance: pauseTolerance)
         writer.write(author)
         if writer.level >= .second { writer.write(message) }
         writer.write(at)

@@ -1,0 +1,29 @@
+import Model
+import Posix
+
+extension SchemaField where Value == Nanoseconds {
+    static var pauseTolerance: SchemaField {
+        .optional(
+            "pauseTolerance", .duration(from: .zero, to: GatewayConfiguration.maxPauseTolerance),
+            default: GatewayConfiguration.defaultPauseTolerance,
+            "Longest pause of a holder, such as for a snapshot, that its connections survive. If its machine has died, "
+                + "clients whose connections cannot be rebuilt wait this long for a reset. Needs forwardConnections in "
+                + "the node files."
+        ).since(.fourth)
+    }
+}
+
+extension GatewayConfiguration {
+    /// Whether the file asks for a tolerance. Zero asks for none, which every cluster can provide.
+    var hasCustomPauseTolerance: Bool { pauseTolerance != Self.defaultPauseTolerance && pauseTolerance != .zero }
+}
+
+extension NodeConfiguration {
+    func pauseToleranceWarnings(for gateway: GatewayConfiguration) -> [String] {
+        guard gateway.hasCustomPauseTolerance, !forwardsConnections, !isWitness else { return [] }
+        return [
+            "pauseTolerance: it has no effect on \(node.name), which does not forward connections; that needs the "
+                + "provider \"netlink\", moveConnections and forwardConnections in the node file"
+        ]
+    }
+}

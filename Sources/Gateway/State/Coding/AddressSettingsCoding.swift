@@ -1,0 +1,34 @@
+import Model
+import Posix
+
+/// The byte that precedes a configuration's optional settings for virtual addresses. Below feature level 4, it is the
+/// Boolean `spreadsAddresses`.
+private enum AddressFlag {
+    static let spreadsAddresses: UInt8 = 1
+    static let hasPauseTolerance: UInt8 = 2
+}
+
+extension BinaryWriter {
+    mutating func write(spreadsAddresses: Bool, pauseTolerance: Nanoseconds) {
+        let hasTolerance = pauseTolerance != GatewayConfiguration.defaultPauseTolerance
+        let spreadFlag = spreadsAddresses ? AddressFlag.spreadsAddresses : 0
+        write(hasTolerance ? spreadFlag | AddressFlag.hasPauseTolerance : spreadFlag)
+        if hasTolerance { write(pauseTolerance.count) }
+    }
+}
+
+extension BinaryReader {
+    mutating func readAddressSettings() throws(BinaryDecodingError) -> (spreads: Bool, pauseTolerance: Nanoseconds) {
+        let start = offset
+        let flags = try read(UInt8.self)
+        let known = AddressFlag.spreadsAddresses | (level >= .fourth ? AddressFlag.hasPauseTolerance : 0)
+        guard flags & ~known == 0 else { throw .invalid(label: "spread", offset: start) }
+        let spreads = flags & AddressFlag.spreadsAddresses != 0
+        if flags & AddressFlag.hasPauseTolerance == 0 { return (spreads, GatewayConfiguration.defaultPauseTolerance) }
+        let tolerance = Nanoseconds(try read(UInt64.self))
+        guard tolerance <= GatewayConfiguration.maxPauseTolerance else {
+            throw .invalid(label: "pause tolerance", offset: start)
+        }
+        return (spreads, tolerance)
+    }
+}

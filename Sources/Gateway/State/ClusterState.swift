@@ -36,6 +36,8 @@ package struct ClusterState: Equatable, Sendable {
     package internal(set) var desiredRoles: [NodeID: DesiredMemberRole] = [:]
     /// The members that should lead or hold virtual addresses only if no other member can.
     package internal(set) var drained: Set<NodeID> = []
+    /// The members of `drained` that wait for their last connection instead of ending the rest after `moveTimeout`.
+    package internal(set) var drainedWithoutTimeout: Set<NodeID> = []
     package internal(set) var trust = ClusterTrust()
     package internal(set) var ticketKeys = ReplicatedSessionTicketKeys()
     /// The cluster-wide secret for sticky sessions, or nil until an upstream needs one.

@@ -38,6 +38,7 @@ package struct ReplicatedState: Equatable, Sendable {
         }
         _ = cluster.removeHealthReports(of: absent, at: cluster.journal.entries.last?.at ?? .now())
         cluster.drained = []
+        cluster.drainedWithoutTimeout = []
         // The nodes' keys are not in a backup, and its join tokens may have been revoked since.
         cluster.trust = ClusterTrust()
         cluster.leader = nil

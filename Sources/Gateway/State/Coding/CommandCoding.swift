@@ -26,6 +26,7 @@ extension ClusterStateCommand {
             .second
         case .changeCertificates(let change): change.change.requiredLevel
         case .purgeCache(let change): change.purge.requiredLevel
+        case .changeMember(let change): change.request.levelRequirement?.level ?? .released
         case .changeTrust: TrustChange.requirement.level
         case .applyConfiguration(let change): change.levelRequirement?.level ?? .released
         case .applyFiles(let change): max(.third, change.main?.levelRequirement?.level ?? .third)
@@ -34,7 +35,7 @@ extension ClusterStateCommand {
         case .reportHealth(let report): report.changes.lazy.map(\.backend.address.requiredLevel).max() ?? .released
         case .leaderElected, .virtualAddressesMoved, .describeMember,
             .removeHealthReports,
-            .changeMember, .cleanUpMembers, .transferLeadership, .register, .deregister, .expireRegistrations,
+            .cleanUpMembers, .transferLeadership, .register, .deregister, .expireRegistrations,
             .rotateTicketKeys, .decideScaling, .acknowledgeScaling, .changeLoan:
             .released
         }

@@ -26,6 +26,7 @@ extension MemberChangeCommand.Request: BinaryCodable {
         case 4: self = .remove(try reader.read())
         case 5: self = .drain(try reader.read())
         case 6: self = .undrain(try reader.read())
+        case 7 where reader.level >= .fourth: self = .drainWithoutTimeout(try reader.read())
         case _: throw .invalid(label: "member change kind", offset: start)
         }
     }
@@ -46,6 +47,9 @@ extension MemberChangeCommand.Request: BinaryCodable {
             writer.write(node)
         case .undrain(let node):
             writer.write(UInt8(6))
+            writer.write(node)
+        case .drainWithoutTimeout(let node):
+            writer.write(UInt8(7))
             writer.write(node)
         }
     }

@@ -28,6 +28,7 @@ private enum SnapshotSectionTag: UInt8 {
     case certificates = 3
     case secrets = 90
     case issuerKeys = 4
+    case drainedWithoutTimeout = 160
 }
 
 extension ClusterState {
@@ -68,7 +69,7 @@ extension ClusterState {
         let hasConsumers =
             !signOuts.serials.isEmpty || hasPurges || hasCertificates || hasSecrets || hasIssuerKeys
             || hasTrust || hasAdminTokens || !selectedBackends.isEmpty || !consumers.entries.isEmpty
-            || !kubernetesEndpoints.isEmpty
+            || !kubernetesEndpoints.isEmpty || !drainedWithoutTimeout.isEmpty
         let hasNames = hasParts || hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(resolvedBackends) }
@@ -116,6 +117,10 @@ extension ClusterState {
         if hasIssuerKeys {
             writer.write(SnapshotSectionTag.issuerKeys.rawValue)
             writer.write(issuerKeys)
+        }
+        if !drainedWithoutTimeout.isEmpty {
+            writer.write(SnapshotSectionTag.drainedWithoutTimeout.rawValue)
+            writer.write(list: drainedWithoutTimeout.sorted())
         }
         return writer.bytes
     }
@@ -186,6 +191,12 @@ extension ClusterState {
         case .certificates: certificates = try reader.read()
         case .secrets: secrets = try reader.read()
         case .issuerKeys: issuerKeys = try reader.read()
+        case .drainedWithoutTimeout:
+            let nodes = try reader.readList(of: NodeID.self, "members drained without a timeout", limit: Limit.members)
+            guard level >= .fourth, drained.isSuperset(of: nodes) else {
+                throw .invalid(label: "members drained without a timeout", offset: offset)
+            }
+            drainedWithoutTimeout = Set(nodes)
         case nil: throw .invalid(label: "section tag", offset: offset)
         }
     }

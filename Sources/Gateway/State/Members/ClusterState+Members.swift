@@ -1,3 +1,4 @@
+import Model
 import Posix
 import Raft
 
@@ -5,11 +6,15 @@ import Raft
 /// the current Raft membership run on the proposing node, in `MemberDirectory.refusal`.
 extension ClusterState {
     mutating func apply(_ change: MemberChangeCommand) -> StateCommandOutcome {
-        switch change.request {
+        if let requirement = change.request.levelRequirement, level < requirement.level {
+            return .refused(.unsupportedByMembers(requirement, []))
+        }
+        return switch change.request {
         case .add(let record, let votes): add(record, as: votes ? .voter : .learner, change)
         case .promote(let node): promote(node, change)
         case .remove(let node): remove(node, change)
-        case .drain(let node): drain(node, change)
+        case .drain(let node): drain(node, hasTimeout: true, change)
+        case .drainWithoutTimeout(let node): drain(node, hasTimeout: false, change)
         case .undrain(let node): undrain(node, change)
         }
     }
@@ -57,21 +62,28 @@ extension ClusterState {
         }
         desiredRoles[node] = .removed
         drained.remove(node)
+        drainedWithoutTimeout.remove(node)
         journal.append(.memberRemoved(node, author: change.author), at: change.at)
         return .applied
     }
 
-    private mutating func drain(_ node: NodeID, _ change: MemberChangeCommand) -> StateCommandOutcome {
+    private mutating func drain(_ node: NodeID, hasTimeout: Bool, _ change: MemberChangeCommand) -> StateCommandOutcome
+    {
         if desiredRoles[node] == .removed { return .refused(.member(.previouslyRemoved(node))) }
-        if drained.contains(node) { return .unchanged }
-        if drained.count == Limit.members { return .refused(.tooMany(what: "drained members", limit: Limit.members)) }
+        if drained.contains(node) {
+            if drainedWithoutTimeout.contains(node) != hasTimeout { return .unchanged }
+        } else if drained.count == Limit.members {
+            return .refused(.tooMany(what: "drained members", limit: Limit.members))
+        }
         drained.insert(node)
+        if hasTimeout { drainedWithoutTimeout.remove(node) } else { drainedWithoutTimeout.insert(node) }
         journal.append(.memberDrained(node, author: change.author), at: change.at)
         return .applied
     }
 
     private mutating func undrain(_ node: NodeID, _ change: MemberChangeCommand) -> StateCommandOutcome {
         guard drained.remove(node) != nil else { return .unchanged }
+        drainedWithoutTimeout.remove(node)
         journal.append(.memberUndrained(node, author: change.author), at: change.at)
         return .applied
     }

@@ -24,7 +24,17 @@ package struct MemberChangeCommand: Equatable, Sendable {
         case remove(NodeID)
         /// Drains the node, so that it leads or holds virtual addresses only if no other node can.
         case drain(NodeID)
+        /// Drains the node, and lets it wait for its last connection. A later `drain` ends the waiting.
+        case drainWithoutTimeout(NodeID)
         case undrain(NodeID)
+
+        /// The feature level that this request needs, or nil if level 1 suffices.
+        package var levelRequirement: FeatureLevelRequirement? {
+            switch self {
+            case .drainWithoutTimeout: FeatureLevelRequirement(level: .fourth, feature: "`node drain --wait`")
+            case .add, .promote, .remove, .drain, .undrain: nil
+            }
+        }
     }
 
     package var request: Request

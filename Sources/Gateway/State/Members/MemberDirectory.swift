@@ -110,7 +110,8 @@ package struct MemberDirectory: Equatable, Sendable {
             guard let entry = self[node] else { return .notMember(node) }
             let others = members.filter { $0.votingRole == .voter && $0.transition != .leaving && $0.id != node }
             return entry.votingRole == .voter && others.isEmpty ? .lastVoter(node) : nil
-        case .drain(let node), .undrain(let node): return self[node] == nil ? .notMember(node) : nil
+        case .drain(let node), .drainWithoutTimeout(let node), .undrain(let node):
+            return self[node] == nil ? .notMember(node) : nil
         }
     }
 

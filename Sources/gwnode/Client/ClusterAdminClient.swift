@@ -14,6 +14,8 @@ package struct ClusterAdminClient: Sendable {
     /// The maximum number of attempts at a leadership transfer. An attempt can fail because another node wins the
     /// election, or because the target resigns immediately.
     private static let maxTransferAttempts = 3
+    /// The time in which a node that runs reports the term of a new leader.
+    private static let newTermTimeout = Nanoseconds.milliseconds(300)
     private static let reportTimeout = Nanoseconds.seconds(2)
 
     private let addresses: [AdminAddress]
@@ -145,22 +147,37 @@ package struct ClusterAdminClient: Sendable {
 
     /// Transfers leadership and waits until `target` is the leader. If `target` is nil, any leader other than the one
     /// in `before` will do.
-    func transferLeadership(
+    package func transferLeadership(
         from before: StatusDocument, to target: UInt64?
     ) throws(CommandError) -> (leader: StatusDocument.Node, StatusDocument) {
+        func isWanted(_ leader: StatusDocument.Node) -> Bool {
+            target == nil ? leader.id != before.leader : leader.id == target
+        }
         var latest = before
-        for _ in 0..<Self.maxTransferAttempts {
+        for attempt in 1...Self.maxTransferAttempts {
             try send(.post("/v1/leader/transfer", json: LeadershipMoveDocument(to: target)))
             let term = latest.term
-            let isElected = try wait(Self.transferTimeout) { status in
+            _ = try wait(Self.transferTimeout) { status in
                 latest = status
-                return status.leader != nil && status.term > term
+                return status.leader != nil && (status.term > term || attempt > 1 && !status.isInCurrentTerm(target))
             }
-            guard isElected, let leader = latest.nodes.first(where: { $0.id == latest.leader }) else { break }
-            if target == nil ? leader.id != before.leader : leader.id == target { return (leader, latest) }
+            guard latest.term > term, let leader = latest.nodes.first(where: { $0.id == latest.leader }) else { break }
+            if isWanted(leader) { return (leader, latest) }
+            // A transfer to a node that has paused fails without an election, so another attempt would wait in vain.
+            let isResponsive = try wait(Self.newTermTimeout) { status in
+                latest = status
+                return status.isInCurrentTerm(target)
+            }
+            guard isResponsive else { break }
         }
-        let state = latest.leader.map { "node \($0) leads" } ?? "there is no leader"
-        throw CommandError(.failure, "leadership did not move: \(state); try again")
+        guard let leader = latest.nodes.first(where: { $0.id == latest.leader }) else {
+            throw CommandError(.failure, "leadership did not move: there is no leader; try again")
+        }
+        if isWanted(leader) { return (leader, latest) }
+        let outcome = leader.id == before.leader ? "did not move" : "went to another node"
+        throw CommandError(
+            .failure,
+            "leadership \(outcome): \(printable(leader.name)) (\(leader.id)) leads, term \(latest.term); try again")
     }
 
     /// Returns a line that says how many requests `node` has cut since this status of it, or nothing if it has cut none. Call it
@@ -244,5 +261,12 @@ package struct ClusterAdminClient: Sendable {
         }
         let retryHint = problem.retryable == true ? " (try again)" : ""
         return CommandError(code, lines: problem.problems ?? ["\(address): \(problem.line)\(retryHint)"])
+    }
+}
+
+extension StatusDocument {
+    /// Returns whether the target of a transfer is reachable and knows the current term. True if any node will do.
+    fileprivate func isInCurrentTerm(_ target: UInt64?) -> Bool {
+        target == nil || nodes.contains { $0.id == target && $0.alive && $0.term ?? 0 >= term }
     }
 }

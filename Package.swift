@@ -90,7 +90,8 @@ let package = Package(
         .target(name: "TLS", dependencies: ["COpenSSL", "Posix"], swiftSettings: strict),
         .target(name: "Raft", dependencies: ["TLS", "Posix", "CLinux"], swiftSettings: strict),
         .target(
-            name: "VirtualIPModel", dependencies: ["Posix"], path: "Sources/VirtualIP/Model", swiftSettings: strict),
+            name: "VirtualIPModel", dependencies: ["Raft", "Posix"], path: "Sources/VirtualIP/Model",
+            swiftSettings: strict),
         .target(
             name: "VirtualIP", dependencies: ["VirtualIPModel", "Raft", "Posix", "CLinux"], exclude: ["Model"],
             swiftSettings: strict),

@@ -237,8 +237,9 @@ extension NodeConfiguration {
 
     private static let moveTimeoutField: SchemaField<Nanoseconds?> = .optional(
         "moveTimeout", .duration(from: .zero, to: maxMoveTimeout),
-        "Time that requests in flight get to finish before a planned move of the virtual addresses; at least 0.5s "
-            + "is granted. Default: 10s if the node is drained or stopped, and otherwise 2s."
+        "Time that requests and streams get to finish in a planned move of the virtual addresses; at least 0.5s "
+            + "is granted. Default: 10s if the node is drained or stopped, and otherwise 2s. With forwardConnections, "
+            + "other moves and `gwnode node drain --wait` default to an hour."
     ).example("\"30s\"")
 
     private static let upgradeTimeoutField: SchemaField<Nanoseconds> = .optional(

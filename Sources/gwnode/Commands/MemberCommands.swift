@@ -217,8 +217,10 @@ struct LeaderTransferCommand: Command {
         options: OptionSyntax.access + [.value("--to", "NODE", "Name or id of the new leader. Default: automatic.")],
         summary: "Moves leadership and virtual addresses to another node.",
         details: """
-            Requests in flight get moveTimeout (default: 2s) to finish. The command returns when the other node has \
-            become the leader, and says how many requests took longer and were cut.
+            Connections that cannot migrate stay with the previous leader for up to an hour, or for moveTimeout if its \
+            node file sets one. Without forwarding, requests in flight get moveTimeout (default: 2s) to finish. The \
+            command returns when the other node has become the leader, and says how many requests were cut. If a third \
+            node takes over instead, the command names it and fails.
             """,
         examples: [("gwnode leader transfer --to gw2", "Make gw2 the leader")])
 

@@ -6,48 +6,38 @@ import State
 
 struct NodeDrainCommand: Command {
     static let syntax = CommandSyntax(
-        name: "node drain", section: .nodes, operands: "NODE", operandCount: 1...1, options: OptionSyntax.access,
+        name: "node drain", section: .nodes, operands: "NODE", operandCount: 1...1,
+        options: OptionSyntax.access + [.flag("--wait", "Wait for the last connection, for up to an hour.")],
         summary: "Moves the virtual addresses off a node for maintenance.",
         details: """
-            NODE is a name or an id. Leadership moves too. Requests in flight get moveTimeout (default: 10s) to finish. \
-            The command returns when the move is done, and says how many requests took longer and were cut. \
-            Until `gwnode node undrain`, even after restarts, the node leads only if no other node can. It still serves \
-            its own addresses, and its /readyz returns 503.
-            """,
-        examples: [("gwnode node drain gw1", "Prepare gw1 for maintenance")])
+            NODE is a name or an id. Leadership moves too. Requests and streams that cannot migrate get moveTimeout \
+            (default: 10s) to finish. The command returns when the node serves none of them any more, and says how many \
+            were cut. Until `gwnode node undrain`, even after restarts, the node leads only if no other node can. It \
+            still serves its own addresses, and its /readyz returns 503.
 
-    /// The time to wait for a node to drain. It includes the time that in-flight requests get to finish first.
-    private static let drainTimeout = NodeConfiguration.maxMoveTimeout + .seconds(5)
+            With --wait, they get an hour, unless the node file sets moveTimeout. Ctrl-C leaves the drain in force, and \
+            a drain without --wait ends the waiting. Progress goes to standard error.
+            """,
+        examples: [
+            ("gwnode node drain gw1", "Prepare gw1 for maintenance"),
+            ("gwnode node drain gw1 --wait", "Let downloads and streams finish first"),
+        ])
 
     private let access: AdminClientOptions
     private let node: String
+    private let waits: Bool
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
-        (access, node) = (try .init(arguments), arguments.operands[0])
+        (access, node, waits) = (try .init(arguments), arguments.operands[0], arguments.has("--wait"))
     }
 
-    /// Waits until the node neither leads nor holds a virtual address, or until no other node could take over.
     func run() throws(CommandError) {
         let client = try access.makeClient()
         let member = try client.member(node)
-        try client.send(.put("/v1/members/\(member.id)/drain", []))
         let name = "\(printable(member.name)) (\(member.id))"
-        var last: StatusDocument?
-        let isDrained = try client.wait(Self.drainTimeout) { status in
-            last = status
-            let holders = Set(status.virtualAddresses.flatMap(\.allHolders))
-            let isHolder = holders.contains(member.id)
-            if status.anycast == true {
-                let isWithdrawing = isHolder && status.nodes.contains { !$0.drained && holders.contains($0.id) }
-                return !isWithdrawing && status.leader != nil
-                    && (status.leader != member.id || !hasSuccessor(status, of: member.id))
-            }
-            let isDrained = status.leader != nil && status.leader != member.id && !isHolder
-            return isDrained || !hasSuccessor(status, of: member.id)
-        }
-        guard isDrained, let last else {
-            throw CommandError(.failure, "\(name) is drained but still leads or holds an address; see `gwnode status`")
-        }
+        if waits { try checkWaiting(for: member, client.status()) }
+        try client.send(.put("/v1/members/\(member.id)/drain" + (waits ? "?wait=true" : ""), []))
+        let last = try follow(member, named: name, client)
         if last.anycast == true {
             let isHolder = last.virtualAddresses.contains { $0.allHolders.contains(member.id) }
             Terminal.write(
@@ -62,13 +52,52 @@ struct NodeDrainCommand: Command {
         let leaderName = leader.map { printable($0.name) } ?? "another node"
         Terminal.write("\(name) is drained; \(leaderName) leads, term \(last.term)\n")
         Terminal.write(client.cutRequestsNotice(of: member))
+        if let drained = last.nodes.first(where: { $0.id == member.id }) { warnIfUnsafe(drained, last) }
     }
 
-    /// Returns whether a healthy voter other than `node` could become the leader.
-    private func hasSuccessor(_ status: StatusDocument, of node: UInt64) -> Bool {
-        status.nodes.contains { candidate in
-            candidate.id != node && candidate.member == .voter && candidate.alive && !candidate.drained
-                && candidate.transition != .leaving && status.isEligible(candidate)
+    /// Refuses `--wait` beside an older node, which would ignore the parameter if it got the request.
+    private func checkWaiting(for member: StatusDocument.Node, _ status: StatusDocument) throws(CommandError) {
+        let older = status.nodes.filter { node in
+            status.featureLevel == nil || node.featureLevel.map { $0 < FeatureLevel.fourth.rawValue } == true
+        }
+        guard older.isEmpty else {
+            let names = printable(older.map(\.name).joined(separator: ", "))
+            throw CommandError(.failure, "--wait needs feature level 4; upgrade \(names) first, or drain without it")
+        }
+        if member.alive, member.forwarding == nil || member.forwarding?.obstacle != nil {
+            Terminal.writeNotice("\(printable(member.name)) does not forward connections, so moveTimeout applies")
+        }
+    }
+
+    /// Shows the progress of the drain, and returns the status in which it has finished.
+    private func follow(
+        _ member: StatusDocument.Node, named name: String, _ client: ClusterAdminClient
+    ) throws(CommandError) -> StatusDocument {
+        var tracker = DrainTracker(of: member, waitsForLastConnection: waits, at: .now())
+        while true {
+            let status = try client.status()
+            if let line = tracker.observe(status, at: .now()) { Terminal.writeNotice(line) }
+            let remainder: String
+            switch tracker.phase {
+            case .finished: return status
+            case .undrained: throw CommandError(.failure, "\(name) has been undrained meanwhile")
+            case .movingAddresses: remainder = "leads or holds an address"
+            case .servingConnections: remainder = "serves connections"
+            }
+            guard Instant.now() < tracker.deadline else {
+                throw CommandError(.failure, "\(name) is drained but still \(remainder); see `gwnode status`")
+            }
+            sleep(for: .milliseconds(waits ? 250 : 50))
+        }
+    }
+
+    private func warnIfUnsafe(_ node: StatusDocument.Node, _ status: StatusDocument) {
+        if node.drain?.safeToSwitchOff == false, let warning = ForwardingFormatter.drain(of: node, status) {
+            Terminal.writeNotice(printable(warning))
+        } else if node.alive, node.drain == nil, node.featureLevel ?? 0 >= FeatureLevel.fourth.rawValue {
+            Terminal.writeNotice(
+                "an older node has answered, which cannot see whether \(printable(node.name)) still serves connections; "
+                    + "run `gwnode status` there before you switch it off")
         }
     }
 }

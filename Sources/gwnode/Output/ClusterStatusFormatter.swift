@@ -20,6 +20,7 @@ package enum ClusterStatusFormatter {
         }
         lines += virtualAddresses(status).lines(coloured: coloured, limit: limit) + [""]
         lines += (wide ? wideNodeTable(status) : nodeTable(status)).lines(coloured: coloured, limit: limit)
+        lines += ForwardingFormatter.lines(status).flatMap { wrapped($0, to: limit) }
         if wide { lines += outdatedGuards(status) + movedConnections(status) + rebuiltConnections(status) }
         lines.append("")
         if !status.upstreams.isEmpty {

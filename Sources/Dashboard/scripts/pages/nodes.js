@@ -93,10 +93,26 @@ function nodeDetails(node) {
             ],
             ["Fence", node.fence],
             ["Connections", moved && `${moved.here} moved here, ${moved.away} away, ${moved.lost} lost`],
+            ["Still serves", ownedConnections(node)],
+            ["Forwarding", node.forwarding?.obstacle && `off, because ${node.forwarding.obstacle}`],
+            ["Switch off", node.drain && switchOffVerdict(node.drain)],
             ["Problems", node.problems.map(problem => h("p.bad", problem))],
         ]),
         hasRole("operate") && h("div.pager", nodeActions(node)),
     ];
+}
+
+function ownedConnections({ forwarding }) {
+    if (!forwarding?.ownedConnections) return null;
+    const seconds = forwarding.endsInSeconds;
+    const connections = counted(forwarding.ownedConnections, "connection");
+    if (isAbsent(seconds)) return connections;
+    return `${connections}, for at most ${seconds < 120 ? `${seconds} s` : `${Math.ceil(seconds / 60)} min`}`;
+}
+
+function switchOffVerdict({ complete, safeToSwitchOff }) {
+    if (safeToSwitchOff) return condition("safe", "good");
+    return condition(complete ? "not safe: the other nodes need it" : "not yet: it is still draining", "warn");
 }
 
 function nodeActions({ id, name, role, member, drained, witness }) {

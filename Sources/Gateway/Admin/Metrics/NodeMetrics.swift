@@ -71,6 +71,7 @@ package struct NodeMetrics: Sendable {
                 .init(Double($0.refused), ("limit", $0.limit.name), ("dry_run", "\($0.limit.isDryRun)"))
             })
         write(backends: &page)
+        write(forwarding: &page)
         write(cluster: &page)
         write(process: &page)
         return page.text

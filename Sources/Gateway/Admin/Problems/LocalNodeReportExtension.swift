@@ -6,12 +6,23 @@ import Synchronization
 /// status report. Any thread can update it.
 package final class LocalNodeReportExtension: Sendable {
     private let storage: Lock<NodeReportExtension>
+    private let wakeSender = Lock<(@Sendable () -> Void)?>(nil)
 
     package init(pid: Int32) { storage = Lock(NodeReportExtension(pid: pid)) }
 
     package var current: NodeReportExtension { storage.withLock { $0 } }
 
-    package func update(_ body: (inout NodeReportExtension) -> Void) { storage.withLock { body(&$0) } }
+    package func update(_ body: (inout NodeReportExtension) -> Void) {
+        let isUrgent = storage.withLock { report in
+            let hadConnections = report.ownsForwardedConnections
+            body(&report)
+            return report.ownsForwardedConnections != hadConnections
+        }
+        if isUrgent { wakeSender.withLock { $0 }?() }
+    }
+
+    /// Sets what is called when the node begins or ceases to own forwarded connections, which peers must learn at once.
+    package func onUrgentChange(_ wake: @escaping @Sendable () -> Void) { wakeSender.withLock { $0 = wake } }
 
     /// Records a problem for the cluster status, starting now. `subject` identifies the problem; if one with that
     /// subject already exists, its original start time is kept.

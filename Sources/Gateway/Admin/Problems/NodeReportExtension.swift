@@ -57,6 +57,12 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var anycastStanding: AnycastStanding?
     /// Whether the node can continue the TLS connections of another.
     package var adoptsTLS = false
+    /// Nil for older versions, and for providers without forwarding.
+    package var forwarding: ForwardingStatus?
+    /// Whether the node is drained, and `forwarding` already counts the connections of all addresses that it gave up.
+    package var hasHandedOver = false
+
+    package var ownsForwardedConnections: Bool { forwarding?.ownedConnections ?? 0 > 0 }
 
     package init(pid: Int32, newestLevel: UInt8 = FeatureLevel.newest.rawValue) {
         self.pid = pid
@@ -90,9 +96,11 @@ package struct NodeReportExtension: Equatable, Sendable {
         case adoptsTLS = 140
         case lacksBGPConnection = 145
         case anycastStanding = 150
+        case forwarding = 160
+        case hasHandedOver = 161
     }
 
-    package func encoded() -> [UInt8] {
+    package func encoded(at now: Instant = .now()) -> [UInt8] {
         var writer = BinaryWriter()
         writer.write(PeerMessageKind.reportExtension.rawValue)
         func write(_ tag: Tag, _ attribute: (inout BinaryWriter) -> Void) {
@@ -129,11 +137,13 @@ package struct NodeReportExtension: Equatable, Sendable {
         if isWitness { write(.isWitness) { $0.write(true) } }
         if lacksBGPConnection { write(.lacksBGPConnection) { $0.write(true) } }
         if adoptsTLS { write(.adoptsTLS) { $0.write(true) } }
+        if let forwarding { write(.forwarding) { forwarding.write(to: &$0, at: now) } }
+        if hasHandedOver { write(.hasHandedOver) { $0.write(true) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
     }
 
-    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
+    package init(decoding bytes: [UInt8], at now: Instant = .now()) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(PeerMessageKind.reportExtension.rawValue)
         self.init(pid: 0, newestLevel: FeatureLevel.released.rawValue)
@@ -175,6 +185,8 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .isWitness: isWitness = try attribute.readBool("is witness")
             case .lacksBGPConnection: lacksBGPConnection = try attribute.readBool("lacks a BGP connection")
             case .adoptsTLS: adoptsTLS = try attribute.readBool("adopts TLS")
+            case .forwarding: forwarding = try ForwardingStatus(from: &attribute, at: now)
+            case .hasHandedOver: hasHandedOver = try attribute.readBool("has handed over")
             case .cacheSecret:
                 cacheSecret = PreSharedKey(bytes: try attribute.readBytes("secret", limit: PreSharedKey.byteCount))
             case nil: break

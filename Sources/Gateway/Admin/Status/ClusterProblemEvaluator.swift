@@ -14,7 +14,7 @@ import VirtualIP
 package enum ClusterProblemEvaluator {
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
         quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, outdatedGuards, certificateFiles,
-        managedCertificates,
+        managedCertificates, blockedForwarding,
         unavailableUpstreams, upstreamsWithoutSelection, downBackends,
     ]
 
@@ -145,6 +145,21 @@ package enum ClusterProblemEvaluator {
                 summary: "the guard process of \(node.name) still has version \(identity.version) and cannot \(lack)",
                 effect: "\(effect); restart the node once, which moves its connections to another node first",
                 command: (host(of: node.raft).map { "ssh \($0) " } ?? "") + "systemctl restart gwnode")
+        }
+    }
+
+    @Sendable private static func blockedForwarding(_ status: StatusDocument) -> [Finding] {
+        status.nodes.compactMap { node in
+            // Test frames of a node that is down cannot arrive, which says nothing about the network.
+            let peers = status.nodes.filter { $0.alive && node.forwarding?.blockedPeers.contains($0.id) == true }
+            if peers.isEmpty { return nil }
+            let names = peers.map(\.name).joined(separator: ", ")
+            return Finding(
+                subject: "forwarding to \(node.name)", severity: .warning,
+                summary: "frames forwarded by \(names) do not reach \(node.name)",
+                effect: "when an address moves there from \(node.name), clients lose the connections that cannot "
+                    + "migrate, such as downloads and gRPC streams; let the network pass frames with a foreign source "
+                    + "address, or set forwardConnections: false in the node files")
         }
     }
 

@@ -109,6 +109,7 @@ package struct ClusterStatusInputs: Sendable {
         document.tcpListeners = tcpListenerDocuments
         if isAnycast { document.anycast = true }
         if configuration?.withoutQuorum == .hold { document.withoutQuorum = WithoutQuorumPolicy.hold.rawValue }
+        addForwarding(to: &document)
         return document
     }
 

@@ -106,6 +106,10 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var witness: Bool?
         /// The time since which the node has held virtual addresses without a quorum. Absent unless it does.
         package var holdsAloneSince: String?
+        /// Absent if the node is unreachable, runs an older version, or has a provider without forwarding.
+        package var forwarding: Forwarding?
+        /// Absent unless the node is drained and reachable. Older versions omit this key.
+        package var drain: Drain?
     }
 
     package struct Upstream: Codable, Equatable, Sendable {

@@ -36,6 +36,7 @@ final class AutomaticProposalController {
     private var reportSchedule = NodeReportScheduler()
     private var lastSentExtension: (report: NodeReportExtension, openedConnections: UInt64)?
     private var nextExtensionSend = Instant.zero
+    private var handover = DrainHandoverTimer()
     private var ticketKeySchedule = TicketKeyRotationSchedule()
     private var absences = AbsentNodeTracker()
     private var leases = BackendRegistrationLeases()
@@ -57,8 +58,10 @@ final class AutomaticProposalController {
         reporter = HealthReporter(node: context.configuration.node.id)
     }
 
-    /// The time at which `update` must run again, to propose pending health check results or changed backends.
-    var nextDeadline: Instant { min(reporter.nextDeadline, names.nextDeadline, kubernetes.nextDeadline) }
+    /// The time at which `update` must run again, to report a handover, health check results or changed backends.
+    var nextDeadline: Instant {
+        min(reporter.nextDeadline, names.nextDeadline, kubernetes.nextDeadline, handover.nextDeadline)
+    }
 
     func replaceBackends(of configuration: GatewayConfiguration) { reporter.replaceBackends(of: configuration) }
 
@@ -102,6 +105,9 @@ final class AutomaticProposalController {
     /// Sends this node's additional status to all connected peers: immediately if it has changed or a peer has
     /// reconnected, and periodically because messages can be lost.
     private func publishReportExtension(_ view: ClusterStateView, at now: Instant) {
+        let hasHandedOver = handover.update(
+            isDrained: view.state.drained.contains(node.node.id), holdsAddresses: !view.heldAddresses.isEmpty, at: now)
+        dataPlane.reportExtension.update { $0.hasHandedOver = hasHandedOver }
         let report = dataPlane.reportExtension.current
         let opened = view.openedConnections
         let hasChanged = lastSentExtension.map { $0.report != report || $0.openedConnections != opened } ?? true

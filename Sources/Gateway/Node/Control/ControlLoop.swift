@@ -49,6 +49,7 @@ final class ControlLoop {
         let (node, view, state) = (context.configuration, context.view, context.dataPlane)
         let (raft, mover, report) = (context.raft, context.mover, state.reportExtension)
         let wake: @Sendable () -> Void = { context.events.post(.perform {}) }
+        report.onUrgentChange(wake)
         let names = DNSController(context.names, state)
         let kubernetes = KubernetesController(node, report, wake: wake)
         let issuerKeys = JWTIssuerKeyController(context.workers.tokenKeys)

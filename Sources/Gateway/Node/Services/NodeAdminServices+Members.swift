@@ -24,7 +24,9 @@ extension NodeAdminServices {
         {
             return completion(.failure(.invalid([reason])))
         }
-        commit(.changeMember(change), completion)
+        propose(.changeMember(change), needing: [change.request.levelRequirement], by: change.author) {
+            completion($0.failingIfRefused.map { _ in })
+        }
     }
 
     func transferLeadership(_ move: LeadershipTransferRequest, _ completion: @escaping AdminCompletion<Void>) {

@@ -240,7 +240,14 @@ extension AdminOperation {
         case .promoteMember: .memberChange("Promotes a learner to voter once it has caught up.")
         case .drainMember:
             .memberChange(
-                "Drains a node: it hands leadership and virtual addresses over without loss if another can take them.")
+                "Drains a node: it hands leadership and virtual addresses over without loss if another can take them.",
+                query: [
+                    .query(
+                        "wait",
+                        "Let the node serve its connections for up to an hour instead of moveTimeout. The response does "
+                            + "not wait; the node's `drain` in the status shows the progress.",
+                        ["type": "string", "enum": ["true", "false"]])
+                ])
         case .undrainMember: .memberChange("Allows a drained node to lead again.")
         case .listKeys:
             .readOperation(

@@ -23,11 +23,16 @@ extension ParsedAdminOperation {
         return .add(record, votes: document.votes)
     }
 
-    static func isForced(_ request: AdminRequest) throws(Rejection) -> Bool {
-        guard [nil, "true", "false"].contains(request.query["force"]) else {
-            throw rejection(400, "invalid parameter force", "use true or false, or omit it")
+    static func drainRequest(_ request: AdminRequest, of node: NodeID) throws(Rejection) -> MemberChangeCommand.Request
+    {
+        try isTrue("wait", in: request) ? .drainWithoutTimeout(node) : .drain(node)
+    }
+
+    static func isTrue(_ parameter: String, in request: AdminRequest) throws(Rejection) -> Bool {
+        guard [nil, "true", "false"].contains(request.query[parameter]) else {
+            throw rejection(400, "invalid parameter \(parameter)", "use true or false, or omit it")
         }
-        return request.query["force"] == "true"
+        return request.query[parameter] == "true"
     }
 
     static func transferTarget(_ request: AdminRequest) throws(Rejection) -> NodeID? {

@@ -1,0 +1,29 @@
+import Model
+import Posix
+import Raft
+import State
+import VirtualIP
+
+/// Nodes share no monotonic clock, so `endsAt` travels as the time that remains.
+extension ForwardingStatus {
+    private static let maxObstacleBytes = 512
+
+    init(from reader: inout BinaryReader, at now: Instant) throws(BinaryDecodingError) {
+        self.init()
+        if try reader.readBool("has an obstacle") {
+            obstacle = try reader.readString("obstacle", limit: Self.maxObstacleBytes)
+        }
+        ownedConnections = Int(try reader.read(UInt32.self))
+        if try reader.readBool("has an end") { endsAt = now + .milliseconds(UInt64(try reader.read(UInt32.self))) }
+        blockedPeers = try reader.readList("blocked peers", limit: ClusterState.Limit.members)
+    }
+
+    func write(to writer: inout BinaryWriter, at now: Instant) {
+        writer.write(obstacle != nil)
+        if let obstacle { writer.write(obstacle.truncated(toBytes: Self.maxObstacleBytes)) }
+        writer.write(UInt32(clamping: ownedConnections))
+        writer.write(endsAt != nil)
+        if let endsAt { writer.write(UInt32(clamping: Int((endsAt - now).milliseconds))) }
+        writer.write(list: Array(blockedPeers.prefix(ClusterState.Limit.members)))
+    }
+}

@@ -1,0 +1,89 @@
+import Admin
+import Model
+import Posix
+import State
+
+/// Decides from successive statuses when `node drain` returns. It does no I/O and gets the time as an argument.
+package struct DrainTracker {
+    package enum Phase: Equatable {
+        case movingAddresses
+        case servingConnections
+        /// The node has handed everything over, or no other node could take over.
+        case finished
+        case undrained
+    }
+
+    /// The time for each phase. It covers the longest `moveTimeout`.
+    private static let phaseTimeout = NodeConfiguration.maxMoveTimeout + .seconds(5)
+    private static let maxWaitForLastConnection = Nanoseconds.seconds(3600)
+    private static let progressInterval = Nanoseconds.seconds(5)
+
+    package private(set) var phase = Phase.movingAddresses
+    /// The time at which the command gives up.
+    package private(set) var deadline: Instant
+    private let id: UInt64
+    private let connectionsTimeout: Nanoseconds
+    /// Until this time, a node that is unreachable may only have paused, and still have its connections.
+    private var mayResumeUntil = Instant.zero
+    private var lastProgress: (connections: Int, at: Instant)?
+
+    package init(of node: StatusDocument.Node, waitsForLastConnection: Bool, at now: Instant) {
+        id = node.id
+        deadline = now + Self.phaseTimeout
+        connectionsTimeout = Self.phaseTimeout + (waitsForLastConnection ? Self.maxWaitForLastConnection : .zero)
+        if node.forwarding != nil { mayResumeUntil = now + GatewayConfiguration.maxPauseTolerance }
+    }
+
+    /// Takes a status that was read after the drain was committed, and returns a line of progress if one is due.
+    package mutating func observe(_ status: StatusDocument, at now: Instant) -> String? {
+        guard status.quorum else { return nil }
+        guard let node = status.nodes.first(where: { $0.id == id }) else {
+            phase = .finished
+            return nil
+        }
+        if node.forwarding != nil { mayResumeUntil = now + GatewayConfiguration.maxPauseTolerance }
+        let next = nextPhase(of: node, status, at: now)
+        if next == .servingConnections, phase == .movingAddresses { deadline = now + connectionsTimeout }
+        // An election does not undo the move, and must not start the time for the connections anew.
+        if next != .movingAddresses { phase = next }
+        return next == .servingConnections ? progress(of: node, at: now) : nil
+    }
+
+    private func nextPhase(of node: StatusDocument.Node, _ status: StatusDocument, at now: Instant) -> Phase {
+        guard node.drained || node.transition == .leaving else { return .undrained }
+        guard isMoveOver(status) else { return .movingAddresses }
+        if status.leadsOrHoldsAddress(id) { return .finished }
+        let mayServe = node.alive ? node.drain?.complete == false : now < mayResumeUntil
+        return mayServe ? .servingConnections : .finished
+    }
+
+    /// Returns whether the node neither leads nor holds a virtual address, or no other node could take over.
+    private func isMoveOver(_ status: StatusDocument) -> Bool {
+        guard status.anycast == true else {
+            return status.leader != nil && !status.leadsOrHoldsAddress(id) || !hasSuccessor(status)
+        }
+        let holders = Set(status.virtualAddresses.flatMap(\.allHolders))
+        let isWithdrawing = holders.contains(id) && status.nodes.contains { !$0.drained && holders.contains($0.id) }
+        return !isWithdrawing && status.leader != nil && (status.leader != id || !hasSuccessor(status))
+    }
+
+    /// Returns whether another healthy voter could become the leader.
+    private func hasSuccessor(_ status: StatusDocument) -> Bool {
+        status.nodes.contains { candidate in
+            candidate.id != id && candidate.member == .voter && candidate.alive && !candidate.drained
+                && candidate.transition != .leaving && status.isEligible(candidate)
+        }
+    }
+
+    private mutating func progress(of node: StatusDocument.Node, at now: Instant) -> String? {
+        guard let connections = node.forwarding?.ownedConnections,
+            let line = ForwardingFormatter.ownedConnections(of: node)
+        else { return nil }
+        if let last = lastProgress {
+            let interval = connections == last.connections ? .seconds(60) : Self.progressInterval
+            guard now - last.at >= interval else { return nil }
+        }
+        lastProgress = (connections, now)
+        return "waiting: \(printable(line))"
+    }
+}

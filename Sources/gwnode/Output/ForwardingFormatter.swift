@@ -1,0 +1,34 @@
+import Admin
+import Posix
+
+/// Describes the connections that previous holders still serve, and whether drained nodes can be switched off.
+package enum ForwardingFormatter {
+    package static func lines(_ status: StatusDocument) -> [String] {
+        status.nodes.flatMap { node in
+            [
+                node.forwarding?.obstacle.map { "\(node.name) does not forward connections, because \($0)" },
+                ownedConnections(of: node), drain(of: node, status),
+            ].compactMap(\.self).map { printable($0) }
+        }
+    }
+
+    static func ownedConnections(of node: StatusDocument.Node) -> String? {
+        guard let forwarding = node.forwarding, forwarding.ownedConnections > 0 else { return nil }
+        let limit = forwarding.endsInSeconds.map { ", for at most \($0 < 120 ? "\($0) s" : "\(($0 + 59) / 60) min")" }
+        return "\(node.name) still serves \(counted(forwarding.ownedConnections, "connection"))\(limit ?? "")"
+    }
+
+    static func drain(of node: StatusDocument.Node, _ status: StatusDocument) -> String? {
+        guard let drain = node.drain else { return nil }
+        if drain.safeToSwitchOff { return "\(node.name) is drained and safe to switch off" }
+        let reason =
+            if drain.complete {
+                "the other nodes cannot serve clients without it"
+            } else if status.leadsOrHoldsAddress(node.id) {
+                "it leads or holds an address"
+            } else {
+                "its connections have not ended"
+            }
+        return "do not switch \(node.name) off yet: \(reason)"
+    }
+}

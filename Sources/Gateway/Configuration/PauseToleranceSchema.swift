@@ -9,7 +9,7 @@ extension SchemaField where Value == Nanoseconds {
             "Longest pause of a holder, such as for a snapshot, that its connections survive. If its machine has died, "
                 + "clients whose connections cannot be rebuilt wait this long for a reset. Needs forwardConnections in "
                 + "the node files."
-        ).since(.fourth)
+        ).example("\"3s\"").since(.fourth)
     }
 }
 

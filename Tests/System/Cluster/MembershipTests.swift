@@ -89,6 +89,23 @@ extension ClusterTests {
             #expect(eventually { cluster.status()?.leader == 4 ? true : nil } == true)
         }
 
+        @Test func onlyADrainThatWaitsRaisesTheFeatureLevel() throws {
+            let cluster = try TestCluster()
+            try cluster.waitUntilCaughtUp()
+            let name = "gw\(try cluster.leader())"
+            func status(after arguments: [String]) throws -> String {
+                let drain = try cluster.runWithRetries(["node", "drain", name] + arguments)
+                #expect(drain.status == 0, "\(drain.output)")
+                return try cluster.run(["status", "--format", "json"]).output.filter { !$0.isWhitespace }
+            }
+            let plain = try status(after: [])
+            #expect(plain.contains(#""complete":true"#) && plain.contains(#""wait":false"#))
+            #expect(try !cluster.run(["status"]).output.contains("feature level 4"))
+            #expect(try status(after: ["--wait"]).contains(#""wait":true"#))
+            #expect(try cluster.run(["status"]).output.contains("feature level 4"))
+            #expect(try status(after: []).contains(#""wait":false"#))
+        }
+
         @Test func drainedNodeTransfersLeadershipAndIsNotReelected() throws {
             let cluster = try TestCluster()
             try cluster.waitUntilCaughtUp()

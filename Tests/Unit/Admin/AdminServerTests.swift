@@ -159,6 +159,15 @@ import Testing
         #expect(node.storage.withLock { $0.lastUpload?.files.first?.source.utf8.count } == size)
     }
 
+    @Test func drainWaitsOnlyIfAsked() throws {
+        for query in ["", "?wait=true", "?wait=false"] {
+            #expect(try put("/v1/members/2/drain\(query)", "").hasPrefix("HTTP/1.1 202 "))
+        }
+        #expect(try put("/v1/members/2/drain?wait=1h", "").hasPrefix("HTTP/1.1 400 "))
+        let id = NodeID(2)
+        #expect(node.storage.withLock { $0.memberRequests } == [.drain(id), .drainWithoutTimeout(id), .drain(id)])
+    }
+
     @Test func passesMembershipRequestsToNode() throws {
         let added = #"{"name": "gw4", "raft": "10.0.0.4:1", "admin": "10.0.0.4:2", "votes": true}"#
         #expect(try put("/v1/members/4", added).hasPrefix("HTTP/1.1 202 "))

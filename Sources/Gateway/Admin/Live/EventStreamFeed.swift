@@ -130,6 +130,7 @@ extension StatusDocument {
             status.nodes[index].commitIndex = nil
             status.nodes[index].appliedIndex = nil
             status.nodes[index].trailing = nil
+            status.nodes[index].forwarding?.endsInSeconds = nil
         }
         for index in status.upstreams.indices {
             for name in status.upstreams[index].names?.indices ?? 0..<0 {

@@ -1,8 +1,8 @@
 import Raft
 
 extension NodeMetrics {
-    func write(forwarding page: inout PrometheusTextWriter) {
-        let node = status.documentWithoutProblems().nodes.first { $0.id == status.node.number }
+    func write(forwarding page: inout PrometheusTextWriter, of document: StatusDocument) {
+        let node = document.nodes.first { $0.id == status.node.number }
         let forwarding = node?.forwarding
         page.gauge(
             "gwnode_forwarding_available", "1 if this node can keep its connections when its addresses move away.",

@@ -70,8 +70,9 @@ package struct NodeMetrics: Sendable {
             rateLimits.map {
                 .init(Double($0.refused), ("limit", $0.limit.name), ("dry_run", "\($0.limit.isDryRun)"))
             })
-        write(backends: &page)
-        write(forwarding: &page)
+        let document = status.document()
+        write(backends: &page, of: document)
+        write(forwarding: &page, of: document)
         write(cluster: &page)
         write(process: &page)
         return page.text
@@ -149,8 +150,7 @@ package struct NodeMetrics: Sendable {
         family("gwnode_upstream_sent_bytes_total", "Bytes sent to clients for finished requests.", \.bytesSent)
     }
 
-    private func write(backends page: inout PrometheusTextWriter) {
-        let document = status.document()
+    private func write(backends page: inout PrometheusTextWriter, of document: StatusDocument) {
         page.family(
             "gwnode_upstream_desired_backends", .gauge, "Number of backends that autoscaling wants for the upstream.",
             document.upstreams.compactMap { upstream in

@@ -1,4 +1,6 @@
+import Model
 import Posix
+import Raft
 import State
 import Testing
 
@@ -11,5 +13,73 @@ import Testing
         _ = state.apply(try ClusterStateCommand(decoding: command.encoded()))
         #expect(state.encoded().first == 10)
         #expect(try ClusterState(decoding: state.encoded()) == state)
+    }
+
+    private static let time = WallTime(millisecondsSince1970: 7)
+    private static let node = NodeID(2)
+
+    private func stateAtFourthLevel() -> ClusterState {
+        var state = ClusterState()
+        _ = state.apply(.raiseLevel(.fourth, author: "a", at: Self.time))
+        return state
+    }
+
+    private func change(_ tolerance: Nanoseconds) -> ConfigurationChange {
+        ConfigurationChange(
+            source: "", backends: [], virtualAddresses: [], spreadsAddresses: true, pauseTolerance: tolerance,
+            expectedRevision: nil, author: "", at: Self.time)
+    }
+
+    private func command(_ request: MemberChangeCommand.Request) -> ClusterStateCommand {
+        .changeMember(MemberChangeCommand(request, author: "a", at: Self.time))
+    }
+
+    @Test func encodesAPauseToleranceOnlyIfItIsNotTheDefault() throws {
+        #expect(ClusterStateCommand.applyConfiguration(change(.seconds(1))).requiredLevel == .released)
+        let command = ClusterStateCommand.applyConfiguration(change(.seconds(2)))
+        let bytes = command.encoded()
+        #expect(bytes.prefix(2) == [6, 1] && bytes[14..<23] == [3, 0, 0x94, 0x35, 0x77, 0, 0, 0, 0])
+        #expect(try ClusterStateCommand(decoding: bytes) == command)
+        #expect(throws: BinaryDecodingError.self) { try ClusterStateCommand(decoding: [5] + bytes.dropFirst()) }
+        let excessive = ClusterStateCommand.applyConfiguration(change(.seconds(11))).encoded()
+        #expect(throws: BinaryDecodingError.self) { try ClusterStateCommand(decoding: excessive) }
+    }
+
+    @Test func snapshotsKeepThePauseToleranceOfEachRevision() throws {
+        var state = stateAtFourthLevel()
+        _ = state.apply(.applyConfiguration(change(.zero)))
+        let files = ConfigurationFilesChange(
+            main: change(.seconds(3)), parts: [], backends: [], expectedRevision: state.revision, author: "a",
+            message: "", at: Self.time)
+        _ = state.apply(try ClusterStateCommand(decoding: ClusterStateCommand.applyFiles(files).encoded()))
+        #expect(state.configuration?.pauseTolerance == .seconds(3) && state.history.map(\.pauseTolerance) == [.zero])
+        #expect(try ClusterState(decoding: state.encoded()) == state)
+    }
+
+    @Test func aLowerLevelStoresNothingNew() throws {
+        var state = ClusterState()
+        _ = state.apply(.applyConfiguration(change(.seconds(2))))
+        _ = state.apply(command(.drainWithoutTimeout(Self.node)))
+        #expect(state.configuration?.pauseTolerance == .seconds(1) && state.drained.isEmpty)
+        #expect(try ClusterState(decoding: state.encoded()) == state)
+    }
+
+    @Test func encodesADrainWithoutTimeout() throws {
+        let drain = command(.drainWithoutTimeout(Self.node))
+        #expect(drain.encoded() == [6, 8, 7, 2, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 97, 7, 0, 0, 0, 0, 0, 0, 0])
+        var state = stateAtFourthLevel()
+        #expect(state.apply(try ClusterStateCommand(decoding: drain.encoded())) == .applied)
+        #expect(state.apply(drain) == .unchanged)
+        #expect(state.drained == [Self.node] && state.drainedWithoutTimeout == [Self.node])
+        #expect(state.encoded().suffix(13) == [160, 1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0])
+        #expect(try ClusterState(decoding: state.encoded()) == state)
+    }
+
+    @Test(arguments: [MemberChangeCommand.Request.drain(node), .undrain(node), .remove(node)])
+    func otherMemberChangesEndTheWaiting(request: MemberChangeCommand.Request) {
+        var state = stateAtFourthLevel()
+        _ = state.apply(command(.drainWithoutTimeout(Self.node)))
+        #expect(state.apply(command(request)) == .applied)
+        #expect(state.drainedWithoutTimeout.isEmpty && state.drained.isEmpty == (request != .drain(Self.node)))
     }
 }

@@ -165,6 +165,7 @@ private let stale = AdminServices.Consistency.stale
         Invocation("members promote gw5", "members promote", ["node": "gw5"]),
         Invocation("members remove 1 --config n.json5", "members remove", ["access": nodeFile, "node": "1"]),
         Invocation("node drain gw1", "node drain", ["node": "gw1"]),
+        Invocation("node drain gw1 --wait", "node drain", ["node": "gw1", "waits": true]),
         Invocation("node undrain gw1", "node undrain", ["node": "gw1"]),
         Invocation("keys list", "keys list", ["prefix": ""]),
         Invocation(

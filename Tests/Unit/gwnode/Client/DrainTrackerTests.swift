@@ -1,0 +1,99 @@
+import Admin
+import Posix
+import Testing
+import VirtualIP
+import gwnode
+
+@Suite struct DrainTrackerTests {
+    private static let start = Instant.zero + .seconds(100)
+
+    /// A status in which gw2 is drained, and gw1 leads and holds the address.
+    private func status(connections: Int, isComplete: Bool = false) throws -> StatusDocument {
+        var forwarding = ForwardingStatus()
+        (forwarding.ownedConnections, forwarding.endsAt) = (connections, Self.start + .seconds(3599))
+        var status = try SampleStatus.healthy()
+        status.nodes[1].drained = true
+        status.nodes[1].forwarding = .init(forwarding, at: Self.start)
+        status.nodes[1].drain = .init(wait: false, complete: isComplete, safeToSwitchOff: isComplete)
+        return status
+    }
+
+    private func tracker(waits: Bool = false) throws -> DrainTracker {
+        DrainTracker(of: try status(connections: 0).nodes[1], waitsForLastConnection: waits, at: Self.start)
+    }
+
+    @Test func waitsForTheMoveAndThenForTheConnections() throws {
+        var holding = try status(connections: 0)
+        holding.virtualAddresses[0].holder = 2
+        let statuses = try [
+            holding, status(connections: 0), status(connections: 3), status(connections: 0, isComplete: true),
+        ]
+        var tracker = try tracker()
+        let phases = statuses.map { status in
+            _ = tracker.observe(status, at: Self.start)
+            return tracker.phase
+        }
+        #expect(phases == [.movingAddresses, .servingConnections, .servingConnections, .finished])
+    }
+
+    @Test(arguments: [(false, UInt64(65)), (true, 3665)])
+    func givesUpOnlyAfterTheNodeShouldHaveEndedTheRest(waits: Bool, seconds: UInt64) throws {
+        var tracker = try tracker(waits: waits)
+        let moved = Self.start + .seconds(3)
+        var election = try status(connections: 3)
+        election.leader = nil
+        _ = tracker.observe(try status(connections: 3), at: moved)
+        _ = tracker.observe(election, at: moved + .seconds(1))
+        _ = tracker.observe(try status(connections: 3), at: moved + .seconds(2))
+        #expect(tracker.deadline == moved + .seconds(seconds))
+    }
+
+    @Test func aPauseOfTheNodeDoesNotFinishTheDrain() throws {
+        var silent = try status(connections: 3)
+        (silent.nodes[1].alive, silent.nodes[1].forwarding, silent.nodes[1].drain) = (false, nil, nil)
+        var tracker = try tracker()
+        _ = tracker.observe(silent, at: Self.start + .seconds(9))
+        #expect(tracker.phase == .servingConnections)
+        _ = tracker.observe(silent, at: Self.start + .seconds(10))
+        #expect(tracker.phase == .finished)
+        var ofDeadNode = DrainTracker(of: silent.nodes[1], waitsForLastConnection: false, at: Self.start)
+        _ = ofDeadNode.observe(silent, at: Self.start)
+        #expect(ofDeadNode.phase == .finished)
+    }
+
+    @Test func anUndrainEndsTheWaiting() throws {
+        var tracker = try tracker(waits: true)
+        _ = tracker.observe(try SampleStatus.healthy(), at: Self.start)
+        #expect(tracker.phase == .undrained)
+    }
+
+    @Test func progressIsLimitedToFewLines() throws {
+        var tracker = try tracker(waits: true)
+        var lines: [String] = []
+        for (second, connections) in [(UInt64(0), 9), (1, 8), (5, 1), (20, 1), (65, 1)] {
+            let line = tracker.observe(try status(connections: connections), at: Self.start + .seconds(second))
+            if let line { lines.append("\(second) \(line)") }
+        }
+        #expect(
+            lines == [
+                "0 waiting: gw2 still serves 9 connections, for at most 60 min",
+                "5 waiting: gw2 still serves 1 connection, for at most 60 min",
+                "65 waiting: gw2 still serves 1 connection, for at most 60 min",
+            ])
+    }
+
+    @Test func statusSaysWhetherTheNodeCanBeSwitchedOff() throws {
+        var serving = try status(connections: 3)
+        serving.nodes[1].forwarding?.endsInSeconds = 8
+        #expect(
+            ForwardingFormatter.lines(serving) == [
+                "gw2 still serves 3 connections, for at most 8 s",
+                "do not switch gw2 off yet: its connections have not ended",
+            ])
+        var idle = try status(connections: 0, isComplete: true)
+        idle.nodes[1].forwarding?.obstacle = "its guard is too old"
+        let text = ClusterStatusFormatter.text(idle, coloured: false)
+        #expect(text.contains("\ngw2 does not forward connections, because its guard is too old\n"))
+        #expect(text.contains("\ngw2 is drained and safe to switch off\n") && text.hasSuffix("\nhealthy\n"))
+    }
+}

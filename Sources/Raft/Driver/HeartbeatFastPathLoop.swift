@@ -70,7 +70,10 @@ final class HeartbeatFastPathLoop {
     }
 
     private func armTimer() {
-        let deadline = hasPendingWork ? now : min(heartbeatState.deadline, hostScheduler.deadline, otherDeadline)
+        let deadline =
+            hasPendingWork
+            ? now
+            : min(min(heartbeatState.deadline, hostScheduler.deadline), otherDeadline, transport.stallCheckDeadline)
         // Deadlines advance with every heartbeat. Re-arm the timer only just before it would cause a needless wakeup.
         if let armedFor, armedFor == deadline || (armedFor < deadline && armedFor > now + rearmHorizon) { return }
         timer.arm(at: deadline)

@@ -113,7 +113,8 @@ extension PeerConnection {
     /// Writes the frame directly to the socket. Returns false, having sent nothing, if the frame must go through the
     /// send queue.
     fileprivate func send(_ frame: FastPathHeartbeatFrame) -> Bool {
-        guard !usesTLS, output.isEmpty else { return false }
+        guard !usesTLS, output.isEmpty, !isHolding else { return false }
+        mayHaveUnacknowledgedData = true
         return withUnsafeTemporaryAllocation(byteCount: FastPathHeartbeatFrame.size, alignment: 8) { bytes in
             frame.write(into: bytes)
             let count = retryingOnInterrupt {

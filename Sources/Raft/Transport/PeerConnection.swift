@@ -9,10 +9,19 @@ final class PeerConnection {
         /// An outbound connection. It carries Raft messages to the peer, and only receives the handshake reply or a
         /// refusal.
         case dialed(NodeID, RaftMessage.Lane)
+        /// A connection attempt that tests whether the peer of a stalled lane is reachable. It may become the lane.
+        case probe(NodeID, RaftMessage.Lane)
         /// An inbound connection that has not sent its hello yet.
         case unidentified
         /// An inbound connection that has completed the handshake.
         case accepted(NodeID, RaftMessage.Lane)
+
+        var lane: RaftMessage.Lane {
+            switch self {
+            case .dialed(_, let lane), .probe(_, let lane), .accepted(_, let lane): lane
+            case .unidentified: .control
+            }
+        }
     }
 
     enum Phase: Equatable {
@@ -30,7 +39,7 @@ final class PeerConnection {
     var deadline: Instant?
     var parser = PeerFrameParser()
     var output: PeerSendQueue
-    private var session: InMemoryTLSConnection?
+    var session: InMemoryTLSConnection?
     /// The value of `PeerTransport.handshakeStepCount` when this unauthenticated connection last got a handshake step,
     /// so that the one that has waited longest goes next.
     var lastServedStep: UInt64 = 0
@@ -40,6 +49,11 @@ final class PeerConnection {
     var isRemoved = false
     /// Whether the socket is registered with the poller for writability.
     var awaitsWritable = false
+    /// Whether anything was written since the kernel was last found to have no unacknowledged segments.
+    var mayHaveUnacknowledgedData = false
+    /// The encoded frames that wait for a stalled connection to recover or for its replacement to open, or nil if
+    /// frames are sent at once. They are not encrypted yet, so either connection can send them.
+    private var held: (frames: [[UInt8]], bytes: Int)?
     private let socket: FileDescriptor
 
     /// The maximum number of bytes to read at a time from a peer's control connection, which carries heartbeats and
@@ -63,16 +77,11 @@ final class PeerConnection {
 
     var descriptor: Int32 { socket.raw }
 
-    var lane: RaftMessage.Lane {
-        switch purpose {
-        case .dialed(_, let lane), .accepted(_, let lane): lane
-        case .unidentified: .control
-        }
-    }
+    var lane: RaftMessage.Lane { purpose.lane }
 
     var isDialed: Bool {
         switch purpose {
-        case .dialed: true
+        case .dialed, .probe: true
         case .unidentified, .accepted: false
         }
     }
@@ -83,7 +92,7 @@ final class PeerConnection {
 
     func hasPeer(_ node: NodeID) -> Bool {
         switch purpose {
-        case .dialed(let peer, _), .accepted(let peer, _): peer == node
+        case .dialed(let peer, _), .probe(let peer, _), .accepted(let peer, _): peer == node
         case .unidentified: false
         }
     }
@@ -117,6 +126,32 @@ final class PeerConnection {
     @discardableResult
     func queue(_ frame: PeerFrameBody) -> Bool {
         let bytes = frame.encoded()
+        if case .hello = frame { return queue(encoded: bytes) }
+        guard let heldBytes = held?.bytes else { return queue(encoded: bytes) }
+        guard output.hasCapacity(for: heldBytes + bytes.count) else { return false }
+        held?.frames.append(bytes)
+        held?.bytes += bytes.count
+        return true
+    }
+
+    var isHolding: Bool { held != nil }
+
+    func startHolding() { held = held ?? ([], 0) }
+
+    /// Queues the held frames, behind `first`.
+    func stopHolding(after first: PeerFrameBody? = nil) {
+        let frames = held.take()?.frames ?? []
+        if let first { queue(first) }
+        for bytes in frames { _ = queue(encoded: bytes) }
+    }
+
+    /// Starts holding, with the frames of the connection that this one replaces unless they would lose their encryption.
+    func takeHeldFrames(of replaced: PeerConnection) {
+        if usesTLS || !replaced.usesTLS { held = replaced.held.take() }
+        startHolding()
+    }
+
+    private func queue(encoded bytes: [UInt8]) -> Bool {
         guard let session else {
             guard output.hasCapacity(for: bytes.count) else { return false }
             output.append(bytes)
@@ -137,7 +172,10 @@ final class PeerConnection {
     }
 
     /// Writes as much queued output as the socket accepts without blocking.
-    func flush() throws(SystemError) { try output.flush(into: descriptor) }
+    func flush() throws(SystemError) {
+        mayHaveUnacknowledgedData = true
+        try output.flush(into: descriptor)
+    }
 
     /// Makes a best-effort attempt to send a frame that explains why the connection is about to be closed.
     func sendFinalFrame(_ frame: PeerFrameBody) {

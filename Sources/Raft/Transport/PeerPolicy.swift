@@ -57,7 +57,7 @@ extension PeerTransport {
 
     private func isOutdated(_ connection: PeerConnection) -> Bool {
         switch connection.purpose {
-        case .unidentified: false
+        case .unidentified, .probe: false
         case .dialed where !connection.usesTLS: policy.plaintext != .dialed
         case .dialed(let peer, _), .accepted(let peer, _):
             connection.canSendFrames && !hasTrustedKey(connection, of: peer)

@@ -23,6 +23,10 @@ package struct PeerReconnectStateMachine {
     /// Whether an open connection was lost and not yet replaced. In this state, ECONNREFUSED proves that the peer's
     /// process is dead.
     private var isProbing = false
+    var stall = LaneStallDetector()
+    /// The address at which the lane was last open, and to which the probes of `stall` go.
+    var lastAddress: SocketAddress?
+    var probeToken: UInt64?
 
     package init() {}
 
@@ -42,6 +46,7 @@ package struct PeerReconnectStateMachine {
         switch state {
         case .open:
             isProbing = true
+            stall.recordLoss(at: now)
             state = .waiting(until: now)
         case .waiting, .resolving, .dialing:
             state = .waiting(until: now + backoff)
@@ -54,12 +59,14 @@ package struct PeerReconnectStateMachine {
     package mutating func recordNoListener(at now: Instant) -> Bool {
         defer { isProbing = false }
         recordLoss(at: now)
+        stall.reset()
         return isProbing
     }
 
     /// Records that the connection was refused by either node, and delays the next attempt by `refusalBackoff`.
     package mutating func recordRefusal(at now: Instant) {
         isProbing = false
+        stall.reset()
         state = .waiting(until: now + Self.refusalBackoff)
     }
 

@@ -15,24 +15,30 @@ extension PeerTransport {
             if !isResolving, !resolve(link.address) { links[peer]![lane].recordRefusal(at: now) }
             return
         }
-        let token = allocateToken()
         let session: InMemoryTLSConnection?
         do throws(TLSError) { session = try makeSession(.client, at: now) } catch {
             warnThrottled("dial \(peer)", at: now, "raft: cannot connect to node \(peer): \(error)")
             return links[peer]![lane].recordRefusal(at: now)
         }
         do throws(SystemError) {
-            let socket = try Socket.startConnecting(to: address)
-            let connection = PeerConnection(
-                socket, token: token, address: address, purpose: .dialed(peer, lane), phase: .connecting,
-                deadline: now + Self.handshakeTimeout,
-                queueLimit: lane == .control ? Self.controlQueueBytes : Self.bulkQueueBytes, session: session)
-            try poller.add(connection.descriptor, .write, token: token)
-            connections[token] = connection
+            let token = try startConnecting(to: address, for: .dialed(peer, lane), session: session, at: now)
             links[peer]![lane].dial(token: token)
         } catch {
             dialFailed(peer, lane, at: address, error, now)
         }
+    }
+
+    /// Returns the token of the new connection.
+    func startConnecting(
+        to address: SocketAddress, for purpose: PeerConnection.Purpose, session: InMemoryTLSConnection?, at now: Instant
+    ) throws(SystemError) -> UInt64 {
+        let connection = PeerConnection(
+            try Socket.startConnecting(to: address), token: allocateToken(), address: address, purpose: purpose,
+            phase: .connecting, deadline: now + Self.handshakeTimeout,
+            queueLimit: purpose.lane == .control ? Self.controlQueueBytes : Self.bulkQueueBytes, session: session)
+        try poller.add(connection.descriptor, .write, token: connection.token)
+        connections[connection.token] = connection
+        return connection.token
     }
 
     /// Continues with TLS or the hello once a non-blocking connect has finished, or handles its failure.
@@ -44,6 +50,7 @@ extension PeerTransport {
                 peer, lane, at: connection.address,
                 SystemError("connect to", connection.address.description, code: code), now)
         }
+        links[peer]![lane].stall.reset()
         connection.setUserTimeout(Self.userTimeout)
         connection.awaitsWritable = true
         guard connection.usesTLS else { return sendHello(on: connection, peer, lane, at: now) }
@@ -108,13 +115,14 @@ extension PeerTransport {
         connection.phase = .open
         connection.deadline = nil
         links[peer]![lane].recordOpen(token: connection.token)
+        links[peer]![lane].lastAddress = connection.address
         openedCount += 1
         links[peer]!.needsInfo = true
         needsInfo = true
-        if !local.starts.marks.isEmpty {
-            connection.queue(.peerMessage(NodeStartHistoryMessage(history: local.starts, last: lastLogIndex).encoded()))
-            flush(connection, at: now)
-        }
+        let history = NodeStartHistoryMessage(history: local.starts, last: lastLogIndex)
+        connection.stopHolding(after: local.starts.marks.isEmpty ? nil : .peerMessage(history.encoded()))
+        flush(connection, at: now)
+        if connection.isRemoved { return }
         guard lane == .control else { return }
         links[peer]!.openedAt = now
         if links[peer]!.outboundRefusal == nil { markPeerConnected(peer) }

@@ -43,7 +43,7 @@ extension PeerTransport {
                     return refuse(connection, problem, at: now)
                 }
                 sendHello(on: connection, peer, lane, at: now)
-            case .unidentified, .accepted: connection.phase = .handshake
+            case .unidentified, .accepted, .probe: connection.phase = .handshake
             }
         }
         if connections[connection.token] != nil { flush(connection, at: now) }
@@ -85,13 +85,14 @@ extension PeerTransport {
         removeConnection(connection.token)
         switch connection.purpose {
         case .dialed(let peer, let lane):
-            if connection.phase == .open, lane == .control, links[peer]!.outboundRefusal == nil {
+            if links[peer]!.control.openToken == connection.token, links[peer]!.outboundRefusal == nil {
                 Log.info(
                     "raft: lost node \(peer): \(reason)",
                     [.event("peer-lost"), .node(peer.number), .reason("\(reason)")])
             }
             if connection.phase != .open { links[peer]!.recordFailure(at: connection.address) }
             links[peer]![lane].recordLoss(at: now)
+        case .probe: break
         case .unidentified:
             warnThrottled("unknown \(connection.address.ip)", at: now, "raft: \(connection.address) refused: \(reason)")
         case .accepted:

@@ -83,7 +83,7 @@ package final class PeerTransport {
     let resolve: (String) -> Bool
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 16)
     private var nextToken: UInt64
-    private var info: [UInt8] = []
+    private(set) var info: [UInt8] = []
     /// Whether any peer may still be waiting for the newest status data that this node published with `publish(info:)`.
     var needsInfo = false
     /// The connections that have queued output since the last `flush`, except those that are waiting to become
@@ -95,6 +95,11 @@ package final class PeerTransport {
     var acceptResumesAt: Instant?
     /// Counts the handshake steps of unauthenticated connections, so that the least recently served one goes first.
     var handshakeStepCount: UInt64 = 0
+    /// The earliest time at which `flush` checks the lanes for stalls again.
+    var nextStallCheck = Instant.zero
+    /// The time by which `flush` must be called for that check. It is separate from `nextDeadline`, so that it does not
+    /// end the heartbeat fast path.
+    var stallCheckDeadline = Instant.distantFuture
 
     /// - Parameter certificate: If set, all connections use TLS, and a peer is accepted only if its certificate names
     ///   it.
@@ -179,17 +184,19 @@ package final class PeerTransport {
     /// heartbeats. The rest is sent when the sockets become writable.
     package func flush(at now: Instant) {
         if needsInfo { queueInfo() }
-        if connectionsToFlush.isEmpty { return }
-        for connection in connectionsToFlush where connection.lane == .control { flush(connection, at: now) }
-        for connection in connectionsToFlush where connection.lane == .bulk { flush(connection, at: now) }
-        connectionsToFlush.removeAll(keepingCapacity: true)
+        if !connectionsToFlush.isEmpty {
+            for connection in connectionsToFlush where connection.lane == .control { flush(connection, at: now) }
+            for connection in connectionsToFlush where connection.lane == .bulk { flush(connection, at: now) }
+            connectionsToFlush.removeAll(keepingCapacity: true)
+        }
+        checkStallsIfDue(at: now)
     }
 
     private func queueInfo() {
         needsInfo = false
         for link in links.values where link.needsInfo {
             guard let token = link.bulk.openToken, let connection = connections[token] else { continue }
-            guard connection.output.isEmpty else {
+            guard connection.output.isEmpty, !connection.isHolding else {
                 needsInfo = true
                 continue
             }
@@ -221,6 +228,7 @@ package final class PeerTransport {
             return
         }
         guard let connection = connections[token] else { return }
+        if case .probe(let peer, let lane) = connection.purpose { return finishProbe(connection, peer, lane, at: now) }
         if connection.phase == .connecting, case .dialed(let peer, let lane) = connection.purpose {
             return finishConnecting(connection, peer, lane, at: now)
         }

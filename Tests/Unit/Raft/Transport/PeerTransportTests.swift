@@ -106,6 +106,42 @@ struct PeerTransportTests {
         #expect(commits == Array(1...100))
     }
 
+    /// The old connections never work again, so the message can arrive only if it was kept for a new one.
+    @Test(arguments: [false, true]) func aMessageSentDuringAnOutageArrivesAfterIt(usesTLS: Bool) throws {
+        let authority = try CertificateAuthority.generate(name: "test", days: 1).authority
+        let nodes = try [1, 2].map {
+            try TransportNode(
+                $0, certificate: usesTLS ? Self.makeCertificate($0, by: authority, trusting: authority) : nil)
+        }
+        let (one, two) = (nodes[0], nodes[1])
+        func hasReceived(_ payload: [UInt8]) -> Bool {
+            two.events.contains { if case .peerMessage(payload, _) = $0 { true } else { false } }
+        }
+        exchangeAddresses(one, two)
+        #expect(try run(one, two) { one.isConnected(to: 2) && one.transport.send(peerMessage: [101], to: two.id) })
+        #expect(try run(one, two) { hasReceived([101]) })
+
+        let descriptors = Int32(0)..<1 << 16
+        let sending = descriptors.filter { Socket.peerAddress(of: $0) == two.address }
+        let receiving = descriptors.filter { Socket.localAddress(of: $0) == two.address }
+        for descriptor in receiving { try Socket.dropIncomingPackets(descriptor) }
+        one.transport.send(peerMessage: [102], to: two.id)
+        #expect(try run(one, two) { sending.contains { Self.retransmissionTimeouts(of: $0) > 0 } })
+        for check in 1...3 as ClosedRange<UInt64> { try one.turn(at: .now() + .milliseconds(30) * check) }
+        #expect(one.transport.send(peerMessage: [103], to: two.id))
+
+        try TCPRepairSocket.acceptIncomingPackets(#require(receiving.first { Socket.peerAddress(of: $0) == nil }))
+        #expect(try run(one, two) { hasReceived([103]) || !one.isConnected(to: 2) })
+        #expect(hasReceived([103]) && one.exitedPeers.isEmpty && two.exitedPeers.isEmpty)
+    }
+
+    private static func retransmissionTimeouts(of descriptor: Int32) -> UInt8 {
+        var info = tcp_info()
+        var length = socklen_t(MemoryLayout<tcp_info>.size)
+        getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length)
+        return info.tcpi_retransmits
+    }
+
     @Test func aFullQueueDropsAndCounts() throws {
         let one = try TransportNode(1)
         let two = try TransportNode(2)

@@ -186,6 +186,16 @@ public enum Socket {
         }
     }
 
+    /// Returns the size of a buffer, which includes the kernel's overhead.
+    public static func size(of buffer: Buffer, _ descriptor: Int32) throws(SystemError) -> Int {
+        var size: Int32 = 0
+        var length = socklen_t(MemoryLayout<Int32>.size)
+        guard getsockopt(descriptor, SOL_SOCKET, buffer == .sending ? SO_SNDBUF : SO_RCVBUF, &size, &length) == 0 else {
+            throw SystemError("read the size of a socket's buffer")
+        }
+        return Int(size)
+    }
+
     /// Sends RST and terminates the connection immediately, even if other descriptors refer to it (connect(2) with
     /// AF_UNSPEC).
     public static func abort(_ descriptor: Int32) {

@@ -31,6 +31,8 @@ public final class TCPRepairSocket {
     /// The bytes that a restored connection had not sent yet. They are written after repair mode ends, because in
     /// repair mode they would count as sent.
     private let unsent: ArraySlice<UInt8>
+    /// The size that the send buffer had before it was enlarged for the restored bytes, or nil if it was not.
+    private var originalSendBufferSize: Int?
 
     /// Returns the error that prevents this process from using TCP repair mode, or nil if the mode is available.
     public static func unavailabilityReason() -> SystemError? {
@@ -103,8 +105,10 @@ public final class TCPRepairSocket {
             throw SystemError("restore the connection from", image.peer.description)
         }
         try Self.set(image.options, raw)
-        try Self.enlargeBuffers(raw, for: image)
+        let originalReceiveBufferSize = try Self.enlarge(.receiving, raw, toHold: image.unread.count)
         try Self.fill(.receive, raw, with: image.unread[...])
+        try Self.shrink(.receiving, raw, to: originalReceiveBufferSize)
+        originalSendBufferSize = try Self.enlarge(.sending, raw, toHold: image.unacknowledged.count)
         try Self.fill(.send, raw, with: image.unacknowledged.dropLast(image.unsentCount))
         let windows = tcp_repair_window(
             snd_wl1: image.windows.sendWL1, snd_wnd: image.windows.send, max_window: image.windows.maxWindow,
@@ -130,8 +134,7 @@ public final class TCPRepairSocket {
         Socket.setNoDelay(raw)
         try Self.write(unsent, raw)
         Socket.limitUnsentBytes(raw)
-        // Setting the size of a buffer has turned its automatic tuning off.
-        try? Socket.set(raw, SOL_SOCKET, Self.bufferLock, 0)
+        try Self.shrink(.sending, raw, to: originalSendBufferSize)
         return socket
     }
 
@@ -290,11 +293,21 @@ public final class TCPRepairSocket {
         try write(bytes, raw)
     }
 
-    private static func enlargeBuffers(_ raw: Int32, for image: TCPConnectionImage) throws(SystemError) {
-        if image.unacknowledged.count > chunkBytes {
-            try Socket.enlarge(raw, .sending, toHold: 2 * image.unacknowledged.count)
-        }
-        if image.unread.count > chunkBytes { try Socket.enlarge(raw, .receiving, toHold: 2 * image.unread.count) }
+    /// Makes room for `count` bytes. Returns the previous size, or nil if that suffices.
+    private static func enlarge(_ buffer: Socket.Buffer, _ raw: Int32, toHold count: Int) throws(SystemError) -> Int? {
+        guard count > chunkBytes else { return nil }
+        let size = try Socket.size(of: buffer, raw)
+        try Socket.enlarge(raw, buffer, toHold: 2 * count)
+        return size
+    }
+
+    /// Undoes `enlarge`, or the peer would fill the added room and each move would carry more than the last. The queued
+    /// bytes stay.
+    private static func shrink(_ buffer: Socket.Buffer, _ raw: Int32, to size: Int?) throws(SystemError) {
+        guard let size else { return }
+        // The kernel doubles the value, and turns the buffer's automatic tuning off.
+        try Socket.enlarge(raw, buffer, toHold: size / 2)
+        try? Socket.set(raw, SOL_SOCKET, bufferLock, 0)
     }
 
     /// Writes all of `bytes` or throws.

@@ -78,6 +78,16 @@ final class TunnelRepairTests {
         #expect(try read(moved.client.socket.descriptor, atMost: 13) == "in the kernel")
     }
 
+    @Test func aMoveDoesNotEnlargeTheReceiveBuffer() throws {
+        var departing = tunnel
+        departing.client.socket.unread = [UInt8](repeating: 119, count: 2 << 20)
+        let size = try Socket.size(of: .receiving, tunnel.client.socket.descriptor)
+        let moved = try move(departing)
+        defer { moved.reset() }
+        // The kernel itself may raise the size to what the queue takes.
+        #expect(try Socket.size(of: .receiving, moved.client.socket.descriptor) < max(2 * size, 4 << 20))
+    }
+
     @Test func aHalfClosedTunnelMovesTwice() throws {
         try send("last words", on: client.raw, closing: true)
         try send("earlier words", on: tunnel.backend.socket.descriptor, closing: true)

@@ -41,7 +41,11 @@ package struct ConnectionRebuildStateMachine: Sendable {
         package static let burstSize = 256
         package static let maxProbes = 6
         package static let probeTimeout = Nanoseconds.milliseconds(120)
-        package static let totalTimeout = Nanoseconds.milliseconds(800)
+
+        /// The time for all probes of the last client, plus three times what it takes to restore the others.
+        package static func totalTimeout(connections: Int) -> Nanoseconds {
+            .milliseconds(800) + .microseconds(300) * UInt64(connections)
+        }
     }
 
     private struct PendingConnection {
@@ -67,7 +71,7 @@ package struct ConnectionRebuildStateMachine: Sendable {
             }
         }
         unprobed = pending.keys.map(\.self)[...]
-        deadline = now + Limit.totalTimeout
+        deadline = now + Limit.totalTimeout(connections: pending.count)
         ended = records.filter { $0.idleState == nil }
         outcome.ended = ended.count
     }

@@ -144,7 +144,8 @@ struct ConnectionRebuilderState: ~Copyable {
         if case let evidence = ConnectionRebuildRecord.takeoverEvidence(records), !evidence.isEmpty {
             host.send(.shared(ConnectionRebuildRecordBatch(evidence).encoded()), to: host.view?.connectedPeers ?? [])
         }
-        resetFilter?.suppressResets(Set(records.map(\.local.ip)))
+        let duration = ConnectionRebuildStateMachine.Limit.totalTimeout(connections: records.count)
+        resetFilter?.suppressResets(Set(records.map(\.local.ip)), for: duration + OutgoingTCPResetFilter.filterTimeout)
         ConnectionTracking(through: resetFilter).admit(records.flatMap(\.ends).map(\.flow))
         var driver = ConnectionRebuildDriver(records, host)
         driver.run(&resetter, &probation) { [resetFilter] in resetFilter?.allowResets() }
@@ -165,9 +166,9 @@ struct ConnectionRebuilderState: ~Copyable {
 }
 
 extension OutgoingTCPResetFilter {
-    /// The time after which outgoing RSTs are allowed again automatically. It is longer than rebuilding a dead
-    /// machine's connections takes.
-    private static let filterTimeout = Nanoseconds.milliseconds(1500)
+    /// The time after which outgoing RSTs are allowed again automatically. It is longer than an election, or than
+    /// rebuilding a dead machine's tunnels.
+    fileprivate static let filterTimeout = Nanoseconds.milliseconds(1500)
 
     fileprivate func suppressResets(_ addresses: Set<IPAddress>, for timeout: Nanoseconds? = nil) {
         if addresses.isEmpty { return }

@@ -167,8 +167,20 @@ private func response(
         #expect(deliver(&rebuild, response(record(9)), of: record(9)) == nil, "nobody asked")
     }
 
+    @Test func thousandsOfConnectionsGetTheTimeThatRestoringThemTakes() {
+        var rebuild = ConnectionRebuildStateMachine((1...9000).map { record($0) }, at: start)
+        var now = start
+        while !rebuild.isFinished {
+            for case .probe(let probed) in rebuild.turn(at: now) {
+                _ = deliver(&rebuild, response(probed), of: probed)
+                now = now + .microseconds(200)
+            }
+        }
+        #expect(rebuild.outcome.restored == 9000)
+    }
+
     /// For any segments in any order, a connection is restored only at its recorded sequence numbers, every connection
-    /// gets exactly one outcome, and the rebuild finishes within a second.
+    /// gets exactly one outcome, and the rebuild finishes in about a second.
     @Test(arguments: UInt64(1)...200)
     func randomSegmentsKeepTheInvariants(seed: UInt64) {
         var random = RandomSource(seed: seed)
@@ -206,7 +218,7 @@ private func response(
                 #expect(image.peer == one.peer && restored.insert(one.flow).inserted, "seed \(seed)")
             }
             now = now + .milliseconds(UInt64(random.below(50)))
-            #expect(now < start + .seconds(1), "seed \(seed)")
+            #expect(now < start + .milliseconds(1100), "seed \(seed)")
         }
         #expect(restored.isDisjoint(with: ended), "seed \(seed)")
         #expect(restored.count == rebuild.outcome.restored && ended.count == rebuild.outcome.ended, "seed \(seed)")

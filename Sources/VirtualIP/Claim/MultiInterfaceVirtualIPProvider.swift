@@ -127,6 +127,11 @@ package final class MultiInterfaceVirtualIPProvider: VirtualIPProvider {
         return isOpen
     }
 
+    package func renewLifetimesIfDue() {
+        main.renewLifetimesIfDue()
+        for provider in others.values { provider.renewLifetimesIfDue() }
+    }
+
     package func announce(_ address: IPAddress) throws(VirtualIPError) { try provider(of: address).announce(address) }
 
     package func blockIngress(_ block: IngressBlockLevel, for addresses: [IPAddress]) throws(VirtualIPError) {

@@ -209,16 +209,12 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     }
 
     package func extend(_ held: [IPAddress], until end: Instant) throws(VirtualIPError) -> Bool {
-        try Self.mapErrors(name) { () throws(SystemError) in
-            let isOpen = try openGate(held, until: end)
-            renewLifetimesIfDue()
-            return isOpen
-        }
+        try Self.mapErrors(name) { () throws(SystemError) in try openGate(held, until: end) }
     }
 
     var nextLifetimeRenewal: Instant { lifetimesSetAt + Self.lifetimeRenewalInterval }
 
-    func renewLifetimesIfDue() {
+    package func renewLifetimesIfDue() {
         let now = Instant.now()
         guard now >= nextLifetimeRenewal else { return }
         lifetimesSetAt = now
@@ -301,7 +297,8 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
             // A failure to close the nftables gate is harmless: the address is removed next, and the gate closes by
             // itself when the lease ends.
             try? gate?.close(address)
-            try attachment.addresses.remove(address)
+            // An anycast address keeps working through a local route until the routers have converged.
+            try attachment.addresses.remove(address, resetsLocalClients: usesGate)
         }
     }
 

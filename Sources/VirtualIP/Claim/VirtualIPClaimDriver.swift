@@ -120,6 +120,7 @@ package final class VirtualIPClaimDriver: VirtualIPController {
                 ?? resignation
         }
         resignation = extend(conditions) ?? resignation
+        if !claim.held.isEmpty { provider.renewLifetimesIfDue() }
         updateProblems(conditions)
         let blockDeadline = blockBeforeExpiry(conditions)
         let retry = pendingRemoval.isEmpty ? Instant.distantFuture : now + Self.removalRetryInterval

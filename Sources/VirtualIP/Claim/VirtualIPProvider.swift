@@ -23,6 +23,8 @@ package protocol VirtualIPProvider: AnyObject {
     /// Lets the node serve its claimed addresses until `end`. Returns false if the extension took effect too late; the
     /// node then serves none of them until the next extension.
     func extend(_ held: [IPAddress], until end: Instant) throws(VirtualIPError) -> Bool
+    /// Keeps the kernel from expiring the claimed addresses, including blocked ones. Call it while the lease lasts.
+    func renewLifetimesIfDue()
     /// Whether the provider must be called for every lease extension, because `extend` has work to do or other programs
     /// can remove addresses. If false, only the lease's expiry matters.
     var needsLeaseUpdates: Bool { get }
@@ -54,6 +56,7 @@ extension VirtualIPProvider {
     package var conflicts: [IPAddress: [UInt8]] { [:] }
     package var nextDeadline: Instant { .distantFuture }
     package func pollChanges() {}
+    package func renewLifetimesIfDue() {}
     package func setGated(_ isGated: Bool) {}
 }
 

@@ -4,7 +4,8 @@ import Synchronization
 /// Adds addresses to an interface with a short lifetime, and renews that lifetime on a dedicated thread.
 ///
 /// The kernel changes addresses under one lock for all network namespaces, which any process may hold for a long time.
-/// Adding or removing an address has to wait for that lock, but renewing a lease must not.
+/// Adding or removing an address has to wait for that lock, but renewing a lease must not. The thread also resets the
+/// local clients of removed addresses, because listing the kernel's sockets takes milliseconds.
 final class AddressLifetimeRenewer: Sendable {
     private struct State: ~Copyable {
         var netlink: NetlinkSocket
@@ -17,6 +18,8 @@ final class AddressLifetimeRenewer: Sendable {
     private let interface: UInt32
     private let state: Lock<State>
     private let lost = Lock<Set<IPAddress>>([])
+    /// The removed addresses whose local clients have yet to be reset.
+    private let removed = Lock<Set<IPAddress>>([])
     private let renewalDue: WakeEvent
     private let isStopping = Atomic(false)
     private let thread = Lock<Thread?>(nil)
@@ -54,11 +57,15 @@ final class AddressLifetimeRenewer: Sendable {
 
     /// Removes the address from the interface. Afterwards no renewal of its lifetime can add it again, not even one
     /// that was in progress.
-    func remove(_ address: IPAddress) throws(SystemError) {
-        try state.withLock { state throws(SystemError) in
-            state.held.remove(address)
+    func remove(_ address: IPAddress, resetsLocalClients: Bool) throws(SystemError) {
+        let wasHeld = try state.withLock { state throws(SystemError) in
+            let wasHeld = state.held.remove(address) != nil
             try state.netlink.deleteIfPresent(address, interface: interface)
+            return wasHeld
         }
+        guard wasHeld, resetsLocalClients else { return }
+        removed.withLock { _ = $0.insert(address) }
+        renewalDue.signal()
     }
 
     /// Asks the renewal thread to extend the kernel lifetime of all added addresses, without blocking.
@@ -75,9 +82,18 @@ final class AddressLifetimeRenewer: Sendable {
     private func renewWhenDue() {
         while true {
             Poll.wait(for: renewalDue.raw)
-            if isStopping.load(ordering: .acquiring) { return }
             renewalDue.clear()
+            if isStopping.load(ordering: .acquiring) { return resetLocalClients() }
+            resetLocalClients()
             for address in state.withLock({ $0.held }) { renew(address) }
+        }
+    }
+
+    private func resetLocalClients() {
+        let addresses = removed.withLock { exchange(&$0, with: []) }
+        if addresses.isEmpty { return }
+        do throws(SystemError) { try SocketDiagnostics().destroyLocalConnections(to: addresses) } catch {
+            Log.warning("vip: cannot reset the clients on this machine: \(error)")
         }
     }
 

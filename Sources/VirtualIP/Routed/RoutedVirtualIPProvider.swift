@@ -60,6 +60,8 @@ final class RoutedVirtualIPProvider: VirtualIPProvider {
         try loopback.extend(held, until: end)
     }
 
+    func renewLifetimesIfDue() { loopback.renewLifetimesIfDue() }
+
     func setGated(_ isGated: Bool) {
         // Without the gate, an address that is being moved would be served here again.
         if !isGated { abandonMoves() }

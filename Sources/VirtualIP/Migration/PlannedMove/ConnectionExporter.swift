@@ -18,7 +18,8 @@ package struct ConnectionExporter: Sendable {
         self.rebuilder = rebuilder
     }
 
-    /// Captures the released connections with TCP_REPAIR. One that cannot be captured is dropped silently.
+    /// Captures the released connections with TCP_REPAIR. One that cannot be captured is dropped silently. A client on
+    /// this machine is reset, because its own socket is bound to the address that leaves.
     ///
     /// - Parameter resetsOpenConnections: Whether the kernel may have further connections. No packet leaves this
     ///   machine any more, so their clients would wait forever unless the next holder reset them.
@@ -27,38 +28,42 @@ package struct ConnectionExporter: Sendable {
     {
         var exported = ExportedConnections(departing.addresses, move: move)
         var summary = PlannedMove.Export()
-        var sessionBytes = 0
         let (sockets, tunnels) = (departing.take(), departing.takeTunnels())
         for socket in sockets {
+            if MigratedConnection(describing: socket.descriptor)?.flow.hasLocalClient == true {
+                Socket.abort(socket.descriptor)
+                close(socket.descriptor)
+                continue
+            }
             let hasClientLeft = socket.unread.isEmpty && Self.isClosedWithoutInput(socket.descriptor)
             do throws(SystemError) {
                 let captured = try TCPRepairSocket(capturing: FileDescriptor(owning: socket.descriptor))
-                let size = socket.tls?.encodedSize ?? 0
-                guard sessionBytes + size <= Self.maxSessionBytes else {
+                guard exported.idleSessionBytes + (socket.tls?.encodedSize ?? 0) <= Self.maxSessionBytes else {
                     exported.flowsToReset.append(captured.image.flow)
                     continue
                 }
-                sessionBytes += size
                 exported.add(captured, unread: socket.unread, tls: socket.tls)
             } catch {
                 if hasClientLeft { summary.closedByClients += 1 }
                 Log.debug("vip: \(error)")
             }
         }
-        exported.tunnels = RepairedTunnel.limit(
-            tunnels.compactMap { RepairedTunnel(capturing: $0) }, toBytes: TunnelOfferChunk.maxTotalBytes - sessionBytes
-        )
+        exported.tunnels = tunnels.compactMap { tunnel in
+            guard tunnel.client.flow.hasLocalClient else { return RepairedTunnel(capturing: tunnel) }
+            tunnel.reset()
+            return nil
+        }
         let flows = Set(exported.flows)
         let lostTunnels = tunnels.filter { !flows.contains($0.client.flow) }.flatMap(\.flows)
         let open = resetsOpenConnections ? SocketDiagnostics.knownFlows(to: departing.addresses) : []
         // An earlier RST may have been lost, so its client may still be waiting.
         let closed = departing.resetFlows + (rebuilder?.pendingResets(to: departing.addresses) ?? [])
-        exported.flowsToReset += (open + lostTunnels + closed).filter { !flows.contains($0) }
+        exported.flowsToReset += (open + lostTunnels + closed).filter { !flows.contains($0) && !$0.hasLocalClient }
 
-        let sessions = exported.sessions
-        exported.unsentChunks =
-            TunnelOfferChunk.split(move: move, exported.tunnels.map(\.image), sessions: sessions)[...]
-        exported.hasKeys = !sessions.isEmpty
+        exported.hasKeys = !exported.sessions.isEmpty
+        if exported.hasKeys || !exported.tunnels.isEmpty {
+            exported.encodeChunks(maxBytes: TunnelOfferChunk.maxTotalBytes)
+        }
         (summary.released, summary.captured) = (sockets.count + tunnels.count, exported.count)
         (summary.sockets, summary.chunks, summary.hasKeys) = (
             flows.count, exported.unsentChunks.count, exported.hasKeys
@@ -106,10 +111,21 @@ package struct ConnectionExporter: Sendable {
     /// - Parameter receivedBytes: The number of bytes of chunks that `recipient` has acknowledged.
     package func offer(_ exported: inout ExportedConnections, to recipient: NodeID, receivedBytes: Int) {
         if exported.isOffered { return }
-        while let chunk = exported.unsentChunks.first {
-            guard chunk.offset - receivedBytes < TunnelOfferChunk.windowBytes else { return }
-            host.send(exported.hasKeys ? .tunnelsWithKeys(chunk) : .tunnels(chunk), to: [recipient])
-            exported.unsentChunks.removeFirst()
+        if let last = exported.unsentChunks.last {
+            var window = exported.window ?? TunnelTransferWindow(totalBytes: last.offset + last.bytes.count, at: .now())
+            let step = window.nextStep(receivedBytes: receivedBytes, at: .now())
+            exported.window = window
+            switch step {
+            case .send(let end):
+                while let chunk = exported.unsentChunks.first {
+                    guard chunk.offset < end else { return }
+                    host.send(exported.hasKeys ? .tunnelsWithKeys(chunk) : .tunnels(chunk), to: [recipient])
+                    exported.unsentChunks.removeFirst()
+                }
+            case .restart(let maxBytes):
+                limitTunnels(of: &exported, toBytes: maxBytes)
+                return offer(&exported, to: recipient, receivedBytes: 0)
+            }
         }
         (exported.unsentChunks, exported.isOffered) = ([], true)
         for offer in ConnectionMigrationOffer.split(
@@ -117,5 +133,14 @@ package struct ConnectionExporter: Sendable {
         {
             host.send(.offer(offer), to: [recipient])
         }
+    }
+
+    /// The recipient forgets the earlier chunks when it gets one with the offset 0.
+    private func limitTunnels(of exported: inout ExportedConnections, toBytes maxBytes: Int) {
+        let before = exported.count
+        exported.encodeChunks(maxBytes: maxBytes)
+        if exported.count == before { return }
+        stats.addLost(before - exported.count)
+        Log.warning("vip: resetting \(before - exported.count) tunnels whose buffers would take too long to transfer")
     }
 }

@@ -15,6 +15,10 @@ package struct ExportedConnections {
     /// The connections that do not move, and whose peers the next holder must reset.
     package var flowsToReset: [ConnectionRebuildRecord.Flow] = []
     var unsentChunks: ArraySlice<TunnelOfferChunk> = []
+    /// Nil until the first chunk is sent.
+    var window: TunnelTransferWindow?
+    /// The encoded size of `idleSessions`.
+    var idleSessionBytes = 0
     var hasKeys = false
     var isOffered = false
 
@@ -42,10 +46,20 @@ package struct ExportedConnections {
 
     package mutating func add(_ socket: TCPRepairSocket, unread: [UInt8], tls: MigratedTLSSession? = nil) {
         idleSessions[socket.image.flow] = tls
+        idleSessionBytes += tls?.encodedSize ?? 0
         captured.append((socket, unread))
         var image = socket.image
         image.prependUnread(unread)
         images.append(image)
+    }
+
+    /// Encodes the TLS sessions and the smallest tunnels that fit into `maxBytes` with them. The other tunnels are left
+    /// to the next holder to reset.
+    mutating func encodeChunks(maxBytes: Int) {
+        let flows = tunnels.flatMap(\.image.flows)
+        tunnels = RepairedTunnel.limit(tunnels, toBytes: maxBytes - idleSessionBytes)
+        flowsToReset += Set(flows).subtracting(tunnels.lazy.flatMap(\.image.flows))
+        unsentChunks = TunnelOfferChunk.split(move: move, tunnels.map(\.image), sessions: sessions)[...]
     }
 
     /// Disconnects the exported sockets without a FIN or RST. Closing them would not be enough, because the guard

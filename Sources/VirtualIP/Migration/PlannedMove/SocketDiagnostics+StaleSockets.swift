@@ -42,10 +42,15 @@ extension SocketDiagnostics {
         guard let info = try response(to: request, SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST),
             Self.isStale(info, fate)
         else { return }
-        // Use the socket ID that sock_diag returned, whose cookie ensures that a newer socket with the same 4-tuple is
-        // not destroyed.
-        request.id = info.message.id
-        request.sdiag_family = info.message.idiag_family
+        try destroy(info.message)
+    }
+
+    /// Destroys a socket that sock_diag has returned. The cookie in its ID protects a newer one with the same 4-tuple.
+    borrowing func destroy(_ socket: inet_diag_msg) throws(SystemError) {
+        var request = inet_diag_req_v2()
+        request.sdiag_family = socket.idiag_family
+        request.sdiag_protocol = UInt8(IPPROTO_TCP)
+        request.id = socket.id
         _ = try response(to: request, SOCK_DESTROY, flags: NLM_F_REQUEST | NLM_F_ACK)
     }
 

@@ -27,8 +27,12 @@ package struct SocketDiagnostics: ~Copyable {
     ) throws(SystemError) -> Int {
         var count = 0
         try forEach(to: addresses) { message in
-            let isExcluded = !excluded.isEmpty && ConnectionRebuildRecord.Flow(message).map(excluded.contains) == true
-            if !isExcluded, !Self.isUnresponsive(message) { count += 1 }
+            if Self.isUnresponsive(message) { return }
+            if !excluded.isEmpty, let flow = ConnectionRebuildRecord.Flow(message) {
+                // The kernel also lists the socket of a client on this machine, with the addresses reversed.
+                if excluded.contains(flow) || excluded.contains(.init(local: flow.peer, peer: flow.local)) { return }
+            }
+            count += 1
         }
         return count
     }
@@ -53,7 +57,7 @@ package struct SocketDiagnostics: ~Copyable {
         }
     }
 
-    private borrowing func forEach(
+    borrowing func forEach(
         to addresses: Set<IPAddress>, _ body: (inet_diag_msg) -> Void
     ) throws(SystemError) {
         for family in [AF_INET, AF_INET6] {
@@ -127,7 +131,7 @@ extension IPAddress {
 }
 
 extension ConnectionRebuildRecord.Flow {
-    fileprivate init?(_ message: inet_diag_msg) {
+    init?(_ message: inet_diag_msg) {
         guard let local = IPAddress(message, message.id.idiag_src), let peer = IPAddress(message, message.id.idiag_dst)
         else { return nil }
         self.init(

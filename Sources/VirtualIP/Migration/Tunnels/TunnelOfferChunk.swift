@@ -7,8 +7,6 @@ package struct TunnelOfferChunk: Equatable, Sendable {
     package static let maxBytes = 256 << 10
     /// The limit on all tunnels of a move, during whose transfer no client is served.
     package static let maxTotalBytes = 128 << 20
-    /// The number of bytes that may be unacknowledged, which is well below what the transport queues.
-    static let windowBytes = 4 << 20
     private static let maxTunnels = 200_000
     /// More sessions cannot fit into `maxTotalBytes`, because the keys of each take more than this divisor.
     private static let maxSessions = maxTotalBytes / 200
@@ -20,7 +18,6 @@ package struct TunnelOfferChunk: Equatable, Sendable {
     package typealias Sessions = [ConnectionRebuildRecord.Flow: MigratedTLSSession]
 
     package static func split(move: UInt64, _ tunnels: [TunnelImage], sessions: Sessions = [:]) -> [TunnelOfferChunk] {
-        if tunnels.isEmpty, sessions.isEmpty { return [] }
         var writer = BinaryWriter(reserving: tunnels.reduce(0) { $0 + $1.encodedSize })
         writer.write(list: tunnels)
         if !sessions.isEmpty {

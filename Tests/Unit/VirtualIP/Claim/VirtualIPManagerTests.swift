@@ -14,6 +14,7 @@ private let refusal = VirtualIPError("refused", hint: "try elsewhere")
 private final class FakeProvider: VirtualIPProvider {
     var present: Set<IPAddress> = []
     var announcements = 0
+    var renewals = 0
     var blockedAddresses: [IPAddress] = []
     var ingressBlock = IngressBlockLevel.nothing
     var refusesClaims = false
@@ -42,6 +43,8 @@ private final class FakeProvider: VirtualIPProvider {
         (extended, extendedUntil) = (held, end)
         return true
     }
+
+    func renewLifetimesIfDue() { renewals += 1 }
 
     func announce(_ address: IPAddress) { announcements += 1 }
 
@@ -145,6 +148,17 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(provider.ingressBlock == .nothing)
         _ = manager.turn(now: at(134), lease: lease)
         #expect(provider.ingressBlock == .newConnections)
+    }
+
+    @Test func aBlockedAddressIsRenewedWhileTheLeaseLasts() {
+        let manager = manager()
+        _ = manager.turn(now: at(100), lease: lease)
+        manager.blockIngress(.everything, for: [one])
+        provider.renewals = 0
+        _ = manager.turn(now: at(110), lease: lease)
+        #expect(provider.renewals == 1)
+        _ = manager.turn(now: at(140), lease: lease)
+        #expect(provider.renewals == 1)
     }
 
     @Test func blockingOneAddressLeavesTheOthersOpen() {

@@ -219,6 +219,20 @@ struct NetlinkAsRoot {
     }
 
     /// An address that is not renewed expires after a few seconds, even if no process is left to remove it.
+    @Test(arguments: [ipv4, ipv6]) func aReleaseResetsClientsOnThisMachine(address: IPAddress) throws {
+        let veth = try VethPair()
+        try VethPair.ip("link", "set", "lo", "up")
+        try veth.provider.claim(address, until: later)
+        let listener = try Socket.listen(on: SocketAddress(ip: address, port: 0))
+        let client = try Socket.startConnecting(to: #require(Socket.localAddress(of: listener.raw)))
+        Poll.wait(for: listener.raw, until: later)
+        try veth.provider.release(address)
+        Poll.wait(for: client.raw, until: later)
+        let error = Socket.pendingError(client.raw)
+        #expect(error == ECONNABORTED || error == ECONNRESET)
+        withExtendedLifetime(veth) {}
+    }
+
     @Test func anAddressHasALifetime() throws {
         let veth = try VethPair()
         try veth.provider.claim(ipv4, until: later)

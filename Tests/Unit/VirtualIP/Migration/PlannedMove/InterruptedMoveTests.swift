@@ -1,3 +1,4 @@
+import Glibc
 import Posix
 import Raft
 import Synchronization
@@ -57,6 +58,17 @@ import Waiting
             try #require(becomesTrue { stats.snapshot(nil).known == UInt64(count) })
             step()
         }
+    }
+
+    @Test func aClientOnThisMachineIsResetInsteadOfExported() throws {
+        let migration = try makeMigration()
+        defer { migration.stop() }
+        let connection = try LoopbackConnection()
+        let departing = DepartingConnections(addresses: [connection.address.ip], workers: 1)
+        departing.add(connection.detachServer())
+        let (exported, _) = migration.exporter.export(departing, move: 7, resetsOpenConnections: false)
+        #expect(exported.count == 0)
+        #expect(try connection.clientReceives() == .failure(ECONNRESET))
     }
 
     @Test func droppedConnectionsAreReportedAndTheOfferStands() throws {

@@ -29,6 +29,9 @@ final class LoopbackConnection {
     /// Puts the server's socket in TCP repair mode and transfers its ownership. Call it only once.
     func captureServer() throws -> TCPRepairSocket { try TCPRepairSocket(capturing: FileDescriptor(owning: server)) }
 
+    /// Transfers the ownership of the server's socket. Call it only once.
+    func detachServer() -> DetachedSocket { DetachedSocket(descriptor: server, unread: []) }
+
     /// Sends `text` from the client and waits until the server's socket is readable.
     func clientSends(_ text: String) throws {
         try clientSendsWithoutWaiting(text)

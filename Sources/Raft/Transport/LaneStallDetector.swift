@@ -43,7 +43,8 @@ package struct LaneStallDetector {
     private static let probeDurationAfterLoss = Nanoseconds.seconds(10)
 
     private var state = State.flowing
-    private var roundTripTime = Nanoseconds.zero
+    /// The round-trip time of the last SYN. Unlike that of data, it includes no delayed ACK.
+    private var connectTime = Nanoseconds.zero
     private var nextProbe = Instant.zero
     private var isProbePending = false
     private var hasSeenOutage = false
@@ -66,8 +67,8 @@ package struct LaneStallDetector {
     /// - Parameter wasPaused: Whether this process has not run for a while, and so could not probe during an outage.
     package mutating func record(_ sample: Sample?, wasPaused: Bool, at now: Instant) {
         guard let sample else { return reset() }
-        roundTripTime = sample.roundTripTime
-        let (bytes, threshold) = (sample.acknowledgedBytes, Self.stallThreshold + roundTripTime * 2)
+        let bytes = sample.acknowledgedBytes
+        let threshold = max(Self.stallThreshold + connectTime * 2, sample.roundTripTime * 2)
         var isOverdue = wasPaused
         switch state {
         case .unacknowledged(let since, bytes): isOverdue = isOverdue || now - since >= threshold
@@ -84,7 +85,12 @@ package struct LaneStallDetector {
     /// Records that the open connection was lost, and gives its redial the time of one probe.
     package mutating func recordLoss(at now: Instant) {
         state = .lost(probeUntil: now + Self.probeDurationAfterLoss)
-        nextProbe = now + Self.probeTimeout + roundTripTime * 2
+        nextProbe = now + Self.probeTimeout + connectTime * 2
+    }
+
+    package mutating func recordConnect(roundTripTime: Nanoseconds) {
+        connectTime = roundTripTime
+        reset()
     }
 
     /// Ends the probing, because the peer has acknowledged data or answered a redial.
@@ -97,7 +103,7 @@ package struct LaneStallDetector {
         if case .lost(let end) = state, now >= end { reset() }
         guard isProbing, now >= nextProbe else { return false }
         if isProbePending { hasSeenOutage = true }
-        (isProbePending, nextProbe) = (true, now + Self.probeTimeout + roundTripTime * 2)
+        (isProbePending, nextProbe) = (true, now + Self.probeTimeout + connectTime * 2)
         return true
     }
 

@@ -50,7 +50,7 @@ extension PeerTransport {
                 peer, lane, at: connection.address,
                 SystemError("connect to", connection.address.description, code: code), now)
         }
-        links[peer]![lane].stall.reset()
+        links[peer]![lane].stall.recordConnect(roundTripTime: tcp_info(of: connection.descriptor).roundTripTime)
         connection.setUserTimeout(Self.userTimeout)
         connection.awaitsWritable = true
         guard connection.usesTLS else { return sendHello(on: connection, peer, lane, at: now) }

@@ -12,7 +12,7 @@ extension PeerTransport {
 
     func checkStallsIfDue(at now: Instant) {
         if now < nextStallCheck {
-            stallCheckDeadline = nextStallCheck + Self.stallCheckInterval
+            stallCheckDeadline = min(stallCheckDeadline, nextStallCheck + Self.stallCheckInterval)
             return
         }
         let wasPaused = now - stallCheckDeadline >= Self.pauseThreshold
@@ -22,10 +22,12 @@ extension PeerTransport {
             if checkStall(peer, .bulk, link, wasPaused: wasPaused, at: now) { needsCheck = true }
         }
         nextStallCheck = now + Self.stallCheckInterval
-        stallCheckDeadline = needsCheck ? nextStallCheck + Self.stallCheckInterval : .distantFuture
+        let isProbing = links.values.contains { $0.control.stall.isProbing || $0.bulk.stall.isProbing }
+        stallCheckDeadline =
+            isProbing ? nextStallCheck : needsCheck ? nextStallCheck + Self.stallCheckInterval : .distantFuture
     }
 
-    /// Returns whether the lane needs another check even if nothing more is sent.
+    /// Returns whether the lane still has unacknowledged data.
     private func checkStall(
         _ peer: NodeID, _ lane: RaftMessage.Lane, _ link: PeerLink, wasPaused: Bool, at now: Instant
     ) -> Bool {
@@ -40,7 +42,7 @@ extension PeerTransport {
             }
         }
         if !link[lane].stall.isProbing { endProbe(lane, link) }
-        return link[lane].stall.isProbing || connection?.mayHaveUnacknowledgedData == true
+        return connection?.mayHaveUnacknowledgedData == true
     }
 
     private func sample(_ connection: PeerConnection, _ link: PeerLink, _ wasPaused: Bool, at now: Instant) {
@@ -94,18 +96,26 @@ extension PeerTransport {
     }
 }
 
+extension tcp_info {
+    /// All fields are zero if the kernel reports none.
+    init(of descriptor: Int32) {
+        self.init()
+        var length = socklen_t(MemoryLayout<tcp_info>.size)
+        getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &self, &length)
+    }
+
+    var roundTripTime: Nanoseconds { .microseconds(UInt64(tcpi_rtt)) }
+}
+
 extension LaneStallDetector.Sample {
     /// Returns nil if no segment is unacknowledged. That includes a peer that has closed its window by not reading.
     fileprivate init?(of descriptor: Int32) {
-        var info = tcp_info()
-        var length = socklen_t(MemoryLayout<tcp_info>.size)
-        guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0, info.tcpi_unacked > 0 else {
-            return nil
-        }
+        let info = tcp_info(of: descriptor)
+        guard info.tcpi_unacked > 0 else { return nil }
         self.init(
             acknowledgedBytes: clinux_acknowledged_bytes(descriptor),
             sinceLastAcknowledgement: .milliseconds(UInt64(info.tcpi_last_ack_recv)),
-            roundTripTime: .microseconds(UInt64(info.tcpi_rtt)),
+            roundTripTime: info.roundTripTime,
             isWindowFull: info.tcpi_unacked >= info.tcpi_snd_cwnd)
     }
 }

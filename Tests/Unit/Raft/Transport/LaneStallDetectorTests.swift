@@ -58,6 +58,14 @@ struct LaneStallDetectorTests {
         #expect(probes == 4)
     }
 
+    @Test(arguments: [(UInt64(0), 12), (100, 2)])
+    func aProbeWaitsForTheRoundTripOfASYN(milliseconds: UInt64, probes: Int) {
+        var lane = Lane(roundTripTime: .milliseconds(100))
+        lane.detector.recordConnect(roundTripTime: .milliseconds(milliseconds))
+        lane.check(11)
+        #expect(lane.check(12) == probes)
+    }
+
     @Test func aConnectionThatRecoversIsKept() {
         var lane = Lane()
         lane.check(10)

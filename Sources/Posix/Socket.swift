@@ -41,6 +41,8 @@ public enum Socket {
             guard SocketAddress(ip: source, port: 0).withSockaddr({ bind(socket.raw, $0, $1) }) == 0 else {
                 throw SystemError("connect from", source.description)
             }
+            // The connection may outlast the address on this machine. Only a privileged process can arrange that.
+            try? setTransparent(socket.raw, isIPv4: source.isIPv4)
         }
         let result = address.withSockaddr { connect(socket.raw, $0, $1) }
         guard result == 0 || errno == EINPROGRESS else { throw SystemError("connect to", address.description) }

@@ -103,11 +103,12 @@ package final class GatewayNode: Sendable {
                 configuration, ownership, virtualIP, dataPlane.reportExtension, wake: { raft.perform { _ in } },
                 onControlThread: { events.post(.perform($0)) })
         }
-        let migration = try migrationSetup.makeMigration(raft, workers, view, addressProblems)
+        let migration = try migrationSetup.makeMigration(
+            raft, workers, view, addressProblems, dataPlane.reportExtension, isUpgrade: inherited != nil)
         let forwarder = try VirtualAddressSetup.makeForwarder(configuration, key: noticeKey, view, raft, dataPlane)
         let mover = try StartupError.wrap { () throws(SystemError) in
             try VirtualIPMover(
-                configuration, ownership, raft: raft, workers: workers, view: view, exporter: migration?.exporter,
+                configuration, ownership, raft: raft, workers: workers, view: view, migration: migration,
                 forwarder: forwarder)
         }
         passGuard = (virtualIP as? GuardVirtualIPController)?.handOffGuard
@@ -231,7 +232,7 @@ package final class GatewayNode: Sendable {
         // The guard has to keep announcing a moved address until the routers know its new route.
         withExtendedLifetime(routeController) {
             raft.stop(graceful: true)
-            migration?.stop()
+            migration?.stop(isUpgrade: false)
             workers.stop(drainingUntil: .now() + timeout)
             mover.forwarder?.finish()
         }

@@ -19,6 +19,7 @@ package final class WorkerPool: Sendable {
         var nextListener = 0
         var threads: [Thread] = []
         var isStopping = false
+        var hasTransparentListeners = false
         var isTransferredToNewProcess = false
         /// Listening sockets from the old process of an in-place upgrade that no listener has claimed yet.
         var inherited: [SocketAddress: [Int32]] = [:]
@@ -156,6 +157,9 @@ package final class WorkerPool: Sendable {
             throw SystemError("listen on", "\(address): the listener has no usable certificate", code: ENOKEY)
         }
         let (descriptors, bound) = try openSockets(address, options.union(.reusePort), sharing: shared)
+        if state.withLock({ $0.hasTransparentListeners }) {
+            for descriptor in descriptors { try? Socket.setTransparent(descriptor, isIPv4: address.ip.isIPv4) }
+        }
         let id = state.withLock { state -> ListenerID? in
             guard !state.isStopping, !state.isTransferredToNewProcess, let id = state.allocateListenerID() else {
                 return nil
@@ -252,7 +256,23 @@ package final class WorkerPool: Sendable {
 
     /// Drops all connections to `addresses` without sending FIN or RST, so that their clients notice nothing. This is
     /// for addresses that moved away without an orderly migration, and whose connections another node has rebuilt.
-    package func dropConnections(_ addresses: Set<IPAddress>) { post(.dropConnections(addresses)) }
+    package func dropConnections(_ addresses: Set<IPAddress>) { post(.dropConnections(.all(addresses)) {}) }
+
+    /// Like `dropConnections`, but returns only when the workers have done so, or at `deadline`.
+    package func drop(_ selection: ConnectionSelection, waitingUntil deadline: Instant) {
+        let done = Lock(0)
+        post(.dropConnections(selection) { done.withLock { $0 += 1 } })
+        sleep(until: deadline, checkingEvery: .microseconds(100)) { done.withLock { $0 } == workers.count }
+    }
+
+    /// Migrates or closes the connections of `departing` whenever no move or upgrade is in progress.
+    package func setBackgroundDeparture(_ departing: DepartingConnections?) { post(.setBackgroundDeparture(departing)) }
+
+    package func releaseBatch() { post(.releaseBatch) }
+
+    /// Lets the connections of future listeners send after their address has left. Only a gate that filters outgoing
+    /// packets makes that safe.
+    package func makeListenersTransparent() { state.withLock { $0.hasTransparentListeners = true } }
 
     /// Stops the workers. They accept no more connections and close idle ones, and in-flight requests may finish until
     /// `deadline`. Returns when all threads have exited.

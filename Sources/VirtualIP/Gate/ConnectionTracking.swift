@@ -30,14 +30,15 @@ package struct ConnectionTracking: Sendable {
 
     private let filter: OutgoingTCPResetFilter?
 
-    /// Uses the socket of `filter`, because closing one more netfilter socket would delay a killed gateway's exit.
     package init(through filter: OutgoingTCPResetFilter?) { self.filter = filter }
 
     /// Records `flows` as established. Does nothing on a machine that tracks no connections.
     package func admit(_ flows: [ConnectionRebuildRecord.Flow]) {
         guard let filter, !flows.isEmpty, FailoverSysctlCheck.readSysctl("net/netfilter/nf_conntrack_count") ?? 0 > 0
         else { return }
-        for chunk in flows.chunks(of: Self.flowsPerSend) { filter.send(chunk.flatMap(Self.message)) }
+        for chunk in flows.chunks(of: Self.flowsPerSend) {
+            try? filter.withSocket { $0.sendUnacknowledged(chunk.flatMap(Self.message)) }
+        }
     }
 
     private static func message(for flow: ConnectionRebuildRecord.Flow) -> [UInt8] {

@@ -55,22 +55,24 @@ extension [NftablesAttribute] {
 
     /// Loads `length` bytes, starting `offset` bytes into the given packet header.
     static func payload(
-        _ header: nft_payload_bases = NFT_PAYLOAD_NETWORK_HEADER, offset: UInt32, length: UInt32
+        _ header: nft_payload_bases = NFT_PAYLOAD_NETWORK_HEADER, offset: UInt32, length: UInt32,
+        into register: UInt32 = NFT_REG_1.rawValue
     ) -> [NftablesAttribute] {
         expression(
             "payload",
             [
-                .number(NFTA_PAYLOAD_DREG, NFT_REG_1.rawValue),
+                .number(NFTA_PAYLOAD_DREG, register),
                 .number(NFTA_PAYLOAD_BASE, header.rawValue),
                 .number(NFTA_PAYLOAD_OFFSET, offset), .number(NFTA_PAYLOAD_LEN, length),
             ])
     }
 
-    static func compare(_ bytes: [UInt8]) -> [NftablesAttribute] {
+    static func compare(_ bytes: [UInt8], inverted: Bool = false) -> [NftablesAttribute] {
         expression(
             "cmp",
             [
-                .number(NFTA_CMP_SREG, NFT_REG_1.rawValue), .number(NFTA_CMP_OP, NFT_CMP_EQ.rawValue),
+                .number(NFTA_CMP_SREG, NFT_REG_1.rawValue),
+                .number(NFTA_CMP_OP, (inverted ? NFT_CMP_NEQ : NFT_CMP_EQ).rawValue),
                 .value(NFTA_CMP_DATA, bytes),
             ])
     }
@@ -94,8 +96,50 @@ extension [NftablesAttribute] {
             ])
     }
 
-    static var drop: [NftablesAttribute] {
-        let verdict = NftablesAttribute.nested(NFTA_DATA_VERDICT, [.number(NFTA_VERDICT_CODE, UInt32(NF_DROP))])
+    static func hasMark(_ mark: UInt32, inverted: Bool = false) -> [NftablesAttribute] {
+        expression(
+            "meta", [.number(NFTA_META_DREG, NFT_REG_1.rawValue), .number(NFTA_META_KEY, NFT_META_MARK.rawValue)])
+            + compare(hostBytes(mark), inverted: inverted)
+    }
+
+    static func setMark(_ mark: UInt32) -> [NftablesAttribute] {
+        load(hostBytes(mark))
+            + expression(
+                "meta", [.number(NFTA_META_KEY, NFT_META_MARK.rawValue), .number(NFTA_META_SREG, NFT_REG_1.rawValue)])
+    }
+
+    static func setLinkHeader(_ bytes: [UInt8], offset: UInt32) -> [NftablesAttribute] {
+        load(bytes)
+            + expression(
+                "payload",
+                [
+                    .number(NFTA_PAYLOAD_SREG, NFT_REG_1.rawValue),
+                    .number(NFTA_PAYLOAD_BASE, NFT_PAYLOAD_LL_HEADER.rawValue), .number(NFTA_PAYLOAD_OFFSET, offset),
+                    .number(NFTA_PAYLOAD_LEN, UInt32(bytes.count)),
+                ])
+    }
+
+    /// Sends the frame out of an interface instead of receiving it.
+    static func forward(to interface: UInt32) -> [NftablesAttribute] {
+        load(hostBytes(interface)) + expression("fwd", [.number(NFTA_FWD_SREG_DEV, NFT_REG_1.rawValue)])
+    }
+
+    /// Sends a copy of the frame out of an interface.
+    static func duplicate(to interface: UInt32) -> [NftablesAttribute] {
+        load(hostBytes(interface)) + expression("dup", [.number(NFTA_DUP_SREG_DEV, NFT_REG_1.rawValue)])
+    }
+
+    fileprivate static func hostBytes(_ number: UInt32) -> [UInt8] { Swift.withUnsafeBytes(of: number) { [UInt8]($0) } }
+
+    private static func load(_ bytes: [UInt8]) -> [NftablesAttribute] {
+        expression("immediate", [.number(NFTA_IMMEDIATE_DREG, NFT_REG_1.rawValue), .value(NFTA_IMMEDIATE_DATA, bytes)])
+    }
+
+    static var drop: [NftablesAttribute] { verdict(NF_DROP) }
+    static var accept: [NftablesAttribute] { verdict(NF_ACCEPT) }
+
+    private static func verdict(_ code: Int32) -> [NftablesAttribute] {
+        let verdict = NftablesAttribute.nested(NFTA_DATA_VERDICT, [.number(NFTA_VERDICT_CODE, UInt32(code))])
         return expression(
             "immediate",
             [
@@ -113,9 +157,7 @@ extension [NftablesAttribute] {
     /// whose format is that of libnftnl's udata.h: a type byte, a length byte and a value in host byte order.
     static func keyType(ofNetworkHeaderField field: (offset: UInt32, length: UInt32)) -> [NftablesAttribute] {
         func item(_ type: UInt8, _ value: [UInt8]) -> [UInt8] { [type, UInt8(value.count)] + value }
-        func item(_ type: UInt8, number: UInt32) -> [UInt8] {
-            item(type, Swift.withUnsafeBytes(of: number) { [UInt8]($0) })
-        }
+        func item(_ type: UInt8, number: UInt32) -> [UInt8] { item(type, hostBytes(number)) }
         let (integerType, bigEndian, payloadExpression, networkHeader): (UInt32, UInt32, UInt32, UInt32) = (4, 2, 7, 2)
         let payload = [0, 0, networkHeader, field.offset * 8, field.length * 8].enumerated().flatMap {
             item(UInt8($0.offset), number: $0.element)

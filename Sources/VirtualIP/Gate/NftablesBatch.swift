@@ -37,6 +37,8 @@ package struct NftablesBatch {
         /// The routed addresses that this machine has just withdrawn, and must not send back to the router. Each element
         /// expires by itself.
         case withdrawn4, withdrawn6
+        /// The virtual addresses whose connections this machine serves under a grant, each until its element expires.
+        case granted4, granted6
         /// Copies of `virtual6` and `alive6` for the target address of a neighbour solicitation. `nft` 1.0.6 has no
         /// name for that field, and loads a saved rule only if it looks a raw field up in a set of that raw type.
         case virtualTarget6, aliveTarget6
@@ -50,6 +52,7 @@ package struct NftablesBatch {
         package static func alive(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .alive4 : .alive6 }
         package static func held(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .held4 : .held6 }
         package static func muted(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .muted4 : .muted6 }
+        static func granted(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .granted4 : .granted6 }
         static func withdrawn(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .withdrawn4 : .withdrawn6 }
 
         /// Whether the elements stand for a lease, so that only a transaction with a deadline may add them.
@@ -57,15 +60,17 @@ package struct NftablesBatch {
 
         fileprivate var keyBytes: UInt32 {
             switch self {
-            case .virtual4, .alive4, .held4, .muted4, .withdrawn4: 4
-            case .virtual6, .alive6, .held6, .muted6, .withdrawn6, .virtualTarget6, .aliveTarget6: 16
+            case .virtual4, .alive4, .held4, .muted4, .withdrawn4, .granted4: 4
+            case .virtual6, .alive6, .held6, .muted6, .withdrawn6, .granted6, .virtualTarget6, .aliveTarget6: 16
             }
         }
 
         fileprivate var hasTimeout: Bool {
             switch self {
             case .virtual4, .virtual6, .virtualTarget6: false
-            case .alive4, .alive6, .held4, .held6, .muted4, .muted6, .withdrawn4, .withdrawn6, .aliveTarget6: true
+            case .alive4, .alive6, .held4, .held6, .muted4, .muted6, .withdrawn4, .withdrawn6, .granted4, .granted6,
+                .aliveTarget6:
+                true
             }
         }
 
@@ -73,8 +78,8 @@ package struct NftablesBatch {
         /// and ipv6_addr.
         fileprivate var keyType: [NftablesAttribute] {
             switch self {
-            case .virtual4, .alive4, .held4, .muted4, .withdrawn4: [.number(NFTA_SET_KEY_TYPE, 7)]
-            case .virtual6, .alive6, .held6, .muted6, .withdrawn6: [.number(NFTA_SET_KEY_TYPE, 8)]
+            case .virtual4, .alive4, .held4, .muted4, .withdrawn4, .granted4: [.number(NFTA_SET_KEY_TYPE, 7)]
+            case .virtual6, .alive6, .held6, .muted6, .withdrawn6, .granted6: [.number(NFTA_SET_KEY_TYPE, 8)]
             case .virtualTarget6, .aliveTarget6: .keyType(ofNetworkHeaderField: NftablesBatch.solicitationTarget)
             }
         }
@@ -84,7 +89,8 @@ package struct NftablesBatch {
             switch self {
             case .virtual6: [self, .virtualTarget6]
             case .alive6: [self, .aliveTarget6]
-            case .virtual4, .alive4, .held4, .held6, .muted4, .muted6, .withdrawn4, .withdrawn6, .virtualTarget6,
+            case .virtual4, .alive4, .held4, .held6, .muted4, .muted6, .withdrawn4, .withdrawn6, .granted4, .granted6,
+                .virtualTarget6,
                 .aliveTarget6:
                 [self]
             }
@@ -106,6 +112,7 @@ package struct NftablesBatch {
     enum Query {
         case table
         case rules
+        case chain(String)
         case set(AddressSet)
         case element(Element)
     }
@@ -115,13 +122,17 @@ package struct NftablesBatch {
     private static let solicitationTarget: (offset: UInt32, length: UInt32) = (48, 16)
 
     /// The netfilter hook priority, which is low enough to run before the operator's own filter chains.
-    private static let priority: Int32 = -500
+    static let priority: Int32 = -500
+    /// The mark of the packets that pass a closed gate: those of an owner under a grant, and the guard's resets.
+    static let passMark: UInt32 = 0x47
+    /// The gate's chain for outgoing packets. Its presence shows that the gate honours `passMark`.
+    static let egressChain = "egress"
 
-    private let table: String
+    let table: String
     private let family: Family
     /// The chain that was added last, to which rules belong.
-    private var chain = ""
-    private var sequence: UInt32
+    var chain = ""
+    private(set) var sequence: UInt32
     private var messages: [[UInt8]] = []
     /// The sequence number of the first message after NFNL_MSG_BATCH_BEGIN.
     package let firstSequence: UInt32
@@ -151,6 +162,8 @@ package struct NftablesBatch {
         switch query {
         case .table: append(NFT_MSG_GETTABLE, 0, [.string(NFTA_TABLE_NAME, table)])
         case .rules: append(NFT_MSG_GETRULE, NLM_F_DUMP, [.string(NFTA_RULE_TABLE, table)])
+        case .chain(let name):
+            append(NFT_MSG_GETCHAIN, 0, [.string(NFTA_CHAIN_TABLE, table), .string(NFTA_CHAIN_NAME, name)])
         case .set(let set):
             append(NFT_MSG_GETSET, 0, [.string(NFTA_SET_TABLE, table), .string(NFTA_SET_NAME, set.rawValue)])
         case .element(let element):
@@ -192,14 +205,28 @@ package struct NftablesBatch {
         }
     }
 
-    private mutating func addChain(
-        _ name: String, _ number: UInt32, _ flags: Int32, _ hookAttributes: [NftablesAttribute]
+    /// Adds the chain that keeps connections from sending without a lease. The removal of their address does not, if
+    /// their sockets are transparent. It needs Linux 5.16.
+    mutating func addEgressGate(on interface: String) {
+        addChain(Self.egressChain, UInt32(NF_NETDEV_EGRESS.rawValue), NLM_F_EXCL, [.string(NFTA_HOOK_DEV, interface)])
+        let isTCP: (UInt32) -> [NftablesAttribute] = {
+            .payload(offset: $0, length: 1) + .compare([UInt8(IPPROTO_TCP)])
+        }
+        addRule(
+            protocolNumber: UInt16(ETH_P_IP), with: isTCP(9), field: (12, 4), .virtual4, .alive4, passesMarked: true)
+        addRule(
+            protocolNumber: UInt16(ETH_P_IPV6), with: isTCP(6), field: (8, 16), .virtual6, .alive6, passesMarked: true)
+    }
+
+    mutating func addChain(
+        _ name: String, _ number: UInt32, _ flags: Int32, _ hookAttributes: [NftablesAttribute],
+        priority: Int32 = priority
     ) {
         chain = name
         let hook: [NftablesAttribute] =
             [
                 .number(NFTA_HOOK_HOOKNUM, number),
-                .number(NFTA_HOOK_PRIORITY, UInt32(bitPattern: Self.priority)),
+                .number(NFTA_HOOK_PRIORITY, UInt32(bitPattern: priority)),
             ] + hookAttributes
         append(
             NFT_MSG_NEWCHAIN, NLM_F_CREATE | flags,
@@ -233,6 +260,13 @@ package struct NftablesBatch {
             element.append(NftablesAttribute(NFTA_SET_ELEM_TIMEOUT, bytes))
         }
         for set in set.withCopy { append(NFT_MSG_NEWSETELEM, NLM_F_CREATE, elements(element, of: set)) }
+    }
+
+    /// Adds an element or restarts its timeout, which older kernels do not do for an element that is added again.
+    mutating func renew(_ address: IPAddress, in set: AddressSet, timeoutMilliseconds: UInt64) {
+        add(address, to: set, timeoutMilliseconds: timeoutMilliseconds)
+        delete(address, from: set)
+        add(address, to: set, timeoutMilliseconds: timeoutMilliseconds)
     }
 
     package mutating func delete(_ address: IPAddress, from set: AddressSet) {
@@ -271,19 +305,23 @@ package struct NftablesBatch {
     }
 
     private mutating func addIPGateRules() {
-        addRule(protocolNumber: UInt16(ETH_P_IP), field: Self.ipv4Destination, .virtual4, .alive4)
-        addRule(protocolNumber: UInt16(ETH_P_IPV6), field: Self.ipv6Destination, .virtual6, .alive6)
+        let isOnLink = family == .netdev
+        addRule(
+            protocolNumber: UInt16(ETH_P_IP), field: Self.ipv4Destination, .virtual4, .alive4, passesMarked: isOnLink)
+        addRule(
+            protocolNumber: UInt16(ETH_P_IPV6), field: Self.ipv6Destination, .virtual6, .alive6, passesMarked: isOnLink)
         addSYNDropRule(protocolNumber: UInt16(ETH_P_IP), protocolAt: 9, field: Self.ipv4Destination, .held4)
         addSYNDropRule(protocolNumber: UInt16(ETH_P_IPV6), protocolAt: 6, field: Self.ipv6Destination, .held6)
     }
 
     private mutating func addRule(
         protocolNumber: UInt16, with conditions: [NftablesAttribute] = [], field: (offset: UInt32, length: UInt32),
-        _ all: AddressSet, _ alive: AddressSet
+        _ all: AddressSet, _ alive: AddressSet, passesMarked: Bool = false
     ) {
         let address: [NftablesAttribute] = .payload(offset: field.offset, length: field.length)
         let isClosed: [NftablesAttribute] = .lookup(all.rawValue) + .lookup(alive.rawValue, inverted: true)
-        addRule(protocolNumber: protocolNumber, conditions + address + isClosed + .drop)
+        let isUnmarked: [NftablesAttribute] = passesMarked ? .hasMark(Self.passMark, inverted: true) : []
+        addRule(protocolNumber: protocolNumber, conditions + address + isClosed + isUnmarked + .drop)
     }
 
     private mutating func addSYNDropRule(
@@ -319,7 +357,7 @@ package struct NftablesBatch {
         addRule(protocolNumber: protocolNumber, tcp + address + hasFlags + .drop)
     }
 
-    private mutating func addRule(protocolNumber: UInt16, _ conditions: [NftablesAttribute]) {
+    mutating func addRule(protocolNumber: UInt16, _ conditions: [NftablesAttribute]) {
         // `nft` names header fields only after the test that it would generate itself for this family of tables.
         let isProtocol: [NftablesAttribute] =
             switch family {
@@ -344,7 +382,7 @@ package struct NftablesBatch {
         ]
     }
 
-    private mutating func append(_ type: nf_tables_msg_types, _ flags: Int32, _ attributes: [NftablesAttribute]) {
+    mutating func append(_ type: nf_tables_msg_types, _ flags: Int32, _ attributes: [NftablesAttribute]) {
         sequence &+= 1
         let number = NFNL_SUBSYS_NFTABLES << 8 | Int32(type.rawValue)
         var message = NetlinkMessageBuilder(type: number, flags: NLM_F_REQUEST | NLM_F_ACK | flags, sequence)

@@ -35,11 +35,19 @@ package struct NftablesLeaseGate: ~Copyable {
     /// It covers the addresses that an earlier process gated there and those passed to `setGatedAddresses` later.
     /// A nil `interface` stands for all of them. Throws if nf_tables is unavailable or not permitted.
     package static func makeClosed(_ interface: String?, table: String) throws(SystemError) -> NftablesLeaseGate {
+        if interface != nil, let gate = try? makeClosed(interface, table: table, gatesEgress: true) { return gate }
+        return try makeClosed(interface, table: table, gatesEgress: false)
+    }
+
+    private static func makeClosed(_ interface: String?, table: String, gatesEgress: Bool) throws(SystemError)
+        -> NftablesLeaseGate
+    {
         var kernelTable = try NftablesTable(table, interface == nil ? .inet : .netdev) { batch in
             for set in NftablesBatch.AddressSet.gateSets { batch.add(set) }
             guard let interface else { return batch.addRoutedGate() }
             batch.addIngressChain(on: interface)
             batch.addGateRules()
+            if gatesEgress { batch.addEgressGate(on: interface) }
         }
         if kernelTable.lacks(.table) {
             try kernelTable.rebuild()
@@ -215,12 +223,8 @@ package struct NftablesLeaseGate: ~Copyable {
 
     /// Keeps this machine from routing packets for `address` for `duration`. Only a gate on all interfaces can do that.
     mutating func stopForwarding(_ address: IPAddress, for duration: Nanoseconds) throws(SystemError) {
-        let timeout = duration.count / 1_000_000
-        try table.commit("stop forwarding an address") { batch in
-            // Older kernels do not restart the timeout of an element that is added again.
-            batch.add(address, to: .withdrawn(address), timeoutMilliseconds: timeout)
-            batch.delete(address, from: .withdrawn(address))
-            batch.add(address, to: .withdrawn(address), timeoutMilliseconds: timeout)
+        try table.commit("stop forwarding an address") {
+            $0.renew(address, in: .withdrawn(address), timeoutMilliseconds: duration.count / 1_000_000)
         }
     }
 

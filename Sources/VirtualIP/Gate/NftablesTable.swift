@@ -10,12 +10,10 @@ struct NftablesTable: ~Copyable {
 
     /// The interval at which owners call `repair`, so that a failover rarely has to wait for a rebuild.
     static let checkInterval = Nanoseconds.seconds(1)
-    private static let responseTimeout = timeval(tv_sec: 0, tv_usec: 100_000)
 
-    private let descriptor: FileDescriptor
+    var socket: NetfilterSocket
     private let name: String
     private let family: NftablesBatch.Family
-    private var sequence: UInt32 = 0
     private let layout: Layout
     private let sets: [NftablesBatch.AddressSet]
     private let ruleCount: Int
@@ -24,11 +22,7 @@ struct NftablesTable: ~Copyable {
 
     /// Opens the netlink socket without creating the table. Throws if the kernel has no nf_tables.
     init(_ name: String, _ family: NftablesBatch.Family, layout: @escaping Layout) throws(SystemError) {
-        let raw = Glibc.socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_NETFILTER)
-        guard raw >= 0 else { throw SystemError("open a netfilter socket") }
-        descriptor = FileDescriptor(owning: raw)
-        var timeout = Self.responseTimeout
-        setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
+        socket = try NetfilterSocket()
         self.name = name
         self.family = family
         self.layout = layout
@@ -37,9 +31,6 @@ struct NftablesTable: ~Copyable {
         sets = batch.addedSets
         ruleCount = batch.addedRuleCount
     }
-
-    /// The netlink socket's descriptor, which is valid for the lifetime of this value.
-    var socket: Int32 { descriptor.raw }
 
     /// Commits the messages that `fill` adds to the batch as one atomic transaction. If that fails because the table is
     /// damaged, it rebuilds the table and tries once more.
@@ -93,34 +84,10 @@ struct NftablesTable: ~Copyable {
         return queries.contains { lacks($0) }
     }
 
-    /// Returns the number of objects that match `query`, or nil if the kernel does not say.
-    private mutating func count(_ query: NftablesBatch.Query) -> Int? {
-        let operation = "read an nftables table"
-        let request = NftablesBatch(table: name, family, sequence: sequence).encoding(query)
-        sequence &+= 1
-        guard (try? send(request, operation)) != nil else { return nil }
-        var found = 0
-        while let events = try? receive(operation) {
-            for event in events {
-                switch event {
-                case .dumpDone, .acknowledgement(_, 0): return found
-                case .acknowledgement(_, let code): return code == ENOENT ? 0 : nil
-                case .other: found += 1
-                case .address, .addressRemoved, .link, .route: break
-                }
-            }
-        }
-        return nil
-    }
+    private mutating func count(_ query: NftablesBatch.Query) -> Int? { socket.count(query, in: name, family) }
 
     private mutating func commitOnce(_ operation: String, _ fill: (inout NftablesBatch) -> Void) throws(SystemError) {
-        var batch = NftablesBatch(table: name, family, sequence: sequence)
-        fill(&batch)
-        let (first, count, changes) = (batch.firstSequence, batch.messageCount, batch.elementChanges)
-        sequence = first &+ UInt32(count)
-        try send(batch.finished(), operation)
-        try expectAcknowledgements(operation, first: first, count: count)
-        for change in changes { record(change) }
+        for change in try socket.commit(operation, in: name, family, fill) { record(change) }
     }
 
     private mutating func record(_ change: NftablesBatch.ElementChange) {
@@ -131,47 +98,5 @@ struct NftablesTable: ~Copyable {
         case .delete(let element): elements[element] = nil
         case .clear(let set): for element in elements.keys where element.set == set { elements[element] = nil }
         }
-    }
-
-    private borrowing func send(_ bytes: [UInt8], _ operation: String) throws(SystemError) {
-        drain()
-        let sent = retryingOnInterrupt { Glibc.send(descriptor.raw, bytes, bytes.count, 0) }
-        guard sent == bytes.count else { throw SystemError(operation) }
-    }
-
-    borrowing func sendUnacknowledged(_ messages: [UInt8]) {
-        _ = retryingOnInterrupt { Glibc.send(descriptor.raw, messages, messages.count, 0) }
-        drain()
-    }
-
-    /// Waits for the kernel to acknowledge each message of a batch. An error for one message aborts the whole batch.
-    private borrowing func expectAcknowledgements(_ operation: String, first: UInt32, count: Int) throws(SystemError) {
-        var remaining = count
-        while remaining > 0 {
-            for event in try receive(operation) {
-                guard case .acknowledgement(let sequence, let code) = event else { continue }
-                // An error for the batch as a whole carries the sequence number of NFNL_MSG_BATCH_BEGIN, so accept that
-                // number too.
-                guard sequence &- (first &- 1) <= UInt32(count) else { continue }
-                if code != 0 {
-                    drain()
-                    throw SystemError(operation, code: code)
-                }
-                remaining -= 1
-            }
-        }
-    }
-
-    private borrowing func receive(_ operation: String, flags: Int32 = 0) throws(SystemError) -> [NetlinkEvent] {
-        try withUnsafeTemporaryAllocation(byteCount: 32 << 10, alignment: 8) { buffer throws(SystemError) in
-            let count = retryingOnInterrupt { recv(descriptor.raw, buffer.baseAddress!, buffer.count, flags) }
-            guard count >= 0 else { throw SystemError(operation) }
-            return NetlinkEvent.parse(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
-        }
-    }
-
-    /// Discards leftover netlink responses to an earlier nftables batch that failed or timed out.
-    private borrowing func drain() {
-        while (try? receive("drain", flags: Int32(MSG_DONTWAIT))) != nil {}
     }
 }

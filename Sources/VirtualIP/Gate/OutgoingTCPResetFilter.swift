@@ -26,7 +26,7 @@ package final class OutgoingTCPResetFilter: Sendable {
             batch.ensureTable()
             layout(&batch)
         }
-        socket = table.socket
+        socket = table.socket.raw
         self.table = Lock(table)
     }
 
@@ -48,8 +48,12 @@ package final class OutgoingTCPResetFilter: Sendable {
         }
     }
 
-    /// Sends requests to another netfilter subsystem on this socket, and ignores the errors.
-    func send(_ messages: [UInt8]) { table.withLock { $0.sendUnacknowledged(messages) } }
+    /// Lends the socket for other tables and subsystems, because closing one more would delay a killed gateway's exit.
+    func withSocket<Result: Sendable>(_ body: (inout NetfilterSocket) throws(SystemError) -> Result)
+        throws(SystemError) -> Result
+    {
+        try table.withLock { table throws(SystemError) in try body(&table.socket) }
+    }
 
     package func disable() throws(SystemError) {
         try table.withLock { table throws(SystemError) in

@@ -14,6 +14,7 @@ extension PlannedMove {
 
     package struct Settings: Sendable {
         let migratesConnections: Bool
+        package let forwardsConnections: Bool
         /// The time that requests in flight get to finish.
         let moveTimeout: Nanoseconds
         /// Replaces `moveTimeout` for maintenance, which can wait longer than a move that relieves a node with a problem.
@@ -24,10 +25,12 @@ extension PlannedMove {
         let convergenceTime: Nanoseconds?
 
         package init(
-            migratesConnections: Bool, moveTimeout: Nanoseconds, drainTimeout: Nanoseconds,
+            migratesConnections: Bool, forwardsConnections: Bool = false, moveTimeout: Nanoseconds,
+            drainTimeout: Nanoseconds,
             maxUnblockedWait: Nanoseconds, convergenceTime: Nanoseconds?
         ) {
             self.migratesConnections = migratesConnections
+            self.forwardsConnections = forwardsConnections
             self.moveTimeout = max(moveTimeout, maxBlockTime)
             self.drainTimeout = max(drainTimeout, maxBlockTime)
             self.maxUnblockedWait = maxUnblockedWait
@@ -43,6 +46,8 @@ extension PlannedMove {
 
     package enum Phase: CaseIterable, Sendable {
         case starting, awaitingRequests, blockingNewConnections
+        // These phases prepare the forwarding of connections that stay on this node.
+        case announcingConnections, announcingLastConnections
         // These phases migrate connections.
         case awaitingRelease, blockingAllPackets, exporting, offering
         // These roll a migration back.
@@ -54,7 +59,7 @@ extension PlannedMove {
         // These withdraw anycast addresses.
         case removingRoutes, awaitingConvergence
         // These delay a stop.
-        case awaitingNextHolder, awaitingLastVote
+        case awaitingNextHolder, awaitingOwnedConnections, awaitingLastVote
         case unblocking, ended
     }
 
@@ -82,12 +87,16 @@ extension PlannedMove {
         /// The workers have released every connection that the kernel knows, and clients have acknowledged all data.
         case connectionsReleased
         case connectionsClosed
+        /// This node serves no connection to an address that it does not hold.
+        case noneOwned
     }
 
     package enum Event: Sendable {
         case clientsReady
         /// The kernel cannot list the connections, so waiting for them is pointless.
         case clientsUnknown
+        /// The answer to `ConnectionForwarding.MoveRequest`.
+        case forwarding(move: UInt64, isReady: Bool)
         case exported(Export)
         case acknowledged(move: UInt64, by: NodeID)
         case discarded(move: UInt64, by: NodeID)
@@ -116,6 +125,7 @@ extension PlannedMove {
     package enum Action: Equatable, Sendable {
         /// The workers count the requests in flight, and tell the clients that cannot migrate to reconnect.
         case announce(migratingTo: NodeID?)
+        case forwarding(ConnectionForwarding.MoveRequest)
         case blockIngress(IngressBlockLevel, Set<IPAddress>)
         /// The workers release each connection between two requests. They end tunnels that cannot migrate, requests
         /// from before `overdueSince`, and at `idleDeadline` the idle connections that cannot migrate.
@@ -129,8 +139,8 @@ extension PlannedMove {
         case exported(ExportAction)
         case dropConnections(Set<IPAddress>)
         case transferLeadership(to: NodeID?)
-        case startForwarding(Set<IPAddress>)
-        case stopForwarding
+        case startRoutedForwarding(Set<IPAddress>)
+        case stopRoutedForwarding
         case addLocalRoutes(Set<IPAddress>)
         case removeLocalRoutes(Set<IPAddress>)
         case report(AddressOwnership.MoveProgress)

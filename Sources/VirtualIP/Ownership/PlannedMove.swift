@@ -4,7 +4,8 @@ import Raft
 /// Moves virtual addresses off this node without failing a request that finishes in time. This is a pure state machine
 /// for one move, which `VirtualIPMover` and the simulator run. docs/internals/migration.md explains its steps.
 ///
-/// The connections migrate if they can, and are drained otherwise. A migration is rolled back only while the
+/// The connections stay on this node if the next holder can forward their packets (`ConnectionForwarding`). Failing
+/// that, they migrate with their addresses if they can, and are drained otherwise. A migration is rolled back only while the
 /// addresses are here, because two nodes must never serve the same connection. Every phase but the export has a timeout.
 package struct PlannedMove: Sendable {
     /// The longest wait for connections while new ones are blocked. A client retransmits its SYN after a second.
@@ -18,6 +19,11 @@ package struct PlannedMove: Sendable {
     /// How long a rollback waits for the confirmation without which its TLS connections are reset.
     static let discardTimeout = Nanoseconds.milliseconds(200)
     static let handoverTimeout = Nanoseconds.seconds(1)
+    /// This allows for a probe that times out, and for the longest list of connections. No client waits meanwhile.
+    private static let announcementTimeout = Nanoseconds.seconds(3)
+    private static let lastAnnouncementTimeout = Nanoseconds.milliseconds(300)
+    /// How long after the drain timeout the last connections may take to migrate or close.
+    private static let maxOwnerOvertime = Nanoseconds.seconds(7)
     private static let lastVoteTimeout = Nanoseconds.seconds(3)
 
     private enum Handover: Equatable, Sendable {
@@ -60,6 +66,10 @@ package struct PlannedMove: Sendable {
     /// A stop withdraws anycast addresses first, if there are any, and then continues with another handover.
     private var handover = Handover.withdrawal
     package private(set) var addresses: Set<IPAddress> = []
+    /// The node that is to forward the packets of the connections, unless they have to leave with the addresses.
+    private var forwardingNode: NodeID?
+    private var isForwardingReady = false
+    private var hasAwaitedOwnedConnections = false
     private var migration: Migration?
     /// The time that requests in flight get to finish.
     package private(set) var timeout = Nanoseconds.zero
@@ -78,6 +88,7 @@ package struct PlannedMove: Sendable {
         case .awaitingRequests: .requestsFinished
         case .awaitingRelease: .connectionsReleased
         case .awaitingClose, .awaitingNoConnections: .connectionsClosed
+        case .awaitingOwnedConnections: .noneOwned
         default: nil
         }
     }
@@ -91,6 +102,9 @@ package struct PlannedMove: Sendable {
         switch event {
         case .clientsReady: hasEvent = hasEvent || awaitedClients != nil
         case .clientsUnknown: if awaitedClients != nil { deadline = .zero }
+        case .forwarding(let move, let isReady):
+            guard move == id, phase == .announcingConnections || phase == .announcingLastConnections else { return }
+            (hasEvent, isForwardingReady) = (true, isReady)
         case .exported(let export):
             migration?.export = export
             hasEvent = true
@@ -109,7 +123,15 @@ package struct PlannedMove: Sendable {
         switch phase {
         case .starting: return start(conditions)
         case .awaitingRequests: return endRoundOfRequests(conditions)
-        case .blockingNewConnections: return releaseConnections(conditions)
+        case .announcingConnections:
+            guard isComplete, isForwardingReady else { return abortForwarding(conditions) }
+            return block(.newConnections, in: .blockingNewConnections, conditions)
+        case .blockingNewConnections:
+            if forwardingNode == nil { return releaseConnections(conditions) }
+            let deadline = conditions.now + Self.lastAnnouncementTimeout
+            return enter(.announcingLastConnections, until: deadline, .forwarding(.complete(move: id)))
+        case .announcingLastConnections:
+            return isComplete && isForwardingReady ? commitForwarding(conditions) : abortForwarding(conditions)
         case .awaitingRelease: return blockAllPackets(areAllReleased: isComplete, conditions)
         case .blockingAllPackets: return isComplete ? export() : [.resumeReleased] + endMigration(conditions)
         case .exporting: return offer(conditions)
@@ -121,12 +143,18 @@ package struct PlannedMove: Sendable {
         case .awaitingNoConnections: return (isComplete ? [] : [.warn(.connectionsOpen)]) + handOver(conditions)
         case .transferringLeadership, .returningLoans:
             return endHandover(hasFailed: hasEvent || !isComplete && conditions.cluster.holds(addresses), conditions)
-        case .changingLoan: return migration == nil ? finish(conditions) : endMigration(conditions)
+        case .changingLoan:
+            return migration == nil
+                ? endForwarding(hasFailed: !isComplete) + finish(conditions) : endMigration(conditions)
         case .removingRoutes: return awaitConvergence(conditions)
         case .awaitingConvergence: return isComplete ? endWithdrawal(conditions) : closeRemaining(conditions)
-        case .awaitingNextHolder: return awaitLastVote(conditions)
+        case .awaitingNextHolder: return awaitOwnedConnections(conditions)
+        case .awaitingOwnedConnections:
+            // The node may have been elected again while it waited.
+            let holdsAgain = conditions.cluster.raft.role == .leader && !conditions.cluster.heldAddresses.isEmpty
+            return holdsAgain ? begin(.leadership(to: nil), conditions) : awaitLastVote(conditions)
         case .awaitingLastVote: return end()
-        case .unblocking: return [.stopForwarding, .endDeparture] + end()
+        case .unblocking: return [.stopRoutedForwarding, .endDeparture] + end()
         case .ended: return nil
         }
     }
@@ -148,7 +176,8 @@ package struct PlannedMove: Sendable {
         case .removingRoutes: return cluster.heldAddresses.isEmpty
         case .awaitingConvergence: return conditions.anycast == .off
         case .starting, .awaitingRelease, .exporting, .offering, .withdrawingOffer, .awaitingClose,
-            .awaitingNoConnections, .ended:
+            .awaitingNoConnections, .announcingConnections, .announcingLastConnections, .awaitingOwnedConnections,
+            .ended:
             return false
         }
     }
@@ -194,8 +223,14 @@ package struct PlannedMove: Sendable {
         guard let recipient, cluster.connectedPeers.contains(recipient) else {
             return postponeLoan(conditions) ?? awaitRequests(conditions)
         }
-        migration = Migration(recipient: recipient)
-        return awaitRequests(conditions)
+        guard settings.forwardsConnections, !hasAwaitedOwnedConnections else {
+            migration = Migration(recipient: recipient)
+            return awaitRequests(conditions)
+        }
+        forwardingNode = recipient
+        return enter(
+            .announcingConnections, until: conditions.now + Self.announcementTimeout,
+            .forwarding(.announce(move: id, addresses, to: recipient)))
     }
 
     /// The next holder may have failed or stalled, which is no reason to end the connections of this node. A loan
@@ -205,6 +240,32 @@ package struct PlannedMove: Sendable {
             !isRetry || !conditions.requestedLoanMove.includes(move)
         else { return nil }
         return [.report(.failed(move, at: conditions.now))] + finish(conditions)
+    }
+
+    // MARK: Forwarding
+
+    private mutating func commitForwarding(_ conditions: Conditions) -> [Action] {
+        guard let recipient = forwardingNode, isWanted(at: recipient, conditions) else {
+            return endForwarding(hasFailed: true) + endAttempt(hasFailed: false, conditions)
+        }
+        return handOver(conditions)
+    }
+
+    /// Falls back on moving the connections with their addresses.
+    private mutating func abortForwarding(_ conditions: Conditions) -> [Action] {
+        guard let recipient = forwardingNode else { preconditionFailure("only forwarding is announced") }
+        let cancellation = endForwarding(hasFailed: true)
+        guard conditions.cluster.holds(addresses) else {
+            return cancellation + endAttempt(hasFailed: false, conditions)
+        }
+        migration = Migration(recipient: recipient)
+        if phase == .announcingConnections { return cancellation + awaitRequests(conditions) }
+        return cancellation + block(.nothing, in: .unblockingForDrain, conditions)
+    }
+
+    /// After a handover, the forwarder notices by itself when the addresses leave.
+    private mutating func endForwarding(hasFailed: Bool) -> [Action] {
+        forwardingNode.take() != nil && hasFailed ? [.forwarding(.cancel)] : []
     }
 
     // MARK: Requests in flight
@@ -237,7 +298,7 @@ package struct PlannedMove: Sendable {
             return enter(
                 .awaitingNoConnections, until: min(deadline, requestWait.startedAt + settings.maxUnblockedWait))
         }
-        return [.startForwarding(addresses)] + block(.newConnections, in: .blockingNewConnections, conditions)
+        return [.startRoutedForwarding(addresses)] + block(.newConnections, in: .blockingNewConnections, conditions)
     }
 
     /// Tunnels and overdue requests end only now, because their clients reconnect at once and must not reach this node.
@@ -282,16 +343,10 @@ package struct PlannedMove: Sendable {
     private mutating func commitMigration(_ conditions: Conditions) -> [Action] {
         guard let recipient = migration?.recipient else { preconditionFailure("only a migration makes an offer") }
         migration?.outcome = .refused
-        let isWanted =
-            switch handover {
-            case .leadership, .withdrawal: true
-            case .loan(let move, _): conditions.requestedLoanMove.includes(move)
-            case .returnToLeader: conditions.cluster.raft.leader == recipient
-            }
         // An address that has left and returned is not blocked any more, so the offer may lack acknowledged bytes.
         let isCurrent = migration?.losses == conditions.losses
         return [.exported(.retainRecords(at: recipient))]
-            + (isWanted && isCurrent ? handOver(conditions) : rollBack(conditions))
+            + (isWanted(at: recipient, conditions) && isCurrent ? handOver(conditions) : rollBack(conditions))
     }
 
     private mutating func abortOffer(_ conditions: Conditions) -> [Action] {
@@ -330,20 +385,33 @@ package struct PlannedMove: Sendable {
 
     private mutating func endMigration(_ conditions: Conditions) -> [Action] {
         let outcome = migration.take()?.outcome
+        return [.endDeparture] + endAttempt(hasFailed: outcome == .failed, conditions)
+    }
+
+    private mutating func endAttempt(hasFailed: Bool, _ conditions: Conditions) -> [Action] {
         let isStillBorrowing = handover == .returnToLeader && !conditions.cluster.heldAddresses.isEmpty
-        guard outcome == .failed || isStillBorrowing else { return [.endDeparture] + finish(conditions) }
+        guard hasFailed || isStillBorrowing else { return finish(conditions) }
         // A drain starts with a long wait, during which new clients must be served.
-        return [.endDeparture] + (postponeLoan(conditions) ?? block(.nothing, in: .unblockingForDrain, conditions))
+        return postponeLoan(conditions) ?? block(.nothing, in: .unblockingForDrain, conditions)
     }
 
     // MARK: Handover
+
+    private func isWanted(at recipient: NodeID, _ conditions: Conditions) -> Bool {
+        switch handover {
+        case .leadership, .withdrawal: true
+        case .loan(let move, _): conditions.requestedLoanMove.includes(move)
+        case .returnToLeader: conditions.cluster.raft.leader == recipient
+        }
+    }
 
     private mutating func handOver(_ conditions: Conditions) -> [Action] {
         let deadline = conditions.now + Self.handoverTimeout
         switch handover {
         case .leadership(let target):
             return enter(
-                .transferringLeadership, until: deadline, .transferLeadership(to: migration?.recipient ?? target))
+                .transferringLeadership, until: deadline,
+                .transferLeadership(to: forwardingNode ?? migration?.recipient ?? target))
         case .loan:
             // The addresses may return within milliseconds, and their connections cannot be imported while the old
             // sockets exist.
@@ -357,7 +425,9 @@ package struct PlannedMove: Sendable {
 
     /// - Parameter hasFailed: Whether Raft has refused the transfer, or the addresses are still here after the timeout.
     private mutating func endHandover(hasFailed: Bool, _ conditions: Conditions) -> [Action] {
-        if migration == nil { return finish(conditions) }
+        // A stop ends the connections next, so those that can migrate try that first.
+        if case .stop = purpose, hasFailed, forwardingNode != nil { return abortForwarding(conditions) }
+        if migration == nil { return endForwarding(hasFailed: hasFailed) + finish(conditions) }
         if hasFailed { return rollBack(conditions) }
         migration?.outcome = .committed
         return [.exported(.discard)] + endMigration(conditions)
@@ -404,8 +474,18 @@ package struct PlannedMove: Sendable {
         case (.stop, .leadership) where !isLeader && conditions.cluster.fence == .kernel:
             // The blocked packets are lost if the guard exits before the next holder has announced itself.
             return enter(.awaitingNextHolder, until: conditions.now + Self.handoverTimeout)
-        case (.stop, _): return awaitLastVote(conditions)
+        case (.stop, _): return awaitOwnedConnections(conditions)
         }
+    }
+
+    /// The node must keep running while it serves connections, but need not borrow addresses meanwhile.
+    private mutating func awaitOwnedConnections(_ conditions: Conditions) -> [Action] {
+        guard settings.forwardsConnections, !hasAwaitedOwnedConnections, conditions.cluster.heldAddresses.isEmpty
+        else { return awaitLastVote(conditions) }
+        hasAwaitedOwnedConnections = true
+        return enter(
+            .awaitingOwnedConnections, until: conditions.now + settings.drainTimeout + Self.maxOwnerOvertime,
+            .report(.stoppedBorrowing), .forwarding(.stop), .blockIngress(.nothing, []))
     }
 
     /// The next holder may need this node's vote, and can hold addresses alone without a break only if it has them.

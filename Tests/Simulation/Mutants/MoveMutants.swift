@@ -63,8 +63,8 @@ private let safetyMoveMutants = [
         firstSeed: 1229),
     Mutant(
         name: "new clients stay blocked after a failed migration", source: "found here", file: "PlannedMove.swift",
-        original: "?? block(.nothing, in: .unblockingForDrain, conditions))",
-        mutated: "?? (MUTANT ? awaitRequests(conditions) : block(.nothing, in: .unblockingForDrain, conditions)))"),
+        original: "?? block(.nothing, in: .unblockingForDrain, conditions)",
+        mutated: "?? (MUTANT ? awaitRequests(conditions) : block(.nothing, in: .unblockingForDrain, conditions))"),
     Mutant(
         name: "a loan to a dead node gets its second attempt at once", source: "found here",
         file: "AddressOwnership.swift",

@@ -11,6 +11,7 @@ enum WriteMutants {
     /// Each mutant with the function of `Hunt` that must find it.
     private static let all = [
         ("raft", mutants), ("spread", spreadMutants), ("lone", loneMutants), ("moves", moveMutants),
+        ("forwarding", forwardingMutants),
     ]
     .flatMap { simulation, mutants in mutants.map { (mutant: $0, simulation: simulation) } }
 
@@ -109,7 +110,7 @@ enum WriteMutants {
                 .target(name: "TLS", dependencies: ["COpenSSL", "Posix"], swiftSettings: settings),
                 .target(name: "Raft", dependencies: ["TLS", "Posix", "CLinux"], swiftSettings: settings),
                 .target(
-                    name: "VirtualIPModel", dependencies: ["Posix"], path: "Sources/VirtualIP/Model",
+                    name: "VirtualIPModel", dependencies: ["Raft"], path: "Sources/VirtualIP/Model",
                     swiftSettings: settings),
                 .target(
                     name: "VirtualIP", dependencies: ["VirtualIPModel", "Raft"], exclude: ["Model"],

@@ -57,6 +57,8 @@ enum Soak {
                 let text = remaining.popFirst() ?? ""
                 switch (name, UInt64(text)) {
                 case ("--scenario", _) where text == "moves": scenario = MoveScenario.run
+                case ("--scenario", _) where text == "forwarded-moves": scenario = MoveScenario.runWithForwarding
+                case ("--scenario", _) where text == "forwarding": scenario = ForwardingScenario.run
                 case ("--scenario", _) where text == "spread": scenario = { SpreadScenario.run(seed: $0) }
                 case ("--scenario", _) where text == "lone": scenario = LoneScenario.run
                 case ("--first", let number?): first = number
@@ -65,7 +67,8 @@ enum Soak {
                 case ("--lines", let number?): lines = Int(min(number, 1_000_000))
                 default:
                     print(
-                        "usage: soak [--scenario moves|spread|lone] [--first SEED] [--seeds COUNT] [--seconds LIMIT] [--lines OF_TRANSCRIPT]"
+                        "usage: soak [--scenario moves|forwarded-moves|forwarding|spread|lone] "
+                            + "[--first SEED] [--seeds COUNT] [--seconds LIMIT] [--lines OF_TRANSCRIPT]"
                     )
                     exit(2)
                 }

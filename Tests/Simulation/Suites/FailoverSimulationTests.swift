@@ -41,12 +41,18 @@ import VirtualIP
         )
     }
 
+    @Test func connectionsStayWithTheirNodeThroughMovesPausesAndFaults() {
+        let totals = run(ForwardingScenario.run, seeds: (30, 3))
+        #expect(
+            totals["connections migrated in batches", default: 0] > 0 && totals["pauses", default: 0] > 0, "\(totals)")
+    }
+
     /// Unoptimised, this checks only the usual move of each layout, without faults.
     @Test func everyPhaseOfAMoveSurvivesEveryFault() {
         var reached: Set<PlannedMove.Phase> = [.ended]
-        for layout in MovePlan.Layout.allCases {
+        for (layout, plans) in MovePlan.Layout.allCases.flatMap({ [($0, MovePlan.all), ($0, MovePlan.forwarding)] }) {
             var tried: Set<PlannedMove.Phase> = []
-            for plan in MovePlan.all.filter({ $0.layout == layout }).prefix(isOptimizedBuild ? .max : 1) {
+            for plan in plans.filter({ $0.layout == layout }).prefix(isOptimizedBuild ? .max : 1) {
                 let (report, phases) = MoveScenario.run(plan, seed: 1)
                 check(report, "\(plan)")
                 for phase in phases where isOptimizedBuild && tried.insert(phase).inserted {
@@ -63,5 +69,6 @@ import VirtualIP
     @Test func runsAreDeterministic() {
         #expect(SpreadScenario.run(seed: 3, recovers: false) == SpreadScenario.run(seed: 3, recovers: false))
         #expect(MoveScenario.run(seed: 3) == MoveScenario.run(seed: 3))
+        #expect(ForwardingScenario.run(seed: 3) == ForwardingScenario.run(seed: 3))
     }
 }

@@ -42,6 +42,52 @@ import VirtualIP
         try gateway.poll { try gateway.connect().get()["Connection"] == nil }
     }
 
+    private func drain(_ gateway: TestGateway, isFinal: Bool = false) -> DepartingConnections {
+        let departing = DepartingConnections(
+            draining: [gateway.address.ip], migrates: true, migratesTLS: false, isFinal: isFinal, onRelease: {}
+        ) { [pool = gateway.pool] connections, _ in pool.adoptConnections(connections) }
+        gateway.pool.setBackgroundDeparture(departing)
+        return departing
+    }
+
+    @Test func ownerReleasesOneBatchAtATimeAndServesTheOthers() throws {
+        let backend = try TestBackend(named: "one")
+        let gateway = try gateway(backend, isSecure: false)
+        let clients = try (0..<DepartingConnections.batchSize + 5).map { _ in try gateway.connect() }
+        for client in clients { #expect(try client.get().text == "one") }
+        do {
+            let departing = drain(gateway)
+            #expect(gateway.wait { departing.isFull && departing.count == DepartingConnections.batchSize })
+            #expect(gateway.wait { gateway.pool.statistics.clientConnections == 5 })
+            #expect(departing.startNextBatch())
+            gateway.pool.releaseBatch()
+            #expect(gateway.wait { departing.count == clients.count })
+            gateway.pool.setBackgroundDeparture(nil)
+            gateway.pool.adoptConnections(departing.take().compactMap(MigratedConnection.init(owning:)))
+        }
+        for client in clients { #expect(try client.get().text == "one") }
+    }
+
+    @Test func ownerCutsAStreamOnlyWhenItsTimeIsUp() throws {
+        let backend = try TestBackend { socket, backend in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n")
+            guard backend.waitForRelease() else { return }
+            try socket.send("o")
+            _ = try socket.readToEnd()
+        }
+        let gateway = try gateway(backend)
+        let client = try gateway.connect()
+        try client.send(TestSocket.get)
+        #expect(try client.readMessage(hasBody: false).status == 200)
+        let patient = drain(gateway)
+        backend.release()
+        #expect(try client.readBytes(count: 1) == Array("o".utf8))
+        let final = drain(gateway, isFinal: true)
+        #expect(try client.readToEnd() == [])
+        #expect(patient.interruptedCount == 0 && final.interruptedCount == 1)
+    }
+
     @Test func silentConnectionIsClosedBeforeAnybodyIsHeld() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(backend, lastRequest: .milliseconds(1))

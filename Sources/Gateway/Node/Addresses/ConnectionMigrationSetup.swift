@@ -3,11 +3,13 @@ import Model
 import Posix
 import Proxy
 import Raft
+import State
 import VirtualIP
 
 /// Sets up the features that let client connections outlive this process, as far as the node file enables them and the
 /// kernel supports them.
 struct ConnectionMigrationSetup {
+    private let configuration: NodeConfiguration
     /// The network interface whose connections migrate with its virtual addresses. Nil if connections close when
     /// addresses move.
     private let interface: String?
@@ -23,6 +25,7 @@ struct ConnectionMigrationSetup {
     init(_ configuration: NodeConfiguration) throws(StartupError) {
         let interface = Self.migrationInterface(configuration)
         let resetFilter = interface.flatMap(Self.makeResetFilter(on:))
+        self.configuration = configuration
         self.interface = interface
         self.resetFilter = resetFilter
         descriptorStore = try StartupError.wrap { () throws(SystemError) in
@@ -53,22 +56,45 @@ struct ConnectionMigrationSetup {
     /// unsupported.
     func makeMigration(
         _ raft: RaftNode<GatewayRaftApplication>, _ workers: WorkerPool, _ view: SharedClusterStateView,
-        _ problems: VirtualIPProblemReporter
+        _ problems: VirtualIPProblemReporter, _ report: LocalNodeReportExtension, isUpgrade: Bool
     ) throws(StartupError) -> ConnectionMigration? {
+        let obstacle = forwardingObstacle
+        if case .netlink = configuration.virtualAddress {
+            var status = ForwardingStatus()
+            status.obstacle = obstacle
+            report.update { $0.forwarding = status }
+        }
         guard let interface else { return nil }
+        let host = MigrationHostAdapter(
+            raft: raft, workers: workers, cluster: view, problems: problems, reportExtension: report,
+            moveTimeout: configuration.moveTimeout.map { max($0, PlannedMove.maxBlockTime) })
+        let forwarding = ConnectionForwarder.Options(
+            interface: interface, timing: RaftTiming(configuration.timing), isUpgrade: isUpgrade, host: host)
+        if obstacle == nil { workers.makeListenersTransparent() }
         return try StartupError.wrap { () throws(SystemError) in
             try ConnectionMigration(
-                on: interface, MigrationHostAdapter(raft: raft, workers: workers, cluster: view, problems: problems),
-                sharing: sharing, resetFilter: resetFilter,
-                moves: workers.moves, rebuilds: workers.rebuilds)
+                on: interface, host, sharing: sharing, resetFilter: resetFilter,
+                forwarding: obstacle == nil ? forwarding : nil, moves: workers.moves, rebuilds: workers.rebuilds)
         }
     }
 
-    private struct MigrationHostAdapter: ConnectionMigrationDelegate {
+    private var forwardingObstacle: String? {
+        if !configuration.movesConnections { return "moveConnections is false" }
+        if !configuration.forwardsConnections { return "forwardConnections is false" }
+        guard let interface, let resetFilter else { return "it cannot use TCP_REPAIR or nftables" }
+        return ConnectionForwarder.obstacle(on: interface, resetFilter)
+    }
+
+    private struct MigrationHostAdapter: ConnectionForwardingDelegate {
+        /// Workers take microseconds for each connection, unless they have stopped.
+        private static let dropTimeout = Nanoseconds.seconds(2)
+
         let raft: RaftNode<GatewayRaftApplication>
         let workers: WorkerPool
         let cluster: SharedClusterStateView
         let problems: VirtualIPProblemReporter
+        let reportExtension: LocalNodeReportExtension
+        let moveTimeout: Nanoseconds?
 
         var view: AddressView? { cluster.current?.addressView }
 
@@ -81,5 +107,24 @@ struct ConnectionMigrationSetup {
         func adopt(tunnels: [MigratedTunnel]) { workers.adoptTunnels(tunnels) }
         func abandon(_ addresses: Set<IPAddress>) { workers.dropConnections(addresses) }
         func reportResetFilter(failure: SystemError?) { problems.reportResetFilter(failure: failure) }
+
+        var forwardingPolicy: ConnectionForwarding.Policy {
+            let view = cluster.current
+            let stopTimeout = moveTimeout ?? NodeConfiguration.defaultDrainTimeout
+            var timeout = moveTimeout ?? ConnectionForwarding.maxOwnership
+            if let view, view.state.drained.contains(view.raft.id) {
+                let waits = view.state.drainedWithoutTimeout.contains(view.raft.id)
+                timeout = waits ? max(timeout, ConnectionForwarding.maxOwnership) : stopTimeout
+            }
+            return ConnectionForwarding.Policy(
+                pauseTolerance: view?.state.configuration?.pauseTolerance ?? .zero, ownerTimeout: timeout,
+                stopTimeout: stopTimeout, isStale: view?.isStale == true)
+        }
+
+        func acceptsKeys(_ node: NodeID) -> Bool { raft.obstacleToMovingTLS(to: node, cluster) == nil }
+        func setBackgroundDeparture(_ departing: DepartingConnections?) { workers.setBackgroundDeparture(departing) }
+        func releaseNextBatch() { workers.releaseBatch() }
+        func drop(_ selection: ConnectionSelection) { workers.drop(selection, waitingUntil: .now() + Self.dropTimeout) }
+        func report(_ status: ForwardingStatus) { reportExtension.update { $0.forwarding = status } }
     }
 }

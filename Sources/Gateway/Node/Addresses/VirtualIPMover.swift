@@ -33,28 +33,32 @@ final class VirtualIPMover: Sendable {
     private let view: SharedClusterStateView
     /// Nil if connection migration is disabled or unsupported.
     private let exporter: ConnectionExporter?
+    /// Nil if connections must leave with their addresses.
+    private let connections: ConnectionForwarder?
     private let mailbox: Mailbox<Message>
     private let viewChanged: WakeEvent
     private let completion = Lock<(@Sendable () -> Void)?>(nil)
 
     init(
         _ node: NodeConfiguration, _ ownership: AddressOwnershipDriver, raft: RaftNode<GatewayRaftApplication>,
-        workers: WorkerPool, view: SharedClusterStateView, exporter: ConnectionExporter?,
+        workers: WorkerPool, view: SharedClusterStateView, migration: ConnectionMigration?,
         forwarder: RoutedPacketForwarder?
     ) throws(SystemError) {
+        (exporter, connections) = (migration?.exporter, migration?.forwarder)
         settings = PlannedMove.Settings(
-            migratesConnections: exporter != nil, moveTimeout: node.moveTimeout ?? NodeConfiguration.defaultMoveTimeout,
+            migratesConnections: exporter != nil, forwardsConnections: connections != nil,
+            moveTimeout: node.moveTimeout ?? NodeConfiguration.defaultMoveTimeout,
             drainTimeout: node.moveTimeout ?? NodeConfiguration.defaultDrainTimeout,
             maxUnblockedWait: NodeConfiguration.defaultMoveTimeout, convergenceTime: node.convergenceTime)
         self.ownership = ownership
         self.raft = raft
         self.workers = workers
         self.view = view
-        self.exporter = exporter
         self.forwarder = forwarder
         // An offer has at most 512 chunks, each of which is acknowledged.
         mailbox = try Mailbox(capacity: 1024)
         viewChanged = try WakeEvent()
+        connections?.setMoveHandler { [mailbox] in mailbox.post(.event(.forwarding(move: $0, isReady: $1))) }
         try Posix.Thread(name: "mover", stackBytes: 256 << 10) { [self] in run() }.detach()
     }
 
@@ -96,7 +100,7 @@ final class VirtualIPMover: Sendable {
     func handle(_ message: ConnectionMigrationMessage, from node: NodeID) {
         switch message {
         case .acknowledgement, .tunnelsReceived, .discarded: mailbox.post(.peer(message, from: node))
-        case .offer, .tunnels, .tunnelsWithKeys, .withdrawn, .shared, .abandoned: break
+        case .offer, .tunnels, .tunnelsWithKeys, .withdrawn, .shared, .abandoned, .forwarding, .batch: break
         }
     }
 
@@ -147,6 +151,7 @@ final class VirtualIPMover: Sendable {
     }
 
     private func check(_ state: PlannedMove.ClientState, of departing: DepartingConnections) -> PlannedMove.Event? {
+        if state == .noneOwned { return connections?.ownedConnections ?? 0 == 0 ? .clientsReady : nil }
         if state == .requestsFinished { return departing.isDrained ? .clientsReady : nil }
         do throws(SystemError) {
             let open = try SocketDiagnostics().connectionCount(
@@ -165,9 +170,10 @@ final class VirtualIPMover: Sendable {
         let (id, addresses) = (run.move.id, run.move.addresses)
         switch action {
         case .announce(let recipient):
-            run.tlsObstacle = recipient.flatMap(obstacleToMovingTLS)
+            run.tlsObstacle = recipient.flatMap { raft.obstacleToMovingTLS(to: $0, view) }
             run.departing = workers.announceDeparture(
                 from: addresses, migrates: recipient != nil, migratesTLS: recipient != nil && run.tlsObstacle == nil)
+        case .forwarding(let request): connections?.handle(.move(request))
         case .blockIngress(let level, let addresses): raft.perform { $0.blockIngress(level, for: addresses) }
         case .releaseConnections(let overdueSince, let idleDeadline):
             if let obstacle = run.tlsObstacle, run.departing.hasTLSConnectionsLeftBehind {
@@ -192,8 +198,8 @@ final class VirtualIPMover: Sendable {
                 Log.warning("members: leadership transfer refused: \(refusal)")
                 mailbox.post(.event(.transferRefused(move: id)))
             }
-        case .startForwarding(let addresses): forwarder?.beginMove(of: addresses)
-        case .stopForwarding: forwarder?.endMove()
+        case .startRoutedForwarding(let addresses): forwarder?.beginMove(of: addresses)
+        case .stopRoutedForwarding: forwarder?.endMove()
         case .addLocalRoutes(let addresses): LocalRoutes.add(addresses)
         case .removeLocalRoutes(let addresses): LocalRoutes.remove(addresses)
         case .report(let progress):
@@ -211,10 +217,12 @@ final class VirtualIPMover: Sendable {
         case .warn(let warning): Log.warning("vip: \(warning)")
         }
     }
+}
 
+extension RaftNode<GatewayRaftApplication> {
     /// Returns why the keys of TLS connections cannot go to `node`, or nil if they can.
-    private func obstacleToMovingTLS(to node: NodeID) -> String? {
-        if raft.status?.peers.first(where: { $0.id == node })?.usesPlaintext != false {
+    func obstacleToMovingTLS(to node: NodeID, _ view: SharedClusterStateView) -> String? {
+        if status?.peers.first(where: { $0.id == node })?.usesPlaintext != false {
             return "their keys need TLS between the nodes; run `gwnode members secure`"
         }
         if view.current?.lastReports[node]?.reportExtension.adoptsTLS == true { return nil }

@@ -167,7 +167,7 @@ extension GatewayNode {
         let guardState = passGuard?()
         stopControl()
         notices?.stop()
-        migration?.stop()
+        migration?.stop(isUpgrade: true)
         return UpgradeHandoffState(
             continuation: continuation, hadQuorum: hadQuorum,
             listeners: workers.duplicatedListeners.merging(remoteAdmin, uniquingKeysWith: +), sockets: sockets,

@@ -19,11 +19,15 @@ extension Worker where E: ~Copyable {
             case .servePeer(let descriptor, let listener): acceptPeerConnection(descriptor, listener: listener)
             case .announceDeparture(let departing): announceDeparture(departing)
             case .depart(let departing, let limits): depart(departing, limits)
-            case .endDeparture: migration.endDeparture()
+            case .endDeparture: endDeparture()
+            case .setBackgroundDeparture(let departing): if migration.setBackground(departing) { endDeparture() }
+            case .releaseBatch: releaseBatch()
             case .adoptConnections(let connections): adoptConnections(connections)
             case .adoptTunnels(let tunnels): for tunnel in tunnels { adoptTunnel(tunnel) }
             case .transferToNewProcess(let departing, let deadline): transferToNewProcess(departing, until: deadline)
-            case .dropConnections(let addresses): dropConnections(addresses)
+            case .dropConnections(let selection, let done):
+                dropConnections(selection)
+                done()
             case .drain(let deadline): drainClients(until: deadline)
             case .finishBufferJob(let job): finishBufferJob(job)
             case .fileJobFinished(let request, let result): finishFileJob(request, result)

@@ -32,14 +32,17 @@ enum WorkerCommand: Sendable {
     case depart(DepartingConnections, DepartureLimits)
     /// Ends a connection migration that has completed or was canceled.
     case endDeparture
+    /// Replaces the drain of the connections whose address has already left.
+    case setBackgroundDeparture(DepartingConnections?)
+    case releaseBatch
     /// Continues serving connections that have migrated to this worker.
     case adoptConnections([MigratedConnection])
     case adoptTunnels([MigratedTunnel])
     /// Hands listeners and client connections to the new process of an in-place upgrade. Connections that cannot be
     /// transferred are served until the deadline.
     case transferToNewProcess(DepartingConnections, until: Instant)
-    /// Drops all connections to these addresses without sending FIN or RST, because another node has taken them over.
-    case dropConnections(Set<IPAddress>)
+    /// Drops connections without sending FIN or RST, because another node has taken them over.
+    case dropConnections(ConnectionSelection, done: @Sendable () -> Void)
     /// Stops accepting, closes idle connections and lets requests finish. The thread exits when no client is left, or
     /// at the deadline.
     case drain(until: Instant)

@@ -22,6 +22,10 @@ struct ConnectionRebuildDriver: ~Copyable {
     }
 
     private(set) var outcome = ConnectionRebuildStateMachine.Outcome()
+    /// The connections that were restored, and of which no other copy may continue.
+    private(set) var restored: Set<TCPFlow> = []
+    /// Whether the other connections are left alone, because their owner may yet return.
+    private let defersResets: Bool
     private let host: any ConnectionMigrationDelegate
     private var rebuild: ConnectionRebuildStateMachine
     private var tunnels: TunnelRebuildStateMachine
@@ -33,7 +37,8 @@ struct ConnectionRebuildDriver: ~Copyable {
     private var ready: [MigratedConnection] = []
     private var buffer = [UInt8](repeating: 0, count: maxHeaderBytes)
 
-    init(_ records: [ConnectionRebuildRecord], _ host: any ConnectionMigrationDelegate) {
+    init(_ records: [ConnectionRebuildRecord], _ host: any ConnectionMigrationDelegate, defersResets: Bool) {
+        self.defersResets = defersResets
         self.host = host
         for address in Set(records.map(\.local.ip)) {
             do throws(SystemError) { sockets[address] = try RawTCPSocket(at: address) } catch {
@@ -45,7 +50,7 @@ struct ConnectionRebuildDriver: ~Copyable {
         // The connection to a tunnel's backend may have a record of its own from before the tunnel could be rebuilt.
         let backendFlows = Set(reachable.lazy.compactMap(\.tunnel?.backendFlow))
         let others = reachable.filter { $0.tunnel == nil && !backendFlows.contains($0.flow) }
-        earlyResets = EarlyConnectionResets(others, at: .now())
+        earlyResets = EarlyConnectionResets(defersResets ? [] : others, at: .now())
         rebuild = ConnectionRebuildStateMachine(others, at: .now())
         tunnels = TunnelRebuildStateMachine(reachable, at: .now())
     }
@@ -56,10 +61,15 @@ struct ConnectionRebuildDriver: ~Copyable {
     /// Resumes as many of a dead machine's connections as possible, and returns when each is decided or, for a tunnel,
     /// on `probation`. `allowResets` must stop the dropping of outgoing RSTs. Connections that cannot continue are added
     /// to `resetter`.
-    mutating func run(_ resetter: inout ConnectionResetter, _ probation: inout TunnelProbation, allowResets: () -> Void)
-    {
+    ///
+    /// - Parameter hasOwnerReturned: Ends the rebuild early, because the owner continues the other connections.
+    mutating func run(
+        _ resetter: inout ConnectionResetter, _ probation: inout TunnelProbation, until hasOwnerReturned: () -> Bool,
+        allowResets: () -> Void
+    ) {
         var (ending, areResetsAllowed): ([ConnectionRebuildRecord], Bool) = ([], false)
         while !areResetsAllowed || !awaitingData.isEmpty {
+            if hasOwnerReturned() { return stopEarly(&resetter, allowResets: allowResets) }
             for action in rebuild.turn(at: .now()) {
                 switch action {
                 case .probe(let record): sockets[record.local.ip]?.sendProbe(record)
@@ -76,9 +86,9 @@ struct ConnectionRebuildDriver: ~Copyable {
             if isProbingFinished, !areResetsAllowed {
                 areResetsAllowed = true
                 allowResets()
-                resetter.add(ending + ConnectionRebuildRecord.all(of: tunnels.ended))
+                end(ending + ConnectionRebuildRecord.all(of: tunnels.ended), &resetter)
             }
-            checkRetransmissions(&resetter)
+            checkRetransmissions(&resetter, mayReset: isProbingFinished)
             host.adopt(ready)
             ready = []
             probation.turn(&resetter)
@@ -88,6 +98,17 @@ struct ConnectionRebuildDriver: ~Copyable {
         }
         outcome.ended += rebuild.outcome.ended + tunnels.outcome.ended
         outcome.gone += rebuild.outcome.gone + tunnels.outcome.gone
+    }
+
+    private mutating func stopEarly(_ resetter: inout ConnectionResetter, allowResets: () -> Void) {
+        allowResets()
+        for index in awaitingData.indices { awaitingData[index].deadline = .zero }
+        checkRetransmissions(&resetter, mayReset: true)
+        host.adopt(ready)
+    }
+
+    private func end(_ records: [ConnectionRebuildRecord], _ resetter: inout ConnectionResetter) {
+        if !defersResets { resetter.add(records) }
     }
 
     private mutating func probeForEarlyResets() {
@@ -110,6 +131,7 @@ struct ConnectionRebuildDriver: ~Copyable {
                     restore(image, unacknowledged, &resetter)
                 } else if let restoration = tunnels.handleSegment(segment, at: address, from: peer) {
                     probation.restore(restoration)
+                    restored.formUnion(restoration.image.flows)
                     restoredTunnels += 1
                 }
             }
@@ -121,10 +143,15 @@ struct ConnectionRebuildDriver: ~Copyable {
     ) {
         do throws(SystemError) {
             let connection = try MigratedConnection(resuming: TCPRepairSocket.restored(image))
+            restored.insert(image.flow)
             if unacknowledged == 0 {
                 ready.append(connection)
                 outcome.restored += 1
             } else {
+                if defersResets {
+                    let filter = RetransmittedRequestCheck.filter(startingAt: image.receiveSequence)
+                    try? Socket.attachFilter(connection.socket.descriptor, filter)
+                }
                 awaitingData.append(
                     PendingRetransmission(
                         connection: connection, record: ConnectionRebuildRecord(image, slot: 0),
@@ -135,14 +162,14 @@ struct ConnectionRebuildDriver: ~Copyable {
             // Restoring failed, so the client is reset instead. If it has opened a new connection from the same port,
             // that one is not disturbed.
             Log.debug("vip: cannot take over the connection from \(image.peer): \(error)")
-            resetter.add([ConnectionRebuildRecord(image, slot: 0)])
+            end([ConnectionRebuildRecord(image, slot: 0)], &resetter)
             outcome.ended += 1
         }
     }
 
     /// Resumes the rebuilt connections whose retransmitted request is safe to process. The others are closed once
     /// outgoing RSTs are no longer dropped, and are also passed to `resetter`, because a single RST can be lost.
-    private mutating func checkRetransmissions(_ resetter: inout ConnectionResetter) {
+    private mutating func checkRetransmissions(_ resetter: inout ConnectionResetter, mayReset: Bool) {
         let now = Instant.now()
         var stillWaiting: [PendingRetransmission] = []
         for pending in awaitingData {
@@ -150,9 +177,13 @@ struct ConnectionRebuildDriver: ~Copyable {
             var bytes = [UInt8](repeating: 0, count: pending.unacknowledged)
             let count = recv(raw, &bytes, bytes.count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
             if count == pending.unacknowledged, RetransmittedRequestCheck.isSafeToProcess(bytes) {
+                try? TCPRepairSocket.acceptIncomingPackets(raw)
                 ready.append(pending.connection)
                 outcome.restored += 1
-            } else if isProbingFinished, count == pending.unacknowledged || now >= pending.deadline {
+            } else if defersResets, count < 0, now >= pending.deadline, Self.abandonIfUntouched(raw) {
+                restored.remove(pending.record.flow)
+                outcome.ended += 1
+            } else if mayReset, count == pending.unacknowledged || now >= pending.deadline {
                 Socket.resetOnClose(raw)
                 close(raw)
                 resetter.add([pending.record])
@@ -164,11 +195,22 @@ struct ConnectionRebuildDriver: ~Copyable {
         awaitingData = stillWaiting
     }
 
+    /// Closes a restored socket silently unless it has acknowledged bytes, which the connection's owner would lack.
+    private static func abandonIfUntouched(_ raw: Int32) -> Bool {
+        try? Socket.dropIncomingPackets(raw)
+        guard (try? TCPRepairSocket.queueLengths(of: raw))?.unread == 0 else { return false }
+        TCPRepairSocket.abandon(raw)
+        close(raw)
+        return true
+    }
+
     /// Blocks until a client's TCP segment arrives, the next probe is due or `other` is reached. While retransmissions
-    /// are awaited, it waits only for a short polling interval.
+    /// or the owner are awaited, it waits only for a short polling interval.
     private func wait(atMostUntil other: Instant?) {
         var end = Instant.now() + Self.pollInterval
-        if awaitingData.isEmpty, let deadline = [rebuild.nextDeadline, tunnels.nextDeadline].compactMap(\.self).min() {
+        if awaitingData.isEmpty, !defersResets,
+            let deadline = [rebuild.nextDeadline, tunnels.nextDeadline].compactMap(\.self).min()
+        {
             end = min(deadline, other ?? deadline)
         }
         Poll.wait(forInput: sockets.values.map(\.raw), until: end)

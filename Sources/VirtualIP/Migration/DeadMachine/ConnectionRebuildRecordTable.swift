@@ -106,9 +106,15 @@ package struct ConnectionRebuildRecordTable: Sendable {
     /// Removes the stored state of the connections to the virtual `addresses`, and returns the latest unexpired record
     /// of each so that it can be rebuilt or reset. A shared record outranks one of a move, which a stalled node may have
     /// stored long after it was made.
-    package mutating func takeRecords(for addresses: Set<IPAddress>, at now: Instant) -> TakenRecords {
+    ///
+    /// - Parameter isWanted: Selects records by the node that has shared them, which is nil for those of a move. The
+    ///   others stay in the table.
+    package mutating func takeRecords(
+        for addresses: Set<IPAddress>, at now: Instant, where isWanted: (NodeID?, TCPFlow) -> Bool = { _, _ in true }
+    ) -> TakenRecords {
         var latest: [ConnectionRebuildRecord.Flow: (entry: Entry, rank: (Int, Instant))] = [:]
         for (key, entry) in entries where addresses.contains(entry.record.local.ip) {
+            guard isWanted(key.move == nil ? key.node : nil, entry.record.flow) else { continue }
             entries[key] = nil
             guard entry.isCurrent, entry.receivedAt + Self.lifetime > now else { continue }
             let rank = (key.move == nil ? 1 : 0, entry.receivedAt)
@@ -121,6 +127,24 @@ package struct ConnectionRebuildRecordTable: Sendable {
             if entry.isOrphaned { taken.orphaned.append(entry.record) } else { taken.records.append(entry.record) }
         }
         return taken
+    }
+
+    /// Takes the records of newly gained addresses, except those of connections that some node still serves.
+    package mutating func takeRecords(
+        for addresses: Set<IPAddress>, following plans: [IPAddress: ConnectionForwarding.TakeoverPlan], at now: Instant
+    ) -> TakenRecords {
+        takeRecords(for: addresses, at: now) { node, flow in
+            guard let plan = plans[flow.local.ip] else { return true }
+            return node.map(plan.accountedFor.contains) != true && !plan.served.contains { $0.contains(flow) }
+        }
+    }
+
+    /// Returns a record for each connection of an owner that has failed. Most date from when it held the address.
+    package mutating func takeRecords(of flows: Set<TCPFlow>, ownedBy owner: NodeID, at now: Instant)
+        -> [ConnectionRebuildRecord]
+    {
+        let taken = takeRecords(for: Set(flows.map(\.local.ip)), at: now) { $0 == owner && flows.contains($1) }.records
+        return taken + ConnectionRebuildRecord.all(of: flows.subtracting(taken.flatMap(\.ends).map(\.flow)))
     }
 
     /// Returns the records of the tunnels that could be rebuilt, of one node or of all.

@@ -14,6 +14,8 @@ package final class ConnectionRebuilder: Sendable {
         case cancelled(move: UInt64)
         case orphaned(NodeID)
         case imported(Set<ConnectionRebuildRecord.Flow>, ended: [ConnectionRebuildRecord.Flow])
+        case ownerFailed(NodeID, Set<TCPFlow>)
+        case reset([ConnectionRebuildRecord])
         case leaderless
         case held(Set<IPAddress>)
         case stop
@@ -25,6 +27,8 @@ package final class ConnectionRebuilder: Sendable {
     private let stats: ConnectionRebuildStats
     /// The filter for outgoing RSTs. If nil, the kernel may reset clients before their connections are rebuilt.
     private let resetFilter: OutgoingTCPResetFilter?
+    /// Nil unless connections can stay with their node.
+    private let forwarder: ConnectionForwarder?
     private let mailbox: Mailbox<Message>
     private let thread = Lock<Posix.Thread?>(nil)
     /// The connections whose clients are being reset, copied from the rebuild thread after each loop iteration so that
@@ -34,10 +38,10 @@ package final class ConnectionRebuilder: Sendable {
     private let lastTurn = Lock((isLeaderless: false, held: [IPAddress]()))
 
     package init(
-        _ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats
-    )
-        throws(SystemError)
-    {
+        _ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats,
+        forwarder: ConnectionForwarder? = nil
+    ) throws(SystemError) {
+        self.forwarder = forwarder
         self.host = host
         self.resetFilter = resetFilter
         self.stats = stats
@@ -69,6 +73,12 @@ package final class ConnectionRebuilder: Sendable {
     func resetOnArrival(_ flows: [ConnectionRebuildRecord.Flow], at node: NodeID, move: UInt64) {
         mailbox.post(.handedOver(ConnectionRebuildRecord.all(of: flows), node, move: move))
     }
+
+    /// Rebuilds the connections that `node` served without their address, or resets their peers.
+    func rebuild(_ flows: Set<TCPFlow>, of node: NodeID) { mailbox.post(.ownerFailed(node, flows)) }
+
+    /// Resets the peers of connections whose owner has not returned.
+    func reset(_ records: [ConnectionRebuildRecord]) { mailbox.post(.reset(records)) }
 
     /// Reports that a planned move from or to this node was cancelled, so that its connections stay where they were.
     func didCancel(move: UInt64) { mailbox.post(.cancelled(move: move)) }
@@ -105,7 +115,7 @@ package final class ConnectionRebuilder: Sendable {
     }
 
     private func run() {
-        var state = ConnectionRebuilderState(host, resetFilter: resetFilter, stats: stats)
+        var state = ConnectionRebuilderState(host, resetFilter: resetFilter, stats: stats, forwarder: forwarder)
         while true {
             mailbox.wait(until: state.nextDeadline ?? .distantFuture)
             for message in mailbox.drain() {
@@ -120,6 +130,8 @@ package final class ConnectionRebuilder: Sendable {
                 case .cancelled(let move): state.cancel(move: move)
                 case .orphaned(let node): state.handleKilledGateway(on: node)
                 case .imported(let flows, let ended): state.didImport(flows, ended: ended)
+                case .ownerFailed(let node, let flows): state.handleFailedOwner(node, of: flows)
+                case .reset(let records): state.reset(records)
                 case .leaderless: state.handleLeaderLoss()
                 case .held(let addresses): abandon(state.setHeld(addresses), &state)
                 case .stop: return state.stop()
@@ -130,17 +142,18 @@ package final class ConnectionRebuilder: Sendable {
         }
     }
 
-    /// Drops the local connections to virtual addresses that another node has taken. Their holder would not otherwise
+    /// Drops the local connections to virtual addresses that another node has taken, unless they are forwarded. Their holder would not otherwise
     /// know of new connections, or of those that were busy during a move. All peers are told, because the addresses may
     /// have moved on.
     private func abandon(_ conceded: Set<IPAddress>, _ state: inout ConnectionRebuilderState) {
         if conceded.isEmpty { return }
-        let flows = SocketDiagnostics.knownFlows(to: conceded) + state.ownership.takeDropped(to: conceded)
+        let ending = conceded.subtracting(forwarder?.concede(conceded) ?? [])
+        let flows = SocketDiagnostics.knownFlows(to: ending) + state.ownership.takeDropped(to: conceded)
         // This thread may lag so far behind that an address has already returned, with connections that must stay. The
         // lock makes sure that the workers drop the old connections before they can adopt any that return later.
         let addresses = lastTurn.withLock { lastTurn in
             let addresses = conceded.subtracting(lastTurn.held)
-            if !addresses.isEmpty { host.abandon(addresses) }
+            if !addresses.isDisjoint(with: ending) { host.abandon(addresses.intersection(ending)) }
             return addresses
         }
         host.reportAbandoned(flows.filter { addresses.contains($0.local.ip) })

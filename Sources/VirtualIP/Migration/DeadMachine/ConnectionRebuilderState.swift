@@ -6,6 +6,7 @@ struct ConnectionRebuilderState: ~Copyable {
     private let host: any ConnectionMigrationDelegate
     private let stats: ConnectionRebuildStats
     private let resetFilter: OutgoingTCPResetFilter?
+    private let forwarder: ConnectionForwarder?
     private var connections = ConnectionRebuildRecordTable()
     var ownership = VirtualIPOwnershipTracker()
     private var orphans = UnresolvedOrphanConnections()
@@ -15,7 +16,11 @@ struct ConnectionRebuilderState: ~Copyable {
     private var nextFilterCheck: Instant?
     private var filterFailure: SystemError?
 
-    init(_ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats) {
+    init(
+        _ host: any ConnectionMigrationDelegate, resetFilter: OutgoingTCPResetFilter?, stats: ConnectionRebuildStats,
+        forwarder: ConnectionForwarder?
+    ) {
+        self.forwarder = forwarder
         self.host = host
         self.resetFilter = resetFilter
         self.stats = stats
@@ -106,18 +111,47 @@ struct ConnectionRebuilderState: ~Copyable {
         let unfinished = resetter.schedule.pending(to: ownership.held.subtracting(addresses))
         let gained = ownership.setHeld(addresses)
         ownership.recordDropped(unfinished)
+        // A move with forwarding makes no offer that could list them.
+        if forwarder != nil { host.reportAbandoned(unfinished) }
         let conceded = ownership.concedeContested(at: .now())
         resetter.retain(for: addresses)
         probation.retain(for: addresses)
-        let taken = connections.takeRecords(for: gained, at: .now())
+        let plans = forwarder?.takeoverPlans.filter { gained.contains($0.key) } ?? [:]
+        let taken = connections.takeRecords(for: gained, following: plans, at: .now())
         ports.reserve(for: taken.records + taken.orphaned, at: .now())
-        rebuild(taken.records)
+        let (restored, remaining) = rebuild(taken.records, defersResets: plans.values.contains(where: \.awaitsOwner))
+        // An election turns the filter on, even if there turns out to be nothing to rebuild.
+        if !plans.isEmpty, taken.orphaned.isEmpty, orphans.deadline == nil { resetFilter?.allowResets() }
+        for address in gained {
+            forwarder?.handle(
+                .rebuilt(
+                    address, restored: restored.filter { $0.local.ip == address },
+                    remaining: remaining.filter { $0.local.ip == address }))
+        }
         resetAbsent([])
         orphans.add(taken.orphaned, at: .now())
         // Tunnels with full queues can take longer to fetch than the filter usually lasts.
         let awaited = Set(taken.orphaned.lazy.filter { $0.tunnel != nil }.map(\.local.ip))
         resetFilter?.suppressResets(awaited, for: UnresolvedOrphanConnections.timeout)
         return conceded
+    }
+
+    mutating func handleFailedOwner(_ node: NodeID, of flows: Set<TCPFlow>) {
+        let records = connections.takeRecords(of: flows, ownedBy: node, at: .now())
+        guard flows.allSatisfy({ ownership.held.contains($0.local.ip) }) else { return reset(records) }
+        ports.reserve(for: records, at: .now())
+        rebuild(records, defersResets: false)
+    }
+
+    /// Leaves the connections of a lost address to its next holder.
+    mutating func reset(_ records: [ConnectionRebuildRecord]) {
+        let ends = records.flatMap(\.ends)
+        let held = ends.filter { ownership.held.contains($0.local.ip) }
+        ownership.recordDropped(ends.map(\.flow))
+        host.reportAbandoned(ends.map(\.flow).filter { !ownership.held.contains($0.local.ip) })
+        if held.isEmpty { return }
+        resetClients(held)
+        Log.info("vip: closed \(held.count) connections that their node did not continue")
     }
 
     func stop() { resetFilter?.allowResets() }
@@ -138,23 +172,34 @@ struct ConnectionRebuilderState: ~Copyable {
         resetter.add(records)
     }
 
-    private mutating func rebuild(_ records: [ConnectionRebuildRecord]) {
-        if records.isEmpty { return }
+    /// Returns the connections that continue here and, with `defersResets`, the others.
+    @discardableResult
+    private mutating func rebuild(_ records: [ConnectionRebuildRecord], defersResets: Bool)
+        -> (restored: Set<TCPFlow>, remaining: [ConnectionRebuildRecord])
+    {
+        let addresses = Set(records.map(\.local.ip))
+        let hasOwnerReturned = { [forwarder] in
+            defersResets && addresses.allSatisfy { forwarder?.takeoverPlans[$0]?.hasOwnerReturned == true }
+        }
+        if records.isEmpty || hasOwnerReturned() { return ([], records.flatMap(\.ends)) }
         let startedAt = Instant.now()
         if case let evidence = ConnectionRebuildRecord.takeoverEvidence(records), !evidence.isEmpty {
             host.send(.shared(ConnectionRebuildRecordBatch(evidence).encoded()), to: host.view?.connectedPeers ?? [])
         }
         let duration = ConnectionRebuildStateMachine.Limit.totalTimeout(connections: records.count)
-        resetFilter?.suppressResets(Set(records.map(\.local.ip)), for: duration + OutgoingTCPResetFilter.filterTimeout)
+        resetFilter?.suppressResets(addresses, for: duration + OutgoingTCPResetFilter.filterTimeout)
         ConnectionTracking(through: resetFilter).admit(records.flatMap(\.ends).map(\.flow))
-        var driver = ConnectionRebuildDriver(records, host)
-        driver.run(&resetter, &probation) { [resetFilter] in resetFilter?.allowResets() }
+        var driver = ConnectionRebuildDriver(records, host, defersResets: defersResets)
+        driver.run(&resetter, &probation, until: hasOwnerReturned) { [resetFilter] in resetFilter?.allowResets() }
         stats.add(driver.outcome)
         Log.info(
             "vip: \(records.count) connections of the previous holder: \(driver.outcome.restored) restored, "
                 + "\(driver.restoredTunnels) tunnels restored, "
-                + "\(driver.outcome.ended) closed, \(driver.outcome.gone) already gone, after \(Instant.now() - startedAt)"
+                + "\(driver.outcome.ended) \(defersResets ? "left to their node" : "closed"), "
+                + "\(driver.outcome.gone) already gone, after \(Instant.now() - startedAt)"
         )
+        let ends = defersResets ? records.flatMap(\.ends) : []
+        return (driver.restored, ends.filter { !driver.restored.contains($0.flow) })
     }
 
     private func decodeRecords(_ bytes: [UInt8], from node: NodeID) -> [ConnectionRebuildRecord] {

@@ -1,3 +1,5 @@
+import CLinux
+
 /// Checks the bytes that a client retransmits on a rebuilt connection because the dead machine never acknowledged them.
 ///
 /// The dead machine may still have executed the request, because ACKs are delayed and can be lost with the machine. So
@@ -25,5 +27,19 @@ package enum RetransmittedRequestCheck {
             bytes[offset] == headEnd[0] && bytes[offset..<offset + headEnd.count].elementsEqual(headEnd)
         }
         return start.map { $0 + headEnd.count }
+    }
+
+    /// Returns a socket filter that drops the first segment of a POST or PATCH. Such a request is never safe, and
+    /// without an acknowledgement its connection can still continue on a node that was only paused.
+    static func filter(startingAt sequence: UInt32) -> [sock_filter] {
+        let (isEqual, post, patch): (Int32, UInt32, UInt32) = (BPF_JMP | BPF_JEQ, 0x504f_5354, 0x5041_5443)
+        return [
+            sock_filter(BPF_LD | BPF_W | BPF_ABS, 4), sock_filter(isEqual, sequence, no: 7),
+            // The payload starts at the TCP header's data offset.
+            sock_filter(BPF_LD | BPF_B | BPF_ABS, 12), sock_filter(BPF_ALU | BPF_RSH, 2),
+            sock_filter(BPF_ALU | BPF_AND, 0x3c), sock_filter(BPF_MISC | BPF_TAX, 0),
+            sock_filter(BPF_LD | BPF_W | BPF_IND, 0), sock_filter(isEqual, post, yes: 2),
+            sock_filter(isEqual, patch, yes: 1), sock_filter(BPF_RET, .max), sock_filter(BPF_RET, 0),
+        ]
     }
 }

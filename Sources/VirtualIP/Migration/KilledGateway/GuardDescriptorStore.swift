@@ -143,6 +143,7 @@ package final class GuardDescriptorStore: Sendable {
                 } else {
                     // The virtual address is no longer assigned here, so sending an RST from it needs IP_TRANSPARENT.
                     try? Socket.setTransparent(connection.descriptor, isIPv4: local?.ip.isIPv4 != false)
+                    try? Socket.set(connection.descriptor, SOL_SOCKET, SO_MARK, Int32(NftablesBatch.passMark))
                     Socket.abort(connection.descriptor)
                     close(connection.descriptor)
                 }

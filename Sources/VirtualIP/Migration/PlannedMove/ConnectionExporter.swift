@@ -112,14 +112,17 @@ package struct ConnectionExporter: Sendable {
     package func offer(_ exported: inout ExportedConnections, to recipient: NodeID, receivedBytes: Int) {
         if exported.isOffered { return }
         if let last = exported.unsentChunks.last {
-            var window = exported.window ?? TunnelTransferWindow(totalBytes: last.offset + last.bytes.count, at: .now())
+            // A batch delays only its own clients, so it need not be limited.
+            let limitedBytes = exported.isBatch ? 0 : last.offset + last.bytes.count
+            var window = exported.window ?? TunnelTransferWindow(totalBytes: limitedBytes, at: .now())
             let step = window.nextStep(receivedBytes: receivedBytes, at: .now())
             exported.window = window
             switch step {
             case .send(let end):
                 while let chunk = exported.unsentChunks.first {
                     guard chunk.offset < end else { return }
-                    host.send(exported.hasKeys ? .tunnelsWithKeys(chunk) : .tunnels(chunk), to: [recipient])
+                    host.send(
+                        exported.wrap(exported.hasKeys ? .tunnelsWithKeys(chunk) : .tunnels(chunk)), to: [recipient])
                     exported.unsentChunks.removeFirst()
                 }
             case .restart(let maxBytes):
@@ -131,7 +134,7 @@ package struct ConnectionExporter: Sendable {
         for offer in ConnectionMigrationOffer.split(
             move: exported.move, of: exported.addresses, exported.images, toReset: exported.flowsToReset)
         {
-            host.send(.offer(offer), to: [recipient])
+            host.send(exported.wrap(.offer(offer)), to: [recipient])
         }
     }
 

@@ -21,15 +21,31 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
     case tunnelsWithKeys(TunnelOfferChunk)
     /// Confirms that the sender has not continued any connection of the withdrawn `move`, and never will.
     case discarded(move: UInt64)
+    case forwarding(ForwardingMessage)
+    /// Carries an offer, its chunks or their receipts for a background migration, whose copies wait for a commit.
+    indirect case batch(ConnectionMigrationMessage)
 
     private static let maxRecordBytes = 512 << 10
     private static let version: UInt8 = 5
 
-    package var containsKeys: Bool { if case .tunnelsWithKeys = self { true } else { false } }
+    package var containsKeys: Bool {
+        switch self {
+        case .tunnelsWithKeys: true
+        case .batch(let message): message.containsKeys
+        case .offer, .acknowledgement, .withdrawn, .shared, .abandoned, .tunnels, .tunnelsReceived, .discarded,
+            .forwarding:
+            false
+        }
+    }
 
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         writer.write(Self.version)
+        write(to: &writer)
+        return writer.bytes
+    }
+
+    private func write(to writer: inout BinaryWriter) {
         switch self {
         case .offer(let offer):
             writer.write(UInt8(1))
@@ -60,13 +76,23 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         case .discarded(let move):
             writer.write(UInt8(141))
             writer.write(move)
+        case .forwarding(let message):
+            writer.write(UInt8(150))
+            writer.write(message)
+        case .batch(let message):
+            writer.write(UInt8(151))
+            message.write(to: &writer)
         }
-        return writer.bytes
     }
 
     package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(Self.version)
+        try self.init(from: &reader, allowsBatch: true)
+        try reader.finish()
+    }
+
+    private init(from reader: inout BinaryReader, allowsBatch: Bool) throws(BinaryDecodingError) {
         switch try reader.read(UInt8.self) {
         case 1: self = .offer(try reader.read())
         case 2: self = .acknowledgement(move: try reader.read(), count: Int(try reader.read(UInt32.self)))
@@ -77,8 +103,9 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         case 136: self = .tunnelsReceived(move: try reader.read(), bytes: Int(try reader.read(UInt32.self)))
         case 140: self = .tunnelsWithKeys(try reader.read())
         case 141: self = .discarded(move: try reader.read())
+        case 150: self = .forwarding(try reader.read())
+        case 151 where allowsBatch: self = .batch(try Self(from: &reader, allowsBatch: false))
         case _: throw .invalid(label: "message kind", offset: reader.offset - 1)
         }
-        try reader.finish()
     }
 }

@@ -5,6 +5,8 @@ package struct ExportedConnections {
     /// The `PlannedMove.id`.
     let move: UInt64
     let addresses: [IPAddress]
+    /// Whether the connections go to a node that already holds their address.
+    var isBatch = false
     private var captured: [(socket: TCPRepairSocket, unread: [UInt8])] = []
     package private(set) var images: [TCPConnectionImage] = []
 
@@ -51,6 +53,10 @@ package struct ExportedConnections {
         var image = socket.image
         image.prependUnread(unread)
         images.append(image)
+    }
+
+    func wrap(_ message: ConnectionMigrationMessage) -> ConnectionMigrationMessage {
+        isBatch ? .batch(message) : message
     }
 
     /// Encodes the TLS sessions and the smallest tunnels that fit into `maxBytes` with them. The other tunnels are left

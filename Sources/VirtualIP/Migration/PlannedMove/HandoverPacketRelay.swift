@@ -157,7 +157,7 @@ package final class HandoverPacketRelay: Sendable {
     }
 
     /// Returns the interface's MTU, or 1500 if it cannot be read.
-    private static func mtu(_ raw: Int32, _ interface: UInt32) -> Int {
+    static func mtu(_ raw: Int32, _ interface: UInt32) -> Int {
         var request = ifreq()
         let isNamed = withUnsafeMutableBytes(of: &request) {
             if_indextoname(interface, $0.baseAddress!.assumingMemoryBound(to: CChar.self)) != nil

@@ -57,13 +57,35 @@ package struct SocketDiagnostics: ~Copyable {
         }
     }
 
+    /// Returns the connections to `address` for which this machine still expects packets. That includes handshakes and
+    /// half-closed connections, but not those that no process has and that have no data left for an unresponsive peer.
+    borrowing func unfinishedFlows(to address: IPAddress) throws(SystemError) -> Set<TCPFlow> {
+        let (synSent, finWait2): (UInt8, UInt8) = (2, 5)
+        var flows: [TCPFlow] = []
+        try forEach(to: [address], states: Self.activeStates | 1 << synSent | 1 << finWait2) { message in
+            // The kernel's queue counts a FIN as one byte.
+            let isUnanswered = message.idiag_retrans > 3 && message.idiag_wqueue <= 1
+            let isFinished = message.idiag_inode == 0 && (message.idiag_state == finWait2 || isUnanswered)
+            if !isFinished, let flow = TCPFlow(message) { flows.append(flow) }
+        }
+        return Set(flows)
+    }
+
+    /// Destroys the connections to `address`, and returns how many of them some process still had.
+    borrowing func destroyConnections(to address: IPAddress) throws(SystemError) -> Int {
+        var sockets: [inet_diag_msg] = []
+        try forEach(to: [address]) { sockets.append($0) }
+        for socket in sockets { try destroy(socket) }
+        return sockets.count { $0.idiag_inode != 0 }
+    }
+
     borrowing func forEach(
-        to addresses: Set<IPAddress>, _ body: (inet_diag_msg) -> Void
+        to addresses: Set<IPAddress>, states: UInt32 = activeStates, _ body: (inet_diag_msg) -> Void
     ) throws(SystemError) {
         for family in [AF_INET, AF_INET6] {
             var request = inet_diag_req_v2()
             request.sdiag_family = UInt8(family)
-            request.idiag_states = Self.activeStates
+            request.idiag_states = states
             try query(request, isDump: true) { message in
                 if let local = IPAddress(message, message.id.idiag_src), addresses.contains(local) { body(message) }
             }

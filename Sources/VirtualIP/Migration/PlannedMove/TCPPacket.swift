@@ -57,6 +57,16 @@ struct TCPPacket {
 
     var destinationPort: UInt16 { UInt16(bytes[tcpOffset + 2]) << 8 | UInt16(bytes[tcpOffset + 3]) }
 
+    /// The connection as its receiver names it.
+    var flow: TCPFlow? {
+        let source = IPAddress(networkBytes: bytes[addressRange].prefix(addressRange.count / 2))
+        let port = UInt16(bytes[tcpOffset]) << 8 | UInt16(bytes[tcpOffset + 1])
+        return source.map {
+            TCPFlow(
+                local: SocketAddress(ip: destination, port: destinationPort), peer: SocketAddress(ip: $0, port: port))
+        }
+    }
+
     var isSYN: Bool { bytes[tcpOffset + 13] & (Flag.syn | Flag.acknowledgement) == Flag.syn }
 
     /// Splits the packet into packets of at most `mtu` bytes each, with valid checksums.

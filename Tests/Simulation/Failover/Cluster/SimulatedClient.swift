@@ -32,6 +32,10 @@ final class SimulatedClient {
     /// The time that the backend takes for each request.
     var serviceTime = microseconds(100...3000)
     private(set) var hasRetransmittedSYN = false
+    private(set) var hasRetransmitted = false
+    /// Whether an owner captures the segments that its frozen or erased socket does not take.
+    var isCaptured = false
+    private var hasCapturedRequest = false
     /// The moves from which each gateway, by its boot ID, has had a record of this connection. Nil stands for sharing.
     private var recordSources: [UInt64: Set<UInt64?>] = [:]
     private var hasLostMachine = false
@@ -74,7 +78,22 @@ final class SimulatedClient {
         return anycastTarget.map { cluster.machines[$0] }
     }
 
-    func isReachable(from machine: SimulatedMachine) -> Bool { machine.hasUplink && machine.gate.answers(for: address) }
+    func isReachable(from machine: SimulatedMachine) -> Bool { machine.hasUplink && machine.serves(address) }
+
+    /// The machine whose TCP gets this client's segments, if any.
+    var receiver: SimulatedMachine? {
+        guard let target, isReachable(from: target) else { return nil }
+        guard let owner = target.forwardingTable.owner(of: self).map(cluster.machine) else { return target }
+        return cluster.network.forwardsFrames(from: target, to: owner) && isReachable(from: owner) ? owner : nil
+    }
+
+    func endCapture(isRelayed: Bool) {
+        let request = position
+        if hasCapturedRequest, isRelayed {
+            cluster.schedule(in: SimulatedNetwork.quietDelay) { [self] in transmit(request) }
+        }
+        (isCaptured, hasCapturedRequest) = (false, false)
+    }
 
     // MARK: Sending
 
@@ -95,20 +114,25 @@ final class SimulatedClient {
 
     private func transmit(_ request: Int) {
         guard state == .sending, position == request else { return }
-        if let machine = target, isReachable(from: machine) {
-            guard let socket = machine.socket(of: self) else { return end(.reset) }
+        if let machine = receiver {
+            let socket = machine.socket(of: self)
+            if socket == nil, machine.sendsResets(from: address) { return end(.reset) }
+            hasCapturedRequest = isCaptured
             // A stale socket ignores the segment.
-            if socket.position == position, !socket.hasRequest {
+            if let socket, socket.position == position, !socket.hasRequest, !socket.dropsIncoming {
                 (state, socket.hasRequest) = (.waiting, true)
                 machine.gateway?.workers.didReceiveRequest(on: socket)
                 return
             }
         }
-        cluster.schedule(after: Self.retransmissionTimeout) { [self] in transmit(request) }
+        cluster.schedule(after: Self.retransmissionTimeout) { [self] in
+            if state == .sending, position == request { hasRetransmitted = true }
+            transmit(request)
+        }
     }
 
     func close() {
-        guard state == .idle, let machine = target, isReachable(from: machine), let socket = machine.socket(of: self)
+        guard state == .idle, let machine = receiver, let socket = machine.socket(of: self), !socket.dropsIncoming
         else {
             return
         }
@@ -198,6 +222,7 @@ final class SimulatedSocket {
     var position: Int
     var hasRequest = false
     var isClosedByClient = false
+    var dropsIncoming = false
     /// The time at which the workers read the request, or nil if none is being executed.
     var requestAt: Instant?
     var closesAfterResponse = false

@@ -4,7 +4,7 @@ import Simulation
 import VirtualIP
 
 /// A deterministic, single-threaded simulation of a cluster with virtual addresses. It runs the real Raft core,
-/// `AddressOwnership`, `PlannedMove`, claim driver, and tables of imported connections and of records. The network,
+/// `AddressOwnership`, `PlannedMove`, `ConnectionForwarding`, claim driver, and tables of imported connections and of records. The network,
 /// disks, clocks, kernels, workers and clients are models. A scenario injects faults and adds invariants.
 final class SimulatedCluster {
     struct Options {
@@ -17,6 +17,7 @@ final class SimulatedCluster {
         var isAnycast = false
         var fence = VirtualIPFenceKind.kernel
         var migratesConnections = true
+        var forwardsConnections = false
         var timing = RaftTiming.lan
         /// The spreader's stable period and the backoff after a resignation, shortened so that a run has many loans.
         let stablePeriod = Nanoseconds.milliseconds(100)
@@ -46,6 +47,7 @@ final class SimulatedCluster {
         var didReceive: ((RaftMessage, _ from: SimulatedMachine, _ by: SimulatedGateway, _ sentAt: Instant) -> Void)?
         var willPropose: ((VirtualIPLoanChange, _ by: SimulatedGateway) -> Void)?
         var didClaim: ((SimulatedMachine) -> Void)?
+        var didOfferBatch: ((_ owner: SimulatedMachine, _ holder: SimulatedMachine) -> Void)?
         var didEnterPhase: ((PlannedMove, _ on: SimulatedGateway) -> Void)?
     }
 
@@ -142,6 +144,19 @@ final class SimulatedCluster {
         guard !options.isAnycast, case let holders = holders(of: address), holders.count > 1 else { return }
         if options.holdsWithoutQuorum, holders.count(where: { !$0.gate.isUnderLocalLease }) <= 1 { return }
         fail("two hold \(address): \(holders.map(\.id))")
+    }
+
+    /// Call this whenever a machine is granted an address or adopts a connection. Two holders without a quorum may
+    /// each serve a copy, as `hold` allows.
+    func checkOwners(on machine: SimulatedMachine) {
+        guard options.forwardsConnections else { return }
+        func serves(_ machine: SimulatedMachine, _ client: SimulatedClient) -> Bool {
+            machine.socket(of: client)?.state == .served && machine.serves(client.address)
+        }
+        for client in clients where client.isOpen && serves(machine, client) && holders(of: client.address).count < 2 {
+            guard let other = machines.first(where: { $0 !== machine && serves($0, client) }) else { continue }
+            fail("nodes \(machine.id) and \(other.id) both serve client \(client.number)")
+        }
     }
 }
 

@@ -70,6 +70,7 @@ final class SimulatedGate: VirtualIPProvider {
         machine.trace("claims \(address)")
         blockedForSYNs.removeAll { $0 == address }
         _ = extend([address], until: end)
+        machine.cluster.checkOwners(on: machine)
         machine.cluster.observers.didClaim?(machine)
     }
 

@@ -21,11 +21,13 @@ final class SimulatedGateway {
     private(set) var workers: SimulatedWorkers!
     private(set) var importer: SimulatedImporter!
     private(set) var rebuilder: SimulatedRebuilder!
+    private(set) var forwarder: SimulatedForwarder?
     private(set) var isStopping = false
     private(set) var routerAnsweredAt = Instant.zero
     private(set) var lastNoticeAt = Instant.zero
     private var scheduler = RaftApplicationTurnScheduler()
     private var lastStatus: RaftCoreStatus?
+    private var lastConnected: [NodeID] = []
     private var reports: [NodeID: AddressView.Report] = [:]
     /// The random number that identifies this process.
     let boot: UInt64
@@ -54,12 +56,14 @@ final class SimulatedGateway {
         self.ownership = AddressOwnershipDriver(ownership)
         (mover, workers) = (SimulatedMover(self), SimulatedWorkers(self))
         (importer, rebuilder) = (SimulatedImporter(self), SimulatedRebuilder(self))
+        if options.forwardsConnections { forwarder = SimulatedForwarder(self) }
     }
 
     var threads: [SimulatedThread] { ownThreads + [addressGuard.supervisor] }
 
     private var ownThreads: [SimulatedThread] {
         [consensus, mover.thread, workers.thread, importer.thread, rebuilder.thread]
+            + [forwarder?.thread].compactMap(\.self)
     }
 
     func start() {
@@ -134,6 +138,9 @@ final class SimulatedGateway {
     }
 
     func receive(_ notice: VirtualIPReleaseNotice) {
+        if notice.cause == .processGone || notice.cause == .borrowerGone {
+            forwarder?.handle(.gatewayDied(notice.node))
+        }
         switch notice.cause {
         case .processGone, .leaseExpired:
             core.handleLeaderRelease(
@@ -205,8 +212,12 @@ final class SimulatedGateway {
         conditions.isStale = machine.isStale
         let result = ownership.turn(conditions, addressGuard)
         performOwnershipActions()
+        if status.role == .candidate, lastStatus?.role != .candidate { forwarder?.handle(.campaigning) }
+        if connected != lastConnected { forwarder?.wake() }
+        lastConnected = connected
         if held != addressGuard.held {
             held = addressGuard.held
+            forwarder?.handle(.held(Set(held)))
             rebuilder.setHeld(held)
             consensus.run(after: cluster.draw(microseconds(100...2000)), sendReport)
         }

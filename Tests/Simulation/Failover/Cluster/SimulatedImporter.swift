@@ -110,9 +110,8 @@ final class SimulatedRebuilder {
         thread = SimulatedThread(on: gateway.machine)
     }
 
-    private func client(of record: ConnectionRebuildRecord) -> SimulatedClient {
-        machine.cluster.clients[Int(record.peer.port)]
-    }
+    private func client(of record: ConnectionRebuildRecord) -> SimulatedClient { client(of: record.flow) }
+    private func client(of flow: TCPFlow) -> SimulatedClient { machine.cluster.clients[Int(flow.peer.port)] }
 
     func handleShared(_ shared: [ConnectionRebuildRecord], by node: NodeID) {
         store(shared, from: node, move: nil)
@@ -144,7 +143,7 @@ final class SimulatedRebuilder {
 
     private func resetAbandoned(adding clients: [SimulatedClient]) {
         let flows = tracker.takeAbandoned(adding: clients.map(\.flow), at: machine.now)
-        let reported = ConnectionRebuildRecord.all(of: flows).map(client).sorted { $0.number < $1.number }
+        let reported = flows.map(client).sorted { $0.number < $1.number }
         reset(reported.filter { machine.socket(of: $0) == nil })
     }
 
@@ -158,34 +157,81 @@ final class SimulatedRebuilder {
         thread.post { [self] in
             let gained = tracker.setHeld(Set(addresses))
             tracker.recordDropped(pendingResets.map(\.flow))
+            if gateway.forwarder != nil, case let unfinished = pendingResets.filter({ !addresses.contains($0.address) })
+            {
+                machine.cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(unfinished) }
+            }
             pendingResets.removeAll { !addresses.contains($0.address) }
             let conceded = tracker.concedeContested(at: machine.now)
-            let taken = records.takeRecords(for: gained, at: machine.now).records.sorted { $0.peer.port < $1.peer.port }
-            if case let evidence = ConnectionRebuildRecord.takeoverEvidence(taken), !evidence.isEmpty {
-                machine.cluster.network.broadcastBulk(from: machine) { [id = machine.id] in
-                    $0.rebuilder.handleShared(evidence, by: id)
-                }
+            let plans = gateway.forwarder?.takeoverPlans.filter { gained.contains($0.key) } ?? [:]
+            let taken = records.takeRecords(for: gained, following: plans, at: machine.now).records
+            let defersResets = plans.values.contains(where: \.awaitsOwner)
+            let isSkipped = defersResets && taken.allSatisfy { plans[$0.local.ip]?.hasOwnerReturned == true }
+            let remaining = isSkipped ? taken : rebuild(taken, defersResets: defersResets)
+            let restored = Set(taken.map(\.flow).filter { machine.socket(of: client(of: $0)) != nil })
+            for address in addresses where gained.contains(address) {
+                gateway.forwarder?.handle(
+                    .rebuilt(
+                        address, restored: restored.filter { $0.local.ip == address },
+                        remaining: remaining.filter { $0.local.ip == address }))
             }
-            for record in taken { rebuild(record) }
             resetAbandoned(adding: [])
             abandon(conceded)
         }
     }
 
-    private func rebuild(_ record: ConnectionRebuildRecord) {
+    func rebuild(_ flows: Set<TCPFlow>, of node: NodeID) {
+        thread.post { [self] in
+            let taken = records.takeRecords(of: flows, ownedBy: node, at: machine.now)
+            guard flows.allSatisfy({ tracker.held.contains($0.local.ip) }) else { return reset(lost: taken) }
+            _ = rebuild(taken, defersResets: false)
+        }
+    }
+
+    func reset(lost: [ConnectionRebuildRecord]) {
+        thread.post { [self] in
+            let clients = lost.map(client).sorted { $0.number < $1.number }
+            tracker.recordDropped(clients.map(\.flow))
+            if case let others = clients.filter({ !tracker.held.contains($0.address) }), !others.isEmpty {
+                machine.cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(others) }
+            }
+            reset(clients)
+        }
+    }
+
+    /// Returns the records whose reset is deferred.
+    private func rebuild(_ unsorted: [ConnectionRebuildRecord], defersResets: Bool) -> [ConnectionRebuildRecord] {
+        let taken = unsorted.sorted { $0.peer.port < $1.peer.port }
+        if case let evidence = ConnectionRebuildRecord.takeoverEvidence(taken), !evidence.isEmpty {
+            machine.cluster.network.broadcastBulk(from: machine) { [id = machine.id] in
+                $0.rebuilder.handleShared(evidence, by: id)
+            }
+        }
+        return taken.filter { record in
+            if restore(record) { return false }
+            if !defersResets { reset([client(of: record)]) }
+            return defersResets
+        }
+    }
+
+    private func restore(_ record: ConnectionRebuildRecord) -> Bool {
         let client = client(of: record)
         guard client.state == .idle || client.state == .sending, client.isReachable(from: machine),
-            record.idleState?.sendSequence == UInt32(client.position)
-        else { return reset([client]) }
+            machine.forwardingTable.owner(of: client) == nil, record.idleState?.sendSequence == UInt32(client.position)
+        else { return false }
         machine.cluster.count("connections rebuilt")
+        machine.trace("rebuilds client \(client.number)")
         gateway.workers.adopt([SimulatedSocket(of: client, on: machine, .frozen, position: client.position)])
+        return true
     }
 
     /// A probe makes the client send an ACK, which the kernel answers with an RST unless it has the connection.
     private func reset(_ clients: [SimulatedClient]) {
         pendingResets = (pendingResets + clients).filter { $0.isOpen && tracker.held.contains($0.address) }
         pendingResets.removeAll { client in
-            guard client.isReachable(from: machine) else { return false }
+            guard client.isReachable(from: machine), machine.sendsResets(from: client.address) else { return false }
+            // The client's ACK goes to the owner, until its report ends the forwarding.
+            if machine.forwardingTable.owner(of: client) != nil { return false }
             if machine.socket(of: client) == nil { client.end(.reset) }
             return true
         }
@@ -198,11 +244,14 @@ final class SimulatedRebuilder {
         let addresses = conceded.subtracting(gateway.held)
         if addresses.isEmpty { return }
         machine.trace("concedes \(addresses.count) addresses")
+        gateway.forwarder?.handle(.conceded(conceded))
+        let ending = addresses.subtracting(gateway.forwarder?.forwarding.keptAddresses ?? [])
         let dropped = tracker.takeDropped(to: conceded)
         let clients = machine.cluster.clients.filter {
-            addresses.contains($0.address) && (machine.socket(of: $0) != nil || dropped.contains($0.flow))
+            ending.contains($0.address) && machine.socket(of: $0) != nil
+                || addresses.contains($0.address) && dropped.contains($0.flow)
         }
-        gateway.workers.dropConnections(addresses)
+        gateway.workers.dropConnections(ending)
         machine.cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(clients) }
     }
 }

@@ -15,6 +15,7 @@ final class SimulatedMachine {
     var stateExpiry = Instant.zero
     var diskFreeAt = Instant.zero
     private(set) var gate: SimulatedGate!
+    var forwardingTable = SimulatedForwardingTable()
     private(set) var gateway: SimulatedGateway?
     private(set) var addressGuard: SimulatedGuard?
     /// The sockets by the number of their client.
@@ -43,6 +44,15 @@ final class SimulatedMachine {
     }
 
     func trace(_ line: String) { cluster.trace("node \(id) \(line)") }
+
+    /// Whether the kernel lets connections to `address` receive and send.
+    func serves(_ address: IPAddress) -> Bool {
+        gate.answers(for: address) || forwardingTable.isGranted(address, at: now)
+    }
+
+    func sendsResets(from address: IPAddress) -> Bool {
+        gate.answers(for: address) && !forwardingTable.suppressesResets(from: address)
+    }
 
     // MARK: Sockets
 
@@ -102,6 +112,7 @@ final class SimulatedMachine {
             socket.client.didLoseMachine()
         }
         gate.reboot()
+        forwardingTable = SimulatedForwardingTable()
     }
 
     func stopThreads() {

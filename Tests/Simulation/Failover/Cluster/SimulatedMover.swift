@@ -27,7 +27,8 @@ final class SimulatedMover {
         self.gateway = gateway
         thread = SimulatedThread(on: gateway.machine)
         settings = PlannedMove.Settings(
-            migratesConnections: options.migratesConnections && !options.isAnycast, moveTimeout: .milliseconds(600),
+            migratesConnections: options.migratesConnections && !options.isAnycast,
+            forwardsConnections: options.forwardsConnections, moveTimeout: .milliseconds(600),
             drainTimeout: .milliseconds(800), maxUnblockedWait: .milliseconds(600),
             convergenceTime: options.isAnycast ? Self.convergenceTime : nil)
     }
@@ -81,6 +82,7 @@ final class SimulatedMover {
         case .requestsFinished: gateway.workers.haveFinishedRequests(of: departure)
         case .connectionsReleased: departure.released.count >= openSockets.count
         case .connectionsClosed: openSockets.isEmpty
+        case .noneOwned: gateway.forwarder?.forwarding.status.ownedConnections == 0
         }
     }
 
@@ -117,6 +119,7 @@ final class SimulatedMover {
         case .announce(let recipient):
             replaceDeparture(with: SimulatedWorkers.Departure(move.addresses, migrates: recipient != nil))
             workers.announce(departure)
+        case .forwarding(let request): gateway.forwarder?.handle(.move(request))
         case .blockIngress(let level, let addresses):
             gateway.perform { $0.addressGuard.blockIngress(level, for: addresses) }
         case .releaseConnections(let overdueSince, let idleDeadline):
@@ -137,7 +140,7 @@ final class SimulatedMover {
             let open = includesOpenConnections ? openSockets.count { $0.state != .frozen } : 0
             perform(.countLost(departure.interrupted.count + open))
         case .warn(let warning): machine.trace("warns: \(warning)")
-        case .startForwarding, .stopForwarding: break
+        case .startRoutedForwarding, .stopRoutedForwarding: break
         }
     }
 

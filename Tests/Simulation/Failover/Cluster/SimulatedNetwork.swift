@@ -24,6 +24,8 @@ final class SimulatedNetwork {
     /// The links that lose offers, withdrawals and their replies.
     var moveCuts: Set<Link> = []
     var arpCuts: Set<Link> = []
+    /// Whether the switch drops frames whose source address is not the sender's.
+    var dropsForwardedFrames = false
     /// Increases whenever a peer may have missed messages and can be reached again.
     var reconnections = 0
     /// The machine to which the router sends each address's traffic.
@@ -47,6 +49,10 @@ final class SimulatedNetwork {
 
     func isCut(from sender: SimulatedMachine, to receiver: SimulatedMachine) -> Bool {
         !cuts.isEmpty && cuts.contains(Link(from: sender.index, to: receiver.index))
+    }
+
+    func forwardsFrames(from sender: SimulatedMachine, to receiver: SimulatedMachine) -> Bool {
+        !dropsForwardedFrames && !isCut(from: sender, to: receiver)
     }
 
     func connectedPeers(of machine: SimulatedMachine) -> [NodeID] {

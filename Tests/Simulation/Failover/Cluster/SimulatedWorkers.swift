@@ -12,7 +12,11 @@ final class SimulatedWorkers {
         var released: [SimulatedSocket] = []
         fileprivate(set) var interrupted: [SimulatedClient] = []
 
-        init(_ addresses: Set<IPAddress>, migrates: Bool) {
+        /// Set if the addresses have already left.
+        fileprivate let onRelease: (() -> Void)?
+
+        init(_ addresses: Set<IPAddress>, migrates: Bool, onRelease: (() -> Void)? = nil) {
+            self.onRelease = onRelease
             self.addresses = addresses
             self.migrates = migrates
         }
@@ -28,6 +32,7 @@ final class SimulatedWorkers {
     private unowned let gateway: SimulatedGateway
     let thread: SimulatedThread
     private var departure: Departure?
+    private var background: (departure: Departure, isFinal: Bool)?
 
     private var machine: SimulatedMachine { gateway.machine }
     private var served: [SimulatedSocket] { machine.sockets.filter { $0.state == .served } }
@@ -58,6 +63,8 @@ final class SimulatedWorkers {
     func adopt(_ sockets: [SimulatedSocket]) {
         for socket in sockets where socket.state != .closed {
             (socket.state, socket.isAwaitedByMove, socket.shared) = (.served, false, nil)
+            socket.dropsIncoming = false
+            machine.cluster.checkOwners(on: machine)
             if socket.isClosedByClient { didReceiveFIN(on: socket) } else { didReceiveRequest(on: socket) }
             // The next move may have started already.
             if departure != nil { thread.post { [self] in if socket.state == .served { awaitRequest(on: socket) } } }
@@ -95,6 +102,7 @@ final class SimulatedWorkers {
             guard departure.idleDeadline != nil else { return }
             socket.state = .released
             departure.released.append(socket)
+            departure.onRelease?()
             return
         }
         socket.closesAfterResponse = true
@@ -104,16 +112,16 @@ final class SimulatedWorkers {
 
     // MARK: Moves
 
-    func announce(_ departure: Departure) {
-        thread.post { [self] in
-            self.departure = departure
-            departure.isAnnounced = true
-            for socket in served {
-                let mustClose = departure.includes(socket) && !departure.migrates(socket)
-                socket.isAwaitedByMove = mustClose || departure.includes(socket) && socket.requestAt != nil
-                if mustClose { socket.closesAfterResponse = true }
-                awaitRequest(on: socket)
-            }
+    func announce(_ departure: Departure) { thread.post { [self] in performAnnouncement(departure) } }
+
+    private func performAnnouncement(_ departure: Departure) {
+        self.departure = departure
+        departure.isAnnounced = true
+        for socket in served {
+            let mustClose = departure.includes(socket) && !departure.migrates(socket)
+            socket.isAwaitedByMove = mustClose || departure.includes(socket) && socket.requestAt != nil
+            if mustClose { socket.closesAfterResponse = true }
+            awaitRequest(on: socket)
         }
     }
 
@@ -122,21 +130,48 @@ final class SimulatedWorkers {
     }
 
     func release(_ departure: Departure, overdueSince: Instant, idleDeadline: Instant) {
-        thread.post { [self] in
-            self.departure = departure
-            departure.idleDeadline = idleDeadline
-            for socket in served where departure.includes(socket) {
-                if socket.isAwaitedByMove, let requestAt = socket.requestAt, requestAt < overdueSince {
-                    departure.interrupted.append(socket.client)
-                    socket.close(sending: .reset)
-                } else {
-                    awaitRequest(on: socket)
-                }
+        thread.post { [self] in performRelease(departure, overdueSince: overdueSince, idleDeadline: idleDeadline) }
+    }
+
+    private func performRelease(_ departure: Departure, overdueSince: Instant, idleDeadline: Instant) {
+        self.departure = departure
+        departure.idleDeadline = idleDeadline
+        for socket in served where departure.includes(socket) {
+            if socket.isAwaitedByMove, let requestAt = socket.requestAt, requestAt < overdueSince {
+                departure.interrupted.append(socket.client)
+                socket.close(sending: .reset)
+            } else {
+                awaitRequest(on: socket)
             }
         }
     }
 
-    func endDeparture() { thread.post { [self] in departure = nil } }
+    func endDeparture() { thread.post(continueInBackground) }
+
+    func setBackground(_ departure: Departure?, isFinal: Bool, returning previous: Departure?) {
+        thread.post { [self] in
+            background = departure.map { ($0, isFinal) }
+            if self.departure == nil || self.departure?.onRelease != nil { continueInBackground() }
+            adopt(previous?.released ?? [])
+        }
+    }
+
+    private func continueInBackground() {
+        departure = nil
+        guard let (departure, isFinal) = background else { return }
+        performAnnouncement(departure)
+        performRelease(
+            departure, overdueSince: isFinal ? .distantFuture : .zero,
+            idleDeadline: isFinal ? machine.now : .distantFuture)
+    }
+
+    func drop(_ selection: ConnectionSelection, done: @escaping ([SimulatedClient]) -> Void) {
+        thread.post { [self] in
+            let sockets = served.filter { selection.includes($0.client.flow, isRebuildable: $0.client.kind == .plain) }
+            for socket in sockets { socket.state = .closed }
+            done(sockets.map(\.client))
+        }
+    }
 
     func dropConnections(_ addresses: Set<IPAddress>) {
         thread.post { [self] in
@@ -150,7 +185,9 @@ final class SimulatedWorkers {
     /// seconds, which nothing may rely on.
     private func shareRecords() {
         thread.run(after: ConnectionRebuildPublisher.scanInterval, shareRecords)
-        guard departure?.idleDeadline == nil, !machine.cluster.options.isAnycast else { return }
+        guard departure?.idleDeadline == nil || departure?.onRelease != nil, !machine.cluster.options.isAnycast else {
+            return
+        }
         let reconnections = machine.cluster.network.reconnections
         let changed = served.filter {
             gateway.held.contains($0.client.address)

@@ -28,11 +28,15 @@ package struct MovePlan: Sendable, CustomStringConvertible {
         case lostWithdrawal
         /// The borrower is killed just before the move, so the leader still takes it for healthy.
         case deadBorrower
+        /// The switch drops forwarded frames.
+        case blockedPath
     }
 
     package let layout: Layout
     let trigger: Trigger
     let obstacle: Obstacle
+    /// Whether connections may stay with their node.
+    package var forwards = false
 
     package static let all: [MovePlan] = Layout.allCases.flatMap { layout in
         let triggers: [Trigger] =
@@ -57,18 +61,25 @@ package struct MovePlan: Sendable, CustomStringConvertible {
         }
     }
 
-    package var description: String { "\(layout), \(trigger), obstacle \(obstacle)" }
+    package static let forwarding: [MovePlan] = all.compactMap { plan in
+        guard plan.layout != .anycast, plan.obstacle != .noGate else { return nil }
+        let obstacle = plan.obstacle == .noMigration ? .blockedPath : plan.obstacle
+        return MovePlan(layout: plan.layout, trigger: plan.trigger, obstacle: obstacle, forwards: true)
+    }
+
+    package var description: String { "\(layout), \(trigger), obstacle \(obstacle)\(forwards ? ", forwarding" : "")" }
 
     var options: SimulatedCluster.Options {
         SimulatedCluster.Options(
             voters: layout == .hold ? 2 : 3, addresses: layout == .spread ? 3 : 1, isSpread: layout == .spread,
             holdsWithoutQuorum: layout == .hold, isAnycast: layout == .anycast,
-            fence: obstacle == .noGate ? .guard : .kernel, migratesConnections: obstacle != .noMigration)
+            fence: obstacle == .noGate ? .guard : .kernel, migratesConnections: obstacle != .noMigration,
+            forwardsConnections: forwards)
     }
 
     /// Whether idle connections migrate, unless a fault prevents it.
     var keepsIdleConnections: Bool {
-        layout != .anycast && [.none, .slowRequests, .deadBorrower].contains(obstacle)
+        layout != .anycast && [.none, .slowRequests, .deadBorrower, .blockedPath].contains(obstacle)
             || trigger == .transfer && [.refusedTransfer, .abortedTransfer].contains(obstacle)
     }
 
@@ -76,5 +87,8 @@ package struct MovePlan: Sendable, CustomStringConvertible {
     var resetsLostClients: Bool { layout != .anycast && obstacle != .noMigration && obstacle != .noGate }
 
     /// Whether no client may notice the move, unless a fault strikes.
-    var failsNoClient: Bool { layout != .anycast && (obstacle == .none || obstacle == .noMigration) }
+    var failsNoClient: Bool {
+        layout != .anycast && [.none, .noMigration, .blockedPath].contains(obstacle)
+            || forwards && trigger == .transfer && obstacle == .slowRequests
+    }
 }

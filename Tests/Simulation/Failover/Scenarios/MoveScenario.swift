@@ -19,9 +19,15 @@ package final class MoveScenario {
     private var mayEndIdleClients: Bool
 
     /// Runs a random plan without a fault, and then again with a fault in one of the phases that it went through.
-    package static func run(seed: UInt64) -> FailoverReport {
+    package static func run(seed: UInt64) -> FailoverReport { run(seed: seed, among: MovePlan.all) }
+
+    package static func runWithForwarding(seed: UInt64) -> FailoverReport {
+        run(seed: seed, among: MovePlan.forwarding)
+    }
+
+    private static func run(seed: UInt64, among plans: [MovePlan]) -> FailoverReport {
         var random = RandomSource(seed: seed)
-        let plan = random.choose(MovePlan.all)
+        let plan = random.choose(plans)
         let (report, phases) = run(plan, seed: seed)
         guard report.violation == nil else { return report }
         return run(plan, random.choose(MovePlan.Fault.allCases), in: random.choose(phases), seed: seed)
@@ -44,6 +50,7 @@ package final class MoveScenario {
         self.fault = fault
         cluster = SimulatedCluster(plan.options, random: RandomSource(seed: mix(seed)))
         cluster.network.retransmitsAfterCuts = cluster.chance(500)
+        cluster.network.dropsForwardedFrames = plan.obstacle == .blockedPath
         mayEndIdleClients = !plan.keepsIdleConnections
     }
 
@@ -90,7 +97,7 @@ package final class MoveScenario {
     private func trigger() {
         guard let source, let recipient, let gateway = source.gateway else { return }
         switch plan.obstacle {
-        case .none, .noMigration, .noGate: break
+        case .none, .noMigration, .noGate, .blockedPath: break
         case .slowRequests:
             for address in cluster.addresses {
                 let client = SimulatedClient(

@@ -46,4 +46,6 @@ enum Hunt {
     static func lone(_ seed: UInt64) -> String? { LoneScenario.run(seed: seed).violation }
 
     static func moves(_ seed: UInt64) -> String? { MoveScenario.run(seed: seed).violation }
+
+    static func forwarding(_ seed: UInt64) -> String? { ForwardingScenario.run(seed: seed).violation }
 }

@@ -63,7 +63,7 @@ private let (local, peer) = (NodeID(1), NodeID(2))
         #expect(turn(after: .transferRefused(move: 6)) == nil)
         (role, held) = (.follower, [])
         #expect(turn() == [.exported(.discard), .endDeparture, .blockIngress(.nothing, [])])
-        #expect(turn() == [.stopForwarding, .endDeparture, .report(.ended)])
+        #expect(turn() == [.stopRoutedForwarding, .endDeparture, .report(.ended)])
     }
 
     @Test mutating func requestsThatStartDuringALongWaitGetTheRestOfTheTimeout() {

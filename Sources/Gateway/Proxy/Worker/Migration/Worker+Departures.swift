@@ -62,8 +62,10 @@ extension Worker where E: ~Copyable {
 
     /// Whether the connection has to leave as soon as it is between requests.
     func isDueToDepart(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
-        migration.isDeparting && migration.migrates(client.pointee)
-            && (migration.departure?.isUpgrade == true || isMovingAway(slot))
+        guard migration.isDeparting, migration.migrates(client.pointee), migration.admits(engine.descriptor(slot))
+        else { return false }
+        // A half-closed connection cannot be captured, and can finish here if it is forwarded.
+        return migration.isBlockingClients || !TCPRepairSocket.hasReceivedFIN(engine.descriptor(slot))
     }
 
     func notifyDepartureOfResponse(_ client: UnsafeMutablePointer<ClientConnection>) {
@@ -86,9 +88,11 @@ extension Worker where E: ~Copyable {
         engine.detach(slot)
     }
 
-    mutating func dropConnections(_ addresses: Set<IPAddress>) {
+    mutating func dropConnections(_ selection: ConnectionSelection) {
         let slots = clients.liveSlots.filter { slot in
-            clients[slot].pointee.isActive && engine.localAddress(slot).map { addresses.contains($0.ip) } == true
+            let client = clients[slot].pointee
+            let isRebuildable = client.isMigratable && !client.isStream || client.tunnelMobility == .movable
+            return isServed(slot) && flow(of: slot).map { selection.includes($0, isRebuildable: isRebuildable) } == true
         }
         let connections = slots.filter { !clients[$0].pointee.isStream }
         for slot in connections {
@@ -110,13 +114,10 @@ extension Worker where E: ~Copyable {
     mutating func handleDetached(_ slot: ConnectionSlot) {
         if takeDetachedTunnelSocket(slot) { return }
         let socket = engine.takeDetached(slot)
-        // The departure may have been replaced by one whose recipient must not get keys.
-        if let departure = migration.departure, socket.tls == nil || departure.migratesTLS {
-            departure.add(socket)
-        } else {
-            close(socket.descriptor)
-        }
+        let departure = migration.departure(taking: socket.descriptor, hasKeys: socket.tls != nil)
+        departure?.add(socket)
         freeClientSlot(slot)
+        if departure == nil, let connection = MigratedConnection(owning: socket) { adoptConnections([connection]) }
     }
 
     /// Continues serving client connections that have migrated here from another node or process, or that return after

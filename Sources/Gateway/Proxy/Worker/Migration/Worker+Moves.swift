@@ -51,6 +51,28 @@ extension Worker where E: ~Copyable {
         }
     }
 
+    /// Ends a move or an upgrade, and continues with the connections whose address has already left.
+    mutating func endDeparture() {
+        migration.endDeparture()
+        guard let departing = migration.background else { return }
+        announceDeparture(departing)
+        if departing.endsStreams {
+            return depart(departing, DepartureLimits(overdueSince: .distantFuture, idleDeadline: now))
+        }
+        migration.depart(departing, idleUntil: .distantFuture)
+        releaseBatch()
+    }
+
+    /// Detaches connections that are between requests, and tunnels, until the batch is full.
+    mutating func releaseBatch() {
+        guard let departing = migration.departure, departing.isBackground, departing.migrates else { return }
+        for slot in clients.liveSlots where !departing.isFull {
+            let client = clients[slot]
+            guard client.pointee.isActive, !client.pointee.isStream, !departIfDue(slot) else { continue }
+            if client.pointee.isBetweenRequests, isDueToDepart(slot, client) { detachClient(slot, client) }
+        }
+    }
+
     private mutating func depart(
         _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ departing: DepartingConnections,
         overdueSince: Instant

@@ -6,7 +6,8 @@ import VirtualIP
 extension Worker where E: ~Copyable {
     mutating func storeIdleConnections() {
         guard
-            let turn = storeScanner.startTurn(among: clients.touchedSlots, isDeparting: migration.isDeparting, at: now)
+            let turn = storeScanner.startTurn(
+                among: clients.touchedSlots, isDeparting: migration.isBlockingClients, at: now)
         else { return }
         for slot in turn.lazy.map({ ConnectionSlot($0) }) where clients.isLive(slot) {
             let client = clients[slot]
@@ -35,7 +36,8 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func publishConnections() {
-        guard publishingScanner.startScan(among: clients.touchedSlots, isDeparting: migration.isDeparting, at: now)
+        guard
+            publishingScanner.startScan(among: clients.touchedSlots, isDeparting: migration.isBlockingClients, at: now)
         else { return }
         while let slot = publishingScanner.nextSlot() {
             guard clients.isLive(slot), !clients[slot].pointee.isStream, isServed(slot) else { continue }

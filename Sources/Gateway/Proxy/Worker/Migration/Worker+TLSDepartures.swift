@@ -20,7 +20,9 @@ extension Worker where E: ~Copyable {
     mutating func awaitHandshakeToDepart(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         engine.reportHandshake(slot)
         client.pointee.state = .detectingProtocol
-        if migration.departure?.isUpgrade == false { awaitLastRequest(slot, client) }
+        if migration.departure?.isUpgrade == false, migration.departure?.endsStreams == true {
+            awaitLastRequest(slot, client)
+        }
     }
 
     /// Handles the first plaintext of a connection, which is empty if `awaitHandshakeToDepart` has asked for it early.

@@ -31,8 +31,7 @@ extension Worker where E: ~Copyable {
     @discardableResult
     mutating func departIfDue(_ slot: ConnectionSlot) -> Bool {
         guard migration.isDeparting, let request = request(on: clients[slot]), request.pointee.exchange.isTunnel,
-            !clients[slot].pointee.isTunnelEnding, followsDeparture(request),
-            migration.departure?.isUpgrade == true || isMovingAway(slot)
+            !clients[slot].pointee.isTunnelEnding, followsDeparture(request), migration.admits(engine.descriptor(slot))
         else { return false }
         let backendSlot = request.pointee.backendConnection
         // A socket without a peer has been reset or closed from both sides, so its tunnel is about to end.
@@ -88,8 +87,7 @@ extension Worker where E: ~Copyable {
             unreadBytes > MigratedTunnel.maxUnreadBytes || tunnel.client.socket.tls?.isWithinLimits == false
         if client.hasFailed || backend.hasFailed || isTooLarge {
             tunnel.reset()
-        } else if migration.isDeparting, let departure = migration.departure, client.tls == nil || departure.migratesTLS
-        {
+        } else if let departure = migration.departure(taking: client.descriptor, hasKeys: client.tls != nil) {
             departure.add(tunnel)
         } else {
             adoptTunnel(tunnel)

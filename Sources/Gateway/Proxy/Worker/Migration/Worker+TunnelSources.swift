@@ -11,9 +11,11 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     func sourceAddress(of request: UnsafeMutablePointer<Request>, to backend: CompiledBackend) -> IPAddress? {
         guard request.pointee.isTCP || request.pointee.exchange.request.wantsUpgrade,
-            request.pointee.upstream?.pointee.sourceAddress == .virtual, !request.pointee.isSubrequest
+            request.pointee.upstream?.pointee.sourceAddress == .virtual, !request.pointee.isSubrequest,
+            let address = virtualAddress(of: request.pointee.client, toReach: backend.address)
         else { return nil }
-        return virtualAddress(of: request.pointee.client, toReach: backend.address)
+        // The backend's replies to an address that has left would go to a holder that does not know the connection.
+        return migration.background?.addresses.contains(address) == true ? nil : address
     }
 
     @inline(never)
@@ -50,7 +52,9 @@ extension Worker where E: ~Copyable {
             Socket.resetOnClose(engine.descriptor(slot))
             Socket.resetOnClose(engine.descriptor(backendSlot))
         }
-        client.pointee.isTunnelEnding = migration.isDeparting && isMovingAway(slot) && !followsDeparture(request)
+        client.pointee.isTunnelEnding =
+            migration.isDeparting && migration.departure?.endsStreams == true && isMovingAway(slot)
+            && !followsDeparture(request)
     }
 
     func origin(of request: UnsafeMutablePointer<Request>) -> TunnelOrigin {

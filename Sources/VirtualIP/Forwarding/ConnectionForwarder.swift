@@ -1,0 +1,102 @@
+import Posix
+import Raft
+import Synchronization
+
+/// Runs `ConnectionForwarding` on a thread of its own, and takes other threads' events.
+package final class ConnectionForwarder: Sendable {
+    package struct Options: Sendable {
+        let interface: String
+        let timing: RaftTiming
+        let isUpgrade: Bool
+        let host: any ConnectionForwardingDelegate
+
+        package init(interface: String, timing: RaftTiming, isUpgrade: Bool, host: any ConnectionForwardingDelegate) {
+            self.interface = interface
+            self.timing = timing
+            self.isUpgrade = isUpgrade
+            self.host = host
+        }
+    }
+
+    enum Message: Sendable {
+        case event(ConnectionForwarding.Event)
+        case batch(ConnectionMigrationMessage, from: NodeID)
+        case stop(isUpgrade: Bool)
+    }
+
+    /// The results of the last turn that other threads need without waiting for the next.
+    struct Snapshot: Sendable {
+        var plans: [IPAddress: ConnectionForwarding.TakeoverPlan] = [:]
+        var keptAddresses: Set<IPAddress> = []
+        var ownedConnections = 0
+    }
+
+    private static let mailboxCapacity = 4096
+
+    let mailbox: Mailbox<Message>
+    let wake: WakeEvent
+    let snapshot = Lock(Snapshot())
+    let onMoveReport = Lock<@Sendable (UInt64, _ isReady: Bool) -> Void>({ _, _ in })
+    private let thread = Lock<Posix.Thread?>(nil)
+    /// The inputs of the previous `turn` call, so that only changes are posted.
+    private let lastTurn = Lock((held: [IPAddress](), isCandidate: false, connected: [NodeID]()))
+
+    /// Returns why this machine cannot forward, or nil. Call it once the guard has set up its gate.
+    package static func obstacle(on interface: String, _ filter: OutgoingTCPResetFilter) -> String? {
+        let table = NftablesLeaseGate.tableName(for: interface)
+        let found = try? filter.withSocket { $0.count(.chain(NftablesBatch.egressChain), in: table, .netdev) }
+        return found == 1 ? nil : "its kernel is older than Linux 5.16, or its guard needs a restart of the node"
+    }
+
+    init() throws(SystemError) {
+        mailbox = try Mailbox(capacity: Self.mailboxCapacity)
+        wake = try WakeEvent()
+    }
+
+    func start(
+        _ options: Options, _ filter: OutgoingTCPResetFilter, _ rebuilder: ConnectionRebuilder,
+        stats: ConnectionMigrationStats
+    ) throws(SystemError) {
+        let started = try Posix.Thread(name: "forwarder", stackBytes: 512 << 10) { [self] in
+            // With a raised priority, the migration of many connections would keep the workers from new clients.
+            ForwarderLoop(self, options, filter, rebuilder, stats: stats).run()
+        }
+        thread.withLock { $0 = started }
+    }
+
+    /// - Parameter isUpgrade: Whether a new process continues with the kernel's state.
+    func stop(isUpgrade: Bool) {
+        guard let thread = thread.withLock({ $0.take() }) else { return }
+        mailbox.post(blocking: .stop(isUpgrade: isUpgrade))
+        thread.join()
+    }
+
+    /// Takes an event of this node, which is never dropped.
+    package func handle(_ event: ConnectionForwarding.Event) { mailbox.post(reply: .event(event)) }
+
+    /// Call this on the consensus thread, before the rebuilder learns of the same addresses.
+    func turn(_ turn: RaftApplicationTurnContext, held: [IPAddress]) {
+        let isCandidate = turn.raft.role == .candidate
+        lastTurn.withLock { last in
+            if isCandidate, !last.isCandidate { handle(.campaigning) }
+            if held != last.held { handle(.held(Set(held))) }
+            if turn.connected != last.connected { wake.signal() }
+            last = (held, isCandidate, turn.connected)
+        }
+    }
+
+    package var ownedConnections: Int { snapshot.withLock { $0.ownedConnections } }
+
+    /// Sets the function that gets each `ConnectionForwarding.Action.reportMove`.
+    package func setMoveHandler(_ handler: @escaping @Sendable (UInt64, _ isReady: Bool) -> Void) {
+        onMoveReport.withLock { $0 = handler }
+    }
+
+    var takeoverPlans: [IPAddress: ConnectionForwarding.TakeoverPlan] { snapshot.withLock { $0.plans } }
+
+    /// Records that other nodes hold `addresses`, and returns those whose connections this node keeps.
+    func concede(_ addresses: Set<IPAddress>) -> Set<IPAddress> {
+        handle(.conceded(addresses))
+        return snapshot.withLock { $0.keptAddresses }.intersection(addresses)
+    }
+}

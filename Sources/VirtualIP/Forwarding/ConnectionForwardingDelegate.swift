@@ -1,0 +1,21 @@
+import Posix
+import Raft
+
+/// The services that forwarding needs from its node. The methods are called on the forwarder's thread.
+package protocol ConnectionForwardingDelegate: ConnectionMigrationDelegate {
+    var forwardingPolicy: ConnectionForwarding.Policy { get }
+
+    /// Whether the keys of TLS connections may go to `node`.
+    func acceptsKeys(_ node: NodeID) -> Bool
+
+    /// Makes the workers release or close the connections of `departing` whenever no move or upgrade needs them.
+    func setBackgroundDeparture(_ departing: DepartingConnections?)
+
+    /// Makes the workers release the connections that they had to skip because the last batch was full.
+    func releaseNextBatch()
+
+    /// Returns once the workers have closed the connections silently.
+    func drop(_ selection: ConnectionSelection)
+
+    func report(_ status: ForwardingStatus)
+}

@@ -1,0 +1,119 @@
+import Posix
+import Raft
+
+/// Migrates connections from their owner to the holder in small batches, one at a time for each owner.
+///
+/// The holder already has the address, so its copies wait for a commit, which the owner sends after it has erased its
+/// own. Until then the owner's are the only ones that can continue. If the commit is lost, neither does.
+struct BatchMigration {
+    typealias Action = ConnectionForwarding.Action
+    typealias Batch = ConnectionForwarding.Batch
+
+    private enum Phase { case exporting, offered, committed }
+
+    private static let adoptionTimeout = Nanoseconds.seconds(1)
+    private static let commitTimeout = Nanoseconds.seconds(1)
+    /// After a failure, the workers serve the connections for this long before they release them again.
+    private static let retryDelay = Nanoseconds.milliseconds(200)
+    /// After this many failures in a row, connections close after their response instead.
+    private static let maxFailures = 10
+
+    private var nextID: UInt64
+    private var outgoing: (batch: Batch, phase: Phase, deadline: Instant)?
+    private var failures = 0
+    private var retryAt = Instant.zero
+    private var incoming: [(batch: Batch, flows: [TCPFlow], deadline: Instant)] = []
+
+    init(firstID: UInt64) { nextID = firstID }
+
+    var migrates: Bool { failures < Self.maxFailures }
+
+    func isBackingOff(at now: Instant) -> Bool { now < retryAt }
+
+    func isImporting(_ addresses: Set<IPAddress>) -> Bool { incoming.contains { addresses.contains($0.batch.address) } }
+
+    func deadline(at now: Instant) -> Instant {
+        (incoming.map(\.deadline) + [outgoing?.deadline, now < retryAt ? retryAt : nil].compactMap(\.self)).min()
+            ?? .distantFuture
+    }
+
+    // MARK: The owner
+
+    mutating func resetFailures() { failures = 0 }
+
+    mutating func export(_ address: IPAddress, to holder: NodeID, _ actions: inout [Action]) {
+        guard outgoing == nil else { return }
+        nextID &+= 1
+        let batch = Batch(id: nextID, address: address, peer: holder)
+        outgoing = (batch, .exporting, .distantFuture)
+        actions.append(.export(batch))
+    }
+
+    mutating func didExport(timeout: Nanoseconds?, at now: Instant) {
+        guard let batch = outgoing?.batch, outgoing?.phase == .exporting else { return }
+        outgoing = timeout.map { (batch, .offered, now + $0) }
+    }
+
+    mutating func handleReply(
+        _ id: UInt64, isAccepted: Bool, from node: NodeID, at now: Instant, _ actions: inout [Action]
+    ) {
+        guard let batch = outgoing?.batch, outgoing?.phase == .offered, batch.id == id, batch.peer == node else {
+            return
+        }
+        guard isAccepted else { return abort(at: now, &actions) }
+        (outgoing, failures) = ((batch, .committed, now + Self.adoptionTimeout), 0)
+        actions += [.erase(batch), .send(.batchCommitted(id), to: node)]
+    }
+
+    /// Returns the batch if this ends it.
+    mutating func handleAdopted(_ id: UInt64, by node: NodeID) -> Batch? {
+        guard outgoing?.phase == .committed, outgoing?.batch.id == id, outgoing?.batch.peer == node else { return nil }
+        return outgoing.take()?.batch
+    }
+
+    /// Takes frozen connections back, so that the workers have all connections again.
+    mutating func abort(at now: Instant, _ actions: inout [Action]) {
+        guard let batch = outgoing?.batch, outgoing?.phase == .offered else { return }
+        (outgoing, failures, retryAt) = (nil, failures + 1, now + Self.retryDelay)
+        actions += [.send(.batchAborted(batch.id), to: batch.peer), .resume(batch)]
+    }
+
+    // MARK: The holder
+
+    mutating func didRestore(_ batch: Batch, _ flows: [TCPFlow]?, at now: Instant, _ actions: inout [Action]) {
+        if let flows { incoming.append((batch, flows, now + Self.commitTimeout)) }
+        actions.append(.send(.batchReply(batch.id, isAccepted: flows != nil), to: batch.peer))
+    }
+
+    /// Returns the connections that this node serves from now on.
+    mutating func handleCommit(_ id: UInt64, from node: NodeID) -> (batch: Batch, flows: [TCPFlow])? {
+        guard let index = incoming.firstIndex(where: { $0.batch.id == id && $0.batch.peer == node }) else { return nil }
+        let (batch, flows, _) = incoming.remove(at: index)
+        return (batch, flows)
+    }
+
+    mutating func discard(where isObsolete: (Batch) -> Bool, _ actions: inout [Action]) {
+        actions += incoming.map(\.batch).filter(isObsolete).map(Action.discard)
+        incoming.removeAll { isObsolete($0.batch) }
+    }
+
+    // MARK: Timeouts
+
+    /// - Parameter isWanted: Whether the batch's peer is still the holder that this node owns its address under.
+    mutating func turn(at now: Instant, isWanted: (Batch) -> Bool, _ actions: inout [Action]) {
+        // If the commit was lost, the connections exist nowhere, and the owner's own report may be lost too.
+        for (batch, flows, deadline) in incoming where now >= deadline {
+            actions += [.discard(batch), .reset(ConnectionRebuildRecord.all(of: flows))]
+        }
+        incoming.removeAll { now >= $0.deadline }
+        guard let (batch, phase, deadline) = outgoing else { return }
+        switch phase {
+        case .exporting: break
+        case .offered: if now >= deadline || !isWanted(batch) { abort(at: now, &actions) }
+        case .committed:
+            guard now >= deadline else { return }
+            outgoing = nil
+            actions.append(.finishExport(batch, relayingTo: nil))
+        }
+    }
+}

@@ -1,0 +1,211 @@
+import Posix
+import Raft
+
+extension ConnectionForwarding {
+    /// The settings that can change while the node runs.
+    package struct Policy: Sendable {
+        /// How long a new holder waits for a silent one to return.
+        package var pauseTolerance: Nanoseconds
+        /// How long this node keeps serving connections to an address that has left.
+        package var ownerTimeout: Nanoseconds
+        /// Replaces `ownerTimeout` once the node is stopping.
+        package var stopTimeout: Nanoseconds
+        /// Whether committed changes have failed to take effect on this node.
+        package var isStale: Bool
+
+        package init(pauseTolerance: Nanoseconds, ownerTimeout: Nanoseconds, stopTimeout: Nanoseconds, isStale: Bool) {
+            self.pauseTolerance = pauseTolerance
+            self.ownerTimeout = ownerTimeout
+            self.stopTimeout = stopTimeout
+            self.isStale = isStale
+        }
+    }
+
+    package struct Conditions {
+        let now: Instant
+        let cluster: AddressView
+        var policy: Policy
+        /// The Ethernet address of the interface of each virtual address, unless it has no carrier.
+        let links: [IPAddress: EthernetAddress]
+        /// Whether the peer's packets do not cross the address's link, so that they cannot be forwarded.
+        let isFromThisMachine: (TCPFlow) -> Bool
+        /// Lists the kernel's unfinished connections to an address.
+        let listConnections: (IPAddress) -> Set<TCPFlow>
+        /// Lists those whose handshake has started since `MoveRequest.announce`, which is much quicker.
+        let listNewConnections: (IPAddress) -> Set<TCPFlow>
+        /// No peer counts as silent before this time.
+        var graceEnd = Instant.zero
+
+        package init(
+            now: Instant, cluster: AddressView, policy: Policy, links: [IPAddress: EthernetAddress],
+            isFromThisMachine: @escaping (TCPFlow) -> Bool, listConnections: @escaping (IPAddress) -> Set<TCPFlow>,
+            listNewConnections: @escaping (IPAddress) -> Set<TCPFlow>
+        ) {
+            self.now = now
+            self.cluster = cluster
+            self.policy = policy
+            self.links = links
+            self.isFromThisMachine = isFromThisMachine
+            self.listConnections = listConnections
+            self.listNewConnections = listNewConnections
+        }
+    }
+
+    package enum Event: Sendable {
+        case configured([IPAddress])
+        case held(Set<IPAddress>)
+        /// The node is a candidate, so it may hold addresses within milliseconds.
+        case campaigning
+        case message(ForwardingMessage, from: NodeID)
+        case probeArrived(nonce: UInt32, for: IPAddress)
+        /// A guard has reported that its gateway has exited.
+        case gatewayDied(NodeID)
+        /// Another node has shared records of connections to these addresses.
+        case conceded(Set<IPAddress>)
+        /// The rebuilder has dealt with an address that this node has gained. It has not reset the `remaining`.
+        case rebuilt(IPAddress, restored: Set<TCPFlow>, remaining: [ConnectionRebuildRecord])
+        case move(MoveRequest)
+        /// Another node has offered a batch of its connections.
+        case offered(Batch)
+        /// The result of `Action.restore`.
+        case restored(Batch, [TCPFlow]?)
+        /// The result of `Action.export`: the frozen connections, and the time that the holder gets to reply.
+        case exported([TCPFlow], timeout: Nanoseconds)
+        /// The workers have released connections to this address.
+        case released(IPAddress)
+    }
+
+    /// A step of a `PlannedMove`. The first two are answered by `Action.reportMove`.
+    package enum MoveRequest: Equatable, Sendable {
+        /// Probes the path, and tells the peers of the open connections while traffic flows.
+        case announce(move: UInt64, Set<IPAddress>, to: NodeID)
+        /// Adds the connections that have opened since, once new ones are blocked.
+        case complete(move: UInt64)
+        case cancel
+        case stop
+    }
+
+    /// The reason why the connections of a move have to leave with their address.
+    package enum MoveObstacle: Equatable, Sendable, CustomStringConvertible {
+        case noPath(NodeID)
+        case localClient(SocketAddress)
+        case tooManyConnections
+        case addressLost
+
+        package var description: String {
+            switch self {
+            case .noPath(let node): "node \(node) cannot forward packets to this node"
+            case .localClient(let peer):
+                "the client \(peer) is on this machine or the next holder, or behind another interface"
+            case .tooManyConnections: "there are more than \(OwnedConnections.maxConnections)"
+            case .addressLost: "the address has already left"
+            }
+        }
+    }
+
+    package struct Batch: Equatable, Sendable {
+        package var id: UInt64
+        package var address: IPAddress
+        /// The node at the other end.
+        package var peer: NodeID
+
+        package init(id: UInt64, address: IPAddress, peer: NodeID) {
+            self.id = id
+            self.address = address
+            self.peer = peer
+        }
+    }
+
+    package enum Action: Equatable, Sendable {
+        case send(ForwardingMessage, to: NodeID)
+        case changeFlows(of: NodeID, IPAddress, added: [TCPFlow], removed: [TCPFlow])
+        case setRules([Rules])
+        /// Lets this node's connections to the address receive and send until then.
+        case grant(IPAddress, until: Instant)
+        case captureProbes(Bool)
+        case sendProbes(nonce: UInt32, to: [IPAddress: EthernetAddress])
+        case setDrain(Drain)
+        /// Closes connections silently before the next action, and asks the holder to reset their clients.
+        case drop(ConnectionSelection)
+        /// Rebuilds the connections of an owner that has failed, or resets their clients.
+        case rebuild(Set<TCPFlow>, of: NodeID)
+        case reset([ConnectionRebuildRecord])
+        /// Without an obstacle, the move may take its next step.
+        case reportMove(UInt64, MoveObstacle?)
+        /// Freezes released connections and offers them. It must be followed by `Event.exported`.
+        case export(Batch)
+        /// Erases the frozen connections.
+        case erase(Batch)
+        /// Continues the frozen connections here.
+        case resume(Batch)
+        /// Relays the packets that have arrived for the erased connections. Without a target, the holder has not
+        /// confirmed the commit, and is asked to reset the connections that it lacks.
+        case finishExport(Batch, relayingTo: EthernetAddress?)
+        /// Restores an offered batch without letting it send or receive. It must be followed by `Event.restored`.
+        case restore(Batch)
+        case adopt(Batch)
+        case discard(Batch)
+    }
+
+    /// What the kernel does with the packets of one address.
+    package struct Rules: Equatable, Sendable {
+        package struct Owner: Equatable, Sendable {
+            package var node: NodeID
+            var mac: EthernetAddress
+        }
+
+        package var address: IPAddress
+        /// Whether segments of unknown connections go unanswered instead of causing an RST.
+        package var suppressesResets: Bool
+        /// Whether packets are accepted under a grant.
+        package var isOwner: Bool
+        package var owners: [Owner]
+        /// The senders of forwarded frames. Empty while nothing is forwarded.
+        var peers: [EthernetAddress]
+    }
+
+    /// The addresses whose connections the workers are to migrate or close.
+    package struct Drain: Equatable, Sendable {
+        package var addresses: Set<IPAddress> = []
+        package var holders: Set<NodeID> = []
+        package var migrates = false
+        /// Whether the time is up for requests and streams that are still in flight.
+        package var isFinal = false
+
+        package init() {}
+    }
+
+    /// What the rebuilder must know when this node gains an address.
+    package struct TakeoverPlan: Sendable {
+        /// The nodes that have listed all their connections, so that their records are obsolete.
+        package var accountedFor: Set<NodeID> = []
+        /// The connections that some node still serves.
+        package var served: [Set<TCPFlow>] = []
+        /// Whether a silent node may return, so that nothing may be reset yet.
+        package var awaitsOwner = false
+        /// Whether every such node has just been heard, so that it can continue its connections itself.
+        package var hasOwnerReturned = false
+    }
+}
+
+package enum ConnectionSelection: Equatable, Sendable {
+    case all(Set<IPAddress>)
+    /// The connections that another node could have rebuilt from their records.
+    case rebuildable(IPAddress, among: Set<TCPFlow>)
+    case flows(IPAddress, Set<TCPFlow>)
+
+    package var addresses: Set<IPAddress> {
+        switch self {
+        case .all(let addresses): addresses
+        case .rebuildable(let address, _), .flows(let address, _): [address]
+        }
+    }
+
+    package func includes(_ flow: TCPFlow, isRebuildable: Bool) -> Bool {
+        switch self {
+        case .all(let addresses): addresses.contains(flow.local.ip)
+        case .rebuildable(_, let flows): isRebuildable && flows.contains(flow)
+        case .flows(_, let flows): flows.contains(flow)
+        }
+    }
+}

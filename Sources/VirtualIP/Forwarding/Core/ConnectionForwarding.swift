@@ -1,0 +1,308 @@
+import Posix
+import Raft
+
+/// Lets connections stay with their node when their address leaves. This is a pure state machine, which
+/// `ConnectionForwarder` and the simulator run. docs/internals/forwarding.md explains it.
+///
+/// The *holder* of an address accepts new connections. The *owner* of a connection serves it, and gets its packets
+/// from the holder's kernel.
+package struct ConnectionForwarding {
+    private struct Move {
+        var id: UInt64
+        var addresses: Set<IPAddress>
+        var recipient: NodeID
+        var isReported = false
+    }
+
+    package static let maxOwnership = OwnedConnections.maxOwnership
+    /// After this thread has stalled, its peers' messages get this long to arrive before their silence counts.
+    private static let stallGrace = Nanoseconds.milliseconds(50)
+
+    private let grantDuration: Nanoseconds
+    private var isUpgrade: Bool
+    private var nextTenure: UInt64
+    private var owned: [OwnedConnections] = []
+    /// Has the same addresses as `owned`, in the same order.
+    private var forwarded: [ForwardedConnections] = []
+    private var held: Set<IPAddress> = []
+    private var paths: ForwardingPaths
+    private var batches: BatchMigration
+    /// The Ethernet addresses of the peers' interfaces.
+    private var macs: [IPAddress: [NodeID: EthernetAddress]] = [:]
+    private var move: Move?
+    private var isStopping = false
+    private var graceEnd = Instant.zero
+    private var rules: [Rules] = []
+    private var drain = Drain()
+    private var exportedFlows: [TCPFlow] = []
+    package private(set) var deadline = Instant.zero
+
+    /// - Parameter seed: A random number, which tells this process's messages from those of an earlier one.
+    package init(timing: RaftTiming, isUpgrade: Bool, seed: UInt64) {
+        // A grant must end before a client's first retransmission could reach a rebuilt copy of its connection.
+        grantDuration = max(.milliseconds(160), timing.leaseDuration)
+        self.isUpgrade = isUpgrade
+        nextTenure = seed
+        paths = ForwardingPaths(nonce: UInt32(truncatingIfNeeded: seed))
+        batches = BatchMigration(firstID: seed)
+    }
+
+    /// How long a holder waits for an owner that it has forwarded to. The owner's grant has expired by then.
+    static func maxSilence(_ policy: Policy, _ grantDuration: Nanoseconds) -> Nanoseconds {
+        max(policy.pauseTolerance, grantDuration * 2)
+    }
+
+    // MARK: Queries
+
+    /// The addresses whose connections must not be dropped when another node turns out to hold them.
+    package var keptAddresses: Set<IPAddress> { Set(owned.filter(\.keepsConnections).map(\.address)) }
+
+    package func takeoverPlans(_ policy: Policy, at now: Instant) -> [IPAddress: TakeoverPlan] {
+        var plans: [IPAddress: TakeoverPlan] = [:]
+        for (own, others) in zip(owned, forwarded) {
+            plans[own.address] = others.plan(policy, at: now)
+            plans[own.address]?.served.append(own.retainedFlows)
+        }
+        return plans
+    }
+
+    /// The contents of the kernel's sets, from which a damaged table is repaired.
+    var forwardedFlows: [IPAddress: [NodeID: Set<TCPFlow>]] {
+        Dictionary(uniqueKeysWithValues: forwarded.map { ($0.address, $0.flows) })
+    }
+
+    package var status: ForwardingStatus {
+        var status = ForwardingStatus()
+        // A node counts as an owner from the handover on, so that no report shows it without both.
+        let away = owned.filter(\.isAway)
+        status.ownedConnections = away.reduce(0) { $0 + $1.flows.count }
+        status.endsAt = away.map(\.endsAt).filter { $0 != .distantFuture }.max()
+        status.blockedPeers = paths.blocked
+        return status
+    }
+
+    // MARK: Turns
+
+    /// Handles an event, or only the passing of time. The caller performs the actions in order, and calls again at
+    /// `deadline` at the latest.
+    package mutating func turn(_ event: Event?, _ conditions: Conditions) -> [Action] {
+        var (actions, conditions): ([Action], Conditions) = ([], conditions)
+        if isStopping { conditions.policy.ownerTimeout = conditions.policy.stopTimeout }
+        if conditions.now > deadline + Self.stallGrace { graceEnd = conditions.now + Self.stallGrace }
+        conditions.graceEnd = graceEnd
+        if let event { handle(event, conditions, &actions) }
+        paths.turn(conditions, isInUse: owned.contains { $0.state == .owning }, &actions)
+        let peers = paths.open
+        for index in owned.indices {
+            owned[index].turn(conditions, peers: peers, &actions)
+            forwarded[index].turn(conditions, &actions)
+        }
+        turnBatches(at: conditions.now, &actions)
+        reportMove(conditions, &actions)
+        deadline = (owned.map(\.deadline) + forwarded.map(\.deadline))
+            .reduce(min(paths.deadline, batches.deadline(at: conditions.now)), min)
+        return ordered(actions + changedRules(at: conditions.now) + changedDrain(at: conditions.now))
+    }
+
+    /// Peers and clients must see no effect of a turn before the kernel and the workers have been prepared for it.
+    private func ordered(_ actions: [Action]) -> [Action] {
+        func rank(_ action: Action) -> Int {
+            switch action {
+            case .setDrain, .adopt, .discard, .erase: 0
+            case .resume: 1
+            case .drop: 2
+            case .changeFlows: 3
+            case .setRules: 4
+            case .grant, .captureProbes, .sendProbes, .finishExport: 5
+            case .send, .rebuild, .reset, .reportMove, .export, .restore: 6
+            }
+        }
+        return actions.enumerated().sorted { (rank($0.element), $0.offset) < (rank($1.element), $1.offset) }
+            .map(\.element)
+    }
+
+    private func index(of address: IPAddress) -> Int? { owned.firstIndex { $0.address == address } }
+
+    private mutating func handle(_ event: Event, _ conditions: Conditions, _ actions: inout [Action]) {
+        let now = conditions.now
+        switch event {
+        case .configured(let addresses): configure(addresses, conditions, &actions)
+        case .held(let addresses): setHeld(addresses, conditions, &actions)
+        case .campaigning: for index in owned.indices { owned[index].prepareToGain(conditions, &actions) }
+        case .message(let message, let node): handle(message, from: node, conditions, &actions)
+        case .probeArrived(let nonce, let address): paths.handleFrame(nonce, for: address)
+        case .gatewayDied(let node): for index in forwarded.indices { forwarded[index].handleDeath(of: node) }
+        case .conceded(let addresses):
+            for index in addresses.compactMap(index(of:)) { owned[index].didSeeHolder(nil, at: now) }
+        case .rebuilt(let address, let restored, let remaining):
+            if let index = index(of: address) { forwarded[index].didRebuild(restored, remaining: remaining, &actions) }
+        case .move(let request): handle(request, conditions, &actions)
+        case .offered(let batch):
+            batches.discard(where: { $0.peer == batch.peer }, &actions)
+            let index = index(of: batch.address)
+            if let index, owned[index].state == .holding, forwarded[index].isForwarding(to: batch.peer) {
+                actions.append(.restore(batch))
+            } else {
+                batches.didRestore(batch, nil, at: now, &actions)
+            }
+        case .restored(let batch, let flows): batches.didRestore(batch, flows, at: now, &actions)
+        case .exported(let flows, let timeout):
+            exportedFlows = flows
+            batches.didExport(timeout: flows.isEmpty ? nil : timeout, at: now)
+        case .released(let address):
+            guard drain.addresses.contains(address), let holder = index(of: address).flatMap({ owned[$0].holder })
+            else { return }
+            batches.export(address, to: holder.node, &actions)
+        }
+    }
+
+    private mutating func configure(_ addresses: [IPAddress], _ conditions: Conditions, _ actions: inout [Action]) {
+        for index in owned.indices.reversed() where !addresses.contains(owned[index].address) {
+            var (own, others) = (owned.remove(at: index), forwarded.remove(at: index))
+            own.remove(at: conditions.now, &actions)
+            others.remove(&actions)
+            macs[own.address] = nil
+        }
+        for address in addresses where index(of: address) == nil {
+            nextTenure &+= 1 << 32
+            var own = OwnedConnections(address, tenure: nextTenure, grantDuration: grantDuration)
+            var others = ForwardedConnections(address, grantDuration: grantDuration, at: conditions.now)
+            if held.contains(address) {
+                own.gain(conditions, &actions)
+                others.gain(conditions, &actions)
+                others.didRebuild([], remaining: [], &actions)
+            } else if isUpgrade {
+                own.inherit(at: conditions.now)
+            }
+            if isUpgrade { others.inherit(at: conditions.now) }
+            owned.append(own)
+            forwarded.append(others)
+        }
+        isUpgrade = isUpgrade && addresses.isEmpty
+    }
+
+    private mutating func setHeld(_ addresses: Set<IPAddress>, _ conditions: Conditions, _ actions: inout [Action]) {
+        held = addresses
+        batches.discard(where: { !addresses.contains($0.address) }, &actions)
+        for index in owned.indices where forwarded[index].isHeld != addresses.contains(owned[index].address) {
+            if forwarded[index].isHeld {
+                owned[index].lose(conditions, &actions)
+                forwarded[index].lose()
+            } else {
+                owned[index].gain(conditions, &actions)
+                forwarded[index].gain(conditions, &actions)
+            }
+        }
+    }
+
+    private mutating func handle(
+        _ message: ForwardingMessage, from node: NodeID, _ conditions: Conditions, _ actions: inout [Action]
+    ) {
+        let now = conditions.now
+        switch message {
+        case .hello: paths.handleHello(from: node)
+        case .probeRequest(let nonce, let targets): paths.handleRequest(nonce, targets, from: node, &actions)
+        case .probeSent(let nonce): paths.handleSent(nonce, by: node, at: now)
+        case .report(let report):
+            guard let index = index(of: report.address) else { return }
+            macs[report.address, default: [:]][node] = report.mac
+            if report.role == .holder { owned[index].didSeeHolder(node, at: now) }
+            forwarded[index].handle(report, from: node, conditions, &actions)
+        case .reply(let reply):
+            guard let index = index(of: reply.address) else { return }
+            macs[reply.address, default: [:]][node] = reply.mac
+            let previous = owned[index].holder?.node
+            owned[index].handle(reply, from: node, conditions, &actions)
+            if owned[index].holder?.node != previous { batches.resetFailures() }
+        case .batchReply(let id, let isAccepted):
+            batches.handleReply(id, isAccepted: isAccepted, from: node, at: now, &actions)
+        case .batchAborted(let id): batches.discard(where: { $0.id == id && $0.peer == node }, &actions)
+        case .batchCommitted(let id):
+            guard let (batch, flows) = batches.handleCommit(id, from: node), let index = index(of: batch.address)
+            else { return }
+            actions += [.adopt(batch), .send(.batchAdopted(id), to: node)]
+            forwarded[index].didImport(flows, from: node, &actions)
+        case .batchAdopted(let id):
+            guard let batch = batches.handleAdopted(id, by: node) else { return }
+            actions.append(.finishExport(batch, relayingTo: macs[batch.address]?[node]))
+            if let index = index(of: batch.address) { owned[index].didMigrate(exportedFlows, at: now) }
+        }
+    }
+
+    // MARK: Planned moves
+
+    private mutating func handle(_ request: MoveRequest, _ conditions: Conditions, _ actions: inout [Action]) {
+        switch request {
+        case .announce(let id, let addresses, let recipient):
+            guard paths.open.contains(recipient) else { return actions.append(.reportMove(id, .noPath(recipient))) }
+            paths.probeNow(recipient)
+            move = Move(id: id, addresses: addresses, recipient: recipient)
+            for index in addresses.compactMap(index(of:)) {
+                owned[index].stay(at: conditions.now, &actions)
+                owned[index].leave(isFinal: false, conditions)
+            }
+        case .complete(let id):
+            guard let addresses = move?.addresses, move?.id == id else { return }
+            move?.isReported = false
+            for index in addresses.compactMap(index(of:)) { owned[index].leave(isFinal: true, conditions) }
+        case .cancel:
+            guard let addresses = move.take()?.addresses else { return }
+            for index in owned.indices where addresses.contains(owned[index].address) {
+                owned[index].stay(at: conditions.now, &actions)
+            }
+        case .stop: isStopping = true
+        }
+    }
+
+    private mutating func reportMove(_ conditions: Conditions, _ actions: inout [Action]) {
+        guard let move, !move.isReported, !paths.isProbing(move.recipient), !batches.isImporting(move.addresses)
+        else { return }
+        let indices = owned.indices.filter { move.addresses.contains(owned[$0].address) }
+        let obstacle =
+            !paths.isConfirmed(move.recipient) || indices.count < move.addresses.count
+            ? .noPath(move.recipient)
+            : indices.compactMap { owned[$0].obstacle(toMovingTo: move.recipient, conditions) }.first
+        guard obstacle != nil || indices.allSatisfy({ owned[$0].isStored(by: move.recipient) }) else { return }
+        self.move?.isReported = true
+        for index in indices where obstacle == nil { owned[index].handOverIfFinal(at: conditions.now, &actions) }
+        actions.append(.reportMove(move.id, obstacle))
+    }
+
+    // MARK: The kernel and the workers
+
+    private mutating func turnBatches(at now: Instant, _ actions: inout [Action]) {
+        let isDropping = actions.contains { if case .drop = $0 { true } else { false } }
+        let holders = Dictionary(uniqueKeysWithValues: owned.map { ($0.address, $0.holder?.node) })
+        batches.turn(at: now, isWanted: { !isDropping && holders[$0.address] == $0.peer }, &actions)
+    }
+
+    private mutating func changedRules(at now: Instant) -> [Action] {
+        let current = zip(owned, forwarded).map { own, others in
+            let owners = others.owners
+            let peers = own.needsGrant || !owners.isEmpty ? macs[own.address] ?? [:] : [:]
+            return Rules(
+                address: own.address, suppressesResets: others.suppressesResets(at: now) || own.isAway,
+                isOwner: own.needsGrant, owners: owners, peers: peers.sorted { $0.key < $1.key }.map(\.value))
+        }
+        guard current != rules else { return [] }
+        rules = current
+        return [.setRules(current)]
+    }
+
+    /// Connections whose time is up come first, because the workers follow one drain at a time.
+    private mutating func changedDrain(at now: Instant) -> [Action] {
+        let ending = owned.filter { $0.state == .owning && now >= $0.endsAt }
+        let granted = batches.isBackingOff(at: now) ? [] : owned.filter { $0.isGranted(at: now) }
+        let draining = ending.isEmpty ? granted : ending
+        var current = Drain()
+        if !draining.isEmpty {
+            current.addresses = Set(draining.map(\.address))
+            current.holders = Set(draining.compactMap(\.holder?.node))
+            current.migrates = batches.migrates && draining.allSatisfy { $0.isGranted(at: now) }
+            current.isFinal = !ending.isEmpty
+        }
+        guard current != drain else { return [] }
+        drain = current
+        return [.setDrain(current)]
+    }
+}

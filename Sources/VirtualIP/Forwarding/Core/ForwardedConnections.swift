@@ -1,0 +1,290 @@
+import Posix
+import Raft
+
+/// The connections to one virtual address that other nodes serve. Every node keeps them in its kernel, where they take
+/// effect while it holds the address. The holder also decides which owners continue, and which have failed.
+struct ForwardedConnections {
+    typealias Action = ConnectionForwarding.Action
+    typealias Conditions = ConnectionForwarding.Conditions
+
+    private struct Peer {
+        var tenure: UInt64
+        var mac: EthernetAddress
+        var role = ConnectionReport.Role.none
+        var heardAt = Instant.zero
+        /// Nil if the list has to start afresh.
+        var nextSequence: UInt32?
+        var flows: Set<TCPFlow> = []
+        /// The connections that a list which started afresh has not repeated yet. They are forwarded meanwhile.
+        var unconfirmed: Set<TCPFlow> = []
+        var isAfterRestart = false
+        var refused: Set<TCPFlow> = []
+        var isForwarded = false
+        /// Whether this node has gained the address while the peer may have had connections that it had not listed.
+        var isAwaited = false
+        var isRevoked = false
+        /// Whether the peer has listed all connections of its tenure.
+        var isAccountedFor = false
+
+        var mayReturn: Bool { role != .none && !isForwarded && !isRevoked }
+
+        /// Returns whether the report follows the previous one.
+        mutating func record(_ report: ConnectionReport, isHeld: Bool, suppressesResets: Bool, at now: Instant) -> Bool
+        {
+            if tenure != report.tenure {
+                (tenure, nextSequence, isAfterRestart) = (report.tenure, nil, true)
+                (isRevoked, isAccountedFor) = (false, false)
+            }
+            // Of two holders without a quorum, this node may have been the one that yielded.
+            if isRevoked, report.role == .holder, !isHeld { (isRevoked, nextSequence) = (false, nil) }
+            // A holder that was not waiting has already reset the clients.
+            if report.role == .suspended, isHeld, !isForwarded, !isRevoked {
+                (isAwaited, isRevoked) = (suppressesResets, !suppressesResets)
+            }
+            (heardAt, mac) = (now, report.mac)
+            let isInOrder = report.sequence == 0 || report.sequence == nextSequence
+            nextSequence = isInOrder ? report.sequence &+ 1 : nil
+            guard isInOrder, !isRevoked else { return isInOrder }
+            if report.sequence == 0 { (unconfirmed, refused) = (flows, []) }
+            role = report.role
+            unconfirmed.subtract(report.added)
+            refused.subtract(report.removed)
+            return true
+        }
+    }
+
+    /// A connection whose handshake overlaps a move is listed a little later, and must not be reset before.
+    private static let listingDelay = Nanoseconds.milliseconds(300)
+    /// The time by which a node's view of a silent peer may lag behind the holder's.
+    private static let reportSlack = Nanoseconds.milliseconds(1500)
+
+    let address: IPAddress
+    private let grantDuration: Nanoseconds
+    private var peers: [NodeID: Peer] = [:]
+    private let createdAt: Instant
+    private var heldSince: Instant?
+    private var suppressesResetsUntil = Instant.zero
+    private var pendingRebuilds = 0
+    /// The connections that this node has rebuilt, and those that it resets unless their owner returns.
+    private var rebuilt: Set<TCPFlow> = []
+    private var remaining: [ConnectionRebuildRecord] = []
+    private(set) var deadline = Instant.distantFuture
+
+    init(_ address: IPAddress, grantDuration: Nanoseconds, at now: Instant) {
+        createdAt = now
+        self.address = address
+        self.grantDuration = grantDuration
+    }
+
+    var isHeld: Bool { heldSince != nil }
+
+    var owners: [ConnectionForwarding.Rules.Owner] {
+        peers.filter(\.value.isForwarded).map { .init(node: $0.key, mac: $0.value.mac) }.sorted { $0.node < $1.node }
+    }
+
+    var flows: [NodeID: Set<TCPFlow>] { peers.mapValues(\.flows) }
+
+    func isForwarding(to node: NodeID) -> Bool { isHeld && peers[node]?.isForwarded == true }
+
+    func suppressesResets(at now: Instant) -> Bool {
+        !isHeld || now < suppressesResetsUntil || peers.values.contains(where: \.isAwaited)
+    }
+
+    func plan(_ policy: ConnectionForwarding.Policy, at now: Instant) -> ConnectionForwarding.TakeoverPlan {
+        ConnectionForwarding.TakeoverPlan(
+            accountedFor: Set(peers.filter(\.value.isAccountedFor).keys),
+            served: peers.values.filter(\.isForwarded).map(\.flows),
+            awaitsOwner: policy.pauseTolerance > .zero && peers.values.contains(where: \.mayReturn),
+            hasOwnerReturned: peers.values.contains(where: \.mayReturn)
+                && peers.values.allSatisfy {
+                    !$0.mayReturn || $0.role == .suspended && now - $0.heardAt < grantDuration / 2
+                })
+    }
+
+    // MARK: The address comes and goes
+
+    mutating func gain(_ conditions: Conditions, _ actions: inout [Action]) {
+        (heldSince, pendingRebuilds) = (conditions.now, pendingRebuilds + 1)
+        // A node that has just started may not have heard from the previous holder yet.
+        if conditions.now < createdAt + Self.reportSlack,
+            conditions.cluster.connectedPeers.contains(where: { peers[$0] == nil })
+        {
+            suppressesResetsUntil = max(suppressesResetsUntil, conditions.now + Self.listingDelay)
+        }
+        for (node, peer) in peers.sorted(by: { $0.key < $1.key }) {
+            peers[node]?.isAwaited = peer.mayReturn
+            if peer.isForwarded { refuse(peer.flows.filter(conditions.isFromThisMachine), of: node, &actions) }
+        }
+    }
+
+    mutating func lose() {
+        (heldSince, rebuilt) = (nil, [])
+        for node in peers.keys { peers[node]?.isAwaited = false }
+    }
+
+    /// Gives owners the time to repeat their lists to the new process of an upgrade.
+    mutating func inherit(at now: Instant) { suppressesResetsUntil = now + Self.reportSlack }
+
+    mutating func remove(_ actions: inout [Action]) {
+        for node in peers.keys.sorted() { forget(node, &actions) }
+    }
+
+    mutating func didRebuild(
+        _ restored: Set<TCPFlow>, remaining: [ConnectionRebuildRecord], _ actions: inout [Action]
+    ) {
+        pendingRebuilds = max(pendingRebuilds - 1, 0)
+        rebuilt.formUnion(restored)
+        self.remaining += remaining
+        for node in peers.keys.sorted() { refuse(restored, of: node, &actions) }
+    }
+
+    /// The guard hands over or resets the connections of a killed holder, but knows nothing of an owner's.
+    mutating func handleDeath(of node: NodeID) { if peers[node] != nil, !isForwarding(to: node) { revoke(node) } }
+
+    mutating func didImport(_ flows: [TCPFlow], from node: NodeID, _ actions: inout [Action]) {
+        change(node, added: [], removed: flows, &actions)
+    }
+
+    // MARK: Reports
+
+    mutating func handle(
+        _ report: ConnectionReport, from node: NodeID, _ conditions: Conditions, _ actions: inout [Action]
+    ) {
+        guard let mac = conditions.links[address] else { return }
+        let verdict = store(report, from: node, conditions, &actions)
+        let refused = isHeld || report.role == .holder ? peers[node]?.refused ?? [] : []
+        let reply = ConnectionReportReply(
+            address: address, tenure: report.tenure, sequence: report.sequence, sentAt: report.sentAt,
+            verdict: verdict, refused: Array(refused.prefix(ConnectionReport.maxChanges)), mac: mac)
+        actions.append(.send(.reply(reply), to: node))
+    }
+
+    private mutating func store(
+        _ report: ConnectionReport, from node: NodeID, _ conditions: Conditions, _ actions: inout [Action]
+    ) -> ConnectionReportReply.Verdict {
+        let suppressesResets = suppressesResets(at: conditions.now)
+        let isInOrder = peers[node, default: Peer(tenure: report.tenure, mac: report.mac)]
+            .record(report, isHeld: isHeld, suppressesResets: suppressesResets, at: conditions.now)
+        let (isRevoked, room) = (peers[node]!.isRevoked, OwnedConnections.maxConnections * 2 - peers[node]!.flows.count)
+        if isRevoked { return isHeld && report.role != .none && report.role != .holder ? .revoked : .stored }
+        guard isInOrder else { return .resend }
+        change(node, added: Array(report.added.prefix(max(room, 0))), removed: report.removed, &actions)
+        if isHeld || report.role == .holder {
+            refuse(Set(report.added.filter(conditions.isFromThisMachine)), of: node, &actions)
+        }
+        if report.isComplete { complete(node, conditions, &actions) }
+        let raft = conditions.cluster.raft
+        guard isForwarding(to: node), peers[node]?.refused.isEmpty == true, !raft.holdsAlone else { return .stored }
+        return .granted(leaderTerm: raft.role == .leader ? raft.term : .zero, applied: raft.applied)
+    }
+
+    /// Acts on a list that is up to date.
+    private mutating func complete(_ node: NodeID, _ conditions: Conditions, _ actions: inout [Action]) {
+        guard let (role, missing, isAfterRestart) = peers[node].map({ ($0.role, $0.unconfirmed, $0.isAfterRestart) })
+        else { return }
+        // A process that has restarted has lost its connections without telling their clients.
+        if isAfterRestart, role != .holder, isForwarding(to: node), !missing.isEmpty {
+            actions.append(.reset(ConnectionRebuildRecord.all(of: missing)))
+        }
+        change(node, added: [], removed: Array(missing), &actions)
+        (peers[node]!.unconfirmed, peers[node]!.isAfterRestart) = ([], false)
+        switch role {
+        case .none: (peers[node]!.isForwarded, peers[node]!.isAwaited) = (false, false)
+        case .holder: (peers[node]!.isForwarded, peers[node]!.isAccountedFor) = (false, false)
+        case .suspended, .owner:
+            guard isHeld ? pendingRebuilds == 0 : role == .owner else { return }
+            if isHeld, !peers[node]!.isForwarded || isAfterRestart {
+                refuseServed(of: node, conditions, &actions)
+            }
+            if !peers[node]!.isForwarded { suppressesResetsUntil = conditions.now + Self.listingDelay }
+            (peers[node]!.isForwarded, peers[node]!.isAwaited, peers[node]!.isAccountedFor) = (true, false, true)
+        }
+    }
+
+    /// A rebuild is final, and so is a connection that this node or another owner serves.
+    private mutating func refuseServed(of node: NodeID, _ conditions: Conditions, _ actions: inout [Action]) {
+        let others = peers.filter { $0.key != node && $0.value.isForwarded }.map(\.value.flows)
+        let served = others + [rebuilt, conditions.listConnections(address)]
+        let conflicts = peers[node]!.flows.filter { flow in
+            conditions.isFromThisMachine(flow) || served.contains { $0.contains(flow) }
+        }
+        refuse(conflicts, of: node, &actions)
+    }
+
+    private mutating func refuse(_ flows: Set<TCPFlow>, of node: NodeID, _ actions: inout [Action]) {
+        guard let listed = peers[node]?.flows.intersection(flows), !listed.isEmpty else { return }
+        peers[node]?.refused.formUnion(listed)
+        change(node, added: [], removed: Array(listed), &actions)
+    }
+
+    /// The kernel fails a whole transaction that deletes a missing element, so only real changes are passed on.
+    private mutating func change(_ node: NodeID, added: [TCPFlow], removed: [TCPFlow], _ actions: inout [Action]) {
+        let removed = removed.filter { peers[node]?.flows.remove($0) != nil }
+        let added = added.filter { peers[node]?.flows.insert($0).inserted == true }
+        if added.isEmpty, removed.isEmpty { return }
+        actions.append(.changeFlows(of: node, address, added: added, removed: removed))
+    }
+
+    // MARK: Timeouts
+
+    mutating func turn(_ conditions: Conditions, _ actions: inout [Action]) {
+        let (now, policy) = (conditions.now, conditions.policy)
+        let maxSilence = ConnectionForwarding.maxSilence(policy, grantDuration)
+        deadline = now < suppressesResetsUntil ? suppressesResetsUntil : .distantFuture
+        for node in peers.keys.sorted() {
+            let peer = peers[node]!
+            let end: Instant
+            if let heldSince {
+                // A list that has started to arrive is waited for as long as its sender is heard.
+                let isListing = peer.role != .holder && peer.heardAt > heldSince
+                end =
+                    peer.isForwarded || peer.isAwaited && isListing
+                    ? max(peer.heardAt, heldSince) + maxSilence
+                    : peer.isAwaited ? heldSince + policy.pauseTolerance : .distantFuture
+            } else {
+                let isHeldByAnother = peers.contains {
+                    $0.key != node && $0.value.role == .holder && $0.value.heardAt > peer.heardAt + maxSilence
+                }
+                end =
+                    peer.role != .none && isHeldByAnother
+                    ? peer.heardAt + maxSilence + Self.reportSlack : .distantFuture
+            }
+            if case let end = max(end, conditions.graceEnd), now < end {
+                deadline = min(deadline, end)
+            } else {
+                if isForwarding(to: node) { actions.append(.rebuild(peer.flows, of: node)) }
+                if isHeld { revoke(node) } else { forget(node, &actions) }
+            }
+        }
+        for (node, peer) in peers.sorted(by: { $0.key < $1.key }) where peer.isRevoked {
+            change(node, added: [], removed: Array(peer.flows), &actions)
+        }
+        // The next holder cannot know of the connections that this node has not reset yet.
+        guard isHeld else { return resetRemaining(&actions) }
+        guard pendingRebuilds == 0, !peers.values.contains(where: \.isAwaited) else { return }
+        rebuilt = []
+        if now >= suppressesResetsUntil { resetRemaining(&actions) }
+    }
+
+    private mutating func resetRemaining(_ actions: inout [Action]) {
+        if remaining.isEmpty { return }
+        let served = peers.values.filter(\.isForwarded).map(\.flows)
+        let lost = remaining.filter { record in !served.contains { $0.contains(record.flow) } }
+        remaining = []
+        if !lost.isEmpty { actions.append(.reset(lost)) }
+    }
+
+    private mutating func revoke(_ node: NodeID) {
+        // The clients of connections without a record learn of their end from the list.
+        if let peer = peers[node], !peer.isForwarded, isHeld {
+            remaining += ConnectionRebuildRecord.all(of: peer.flows)
+        }
+        (peers[node]!.isRevoked, peers[node]!.isAccountedFor) = (true, false)
+        (peers[node]!.role, peers[node]!.isForwarded, peers[node]!.isAwaited) = (.none, false, false)
+    }
+
+    private mutating func forget(_ node: NodeID, _ actions: inout [Action]) {
+        change(node, added: [], removed: Array(peers[node]?.flows ?? []), &actions)
+        peers[node] = nil
+    }
+}

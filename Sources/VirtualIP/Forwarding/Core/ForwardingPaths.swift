@@ -1,0 +1,124 @@
+import Posix
+import Raft
+
+/// Finds out from which peers forwarded frames reach this node. Some networks drop a frame whose source address is not
+/// the sender's, and older versions forward nothing.
+struct ForwardingPaths {
+    typealias Action = ConnectionForwarding.Action
+
+    private enum Result { case open, blocked }
+
+    private struct Probe {
+        var nonce: UInt32
+        var missing: Set<IPAddress>
+        var deadline: Instant
+        var isSent = false
+    }
+
+    private struct Path {
+        /// Whether the peer has shown that it takes part in forwarding.
+        var participates = false
+        var result: Result?
+        var probe: Probe?
+        var unanswered = 0
+        var nextAt = Instant.zero
+    }
+
+    private static let replyTimeout = Nanoseconds.milliseconds(300)
+    /// How much later than the peer's reply its frames may arrive.
+    private static let frameTimeout = Nanoseconds.milliseconds(100)
+    private static let retryInterval = Nanoseconds.seconds(1)
+    private static let inUseInterval = Nanoseconds.seconds(2)
+    private static let blockedInterval = Nanoseconds.seconds(10)
+    private static let openInterval = Nanoseconds.seconds(60)
+    private static let maxUnanswered = 3
+
+    private var paths: [NodeID: Path] = [:]
+    private var connected: [NodeID] = []
+    private var links: [IPAddress: EthernetAddress] = [:]
+    private var isCapturing = false
+    private var nonce: UInt32
+    private(set) var deadline = Instant.zero
+
+    init(nonce: UInt32) { self.nonce = nonce }
+
+    var open: [NodeID] { paths.filter { $0.value.result == .open }.keys.sorted() }
+    var blocked: [NodeID] { connected.filter { paths[$0]?.result == .blocked }.sorted() }
+
+    func isProbing(_ node: NodeID) -> Bool { paths[node].map { $0.probe != nil || $0.nextAt == .zero } == true }
+
+    /// Whether the last probe has succeeded.
+    func isConfirmed(_ node: NodeID) -> Bool { paths[node].map { $0.result == .open && $0.unanswered == 0 } == true }
+
+    mutating func probeNow(_ node: NodeID) { if paths[node]?.probe == nil { paths[node]?.nextAt = .zero } }
+
+    mutating func handleHello(from node: NodeID) {
+        paths[node, default: Path()].participates = true
+        (paths[node]!.probe, paths[node]!.nextAt) = (nil, .zero)
+    }
+
+    mutating func handleRequest(
+        _ nonce: UInt32, _ targets: [IPAddress: EthernetAddress], from node: NodeID, _ actions: inout [Action]
+    ) {
+        if paths[node]?.participates != true { handleHello(from: node) }
+        guard targets.keys.allSatisfy({ links[$0] != nil }) else { return }
+        actions += [.sendProbes(nonce: nonce, to: targets), .send(.probeSent(nonce: nonce), to: node)]
+    }
+
+    mutating func handleSent(_ nonce: UInt32, by node: NodeID, at now: Instant) {
+        guard paths[node]?.probe?.nonce == nonce else { return }
+        (paths[node]!.probe!.isSent, paths[node]!.probe!.deadline) = (true, now + Self.frameTimeout)
+    }
+
+    mutating func handleFrame(_ nonce: UInt32, for address: IPAddress) {
+        for (node, path) in paths where path.probe?.nonce == nonce { paths[node]?.probe?.missing.remove(address) }
+    }
+
+    /// - Parameter isInUse: Whether connections depend on a path, whose failure must then be noticed soon.
+    mutating func turn(_ conditions: ConnectionForwarding.Conditions, isInUse: Bool, _ actions: inout [Action]) {
+        let peers = conditions.cluster.connectedPeers
+        for node in peers where !connected.contains(node) || links != conditions.links { probeNow(node) }
+        (connected, links, deadline) = (peers, conditions.links, .distantFuture)
+        var requests: [Action] = []
+        for node in peers where !links.isEmpty {
+            var path = paths[node] ?? Path()
+            if let end = path.probe?.deadline { path.probe?.deadline = max(end, conditions.graceEnd) }
+            endProbe(&path, at: conditions.now)
+            if isInUse { path.nextAt = min(path.nextAt, conditions.now + Self.inUseInterval) }
+            if path.probe == nil, conditions.now >= path.nextAt {
+                requests.append(.send(startProbe(&path, at: conditions.now), to: node))
+            }
+            deadline = min(deadline, path.probe?.deadline ?? path.nextAt)
+            paths[node] = path
+        }
+        if case let isNeeded = deadline != .distantFuture && peers.contains(where: { paths[$0]?.probe != nil }),
+            isNeeded != isCapturing
+        {
+            isCapturing = isNeeded
+            actions.append(.captureProbes(isNeeded))
+        }
+        actions += requests
+    }
+
+    private mutating func startProbe(_ path: inout Path, at now: Instant) -> ForwardingMessage {
+        path.nextAt = now + Self.retryInterval
+        guard path.participates else { return .hello }
+        nonce &+= 1
+        path.probe = Probe(nonce: nonce, missing: Set(links.keys), deadline: now + Self.replyTimeout)
+        return .probeRequest(nonce: nonce, targets: links)
+    }
+
+    private func endProbe(_ path: inout Path, at now: Instant) {
+        guard let probe = path.probe, probe.missing.isEmpty || now >= probe.deadline else { return }
+        path.probe = nil
+        if probe.missing.isEmpty {
+            (path.result, path.unanswered, path.nextAt) = (.open, 0, now + Self.openInterval)
+        } else if probe.isSent, path.result != .open || path.unanswered > 0 {
+            (path.result, path.unanswered, path.nextAt) = (.blocked, 0, now + Self.blockedInterval)
+        } else {
+            // One failure may be a moment's outage, and must not end the connections that depend on this path.
+            path.unanswered += 1
+            if path.unanswered == Self.maxUnanswered { path = Path(nextAt: path.nextAt) }
+        }
+    }
+}

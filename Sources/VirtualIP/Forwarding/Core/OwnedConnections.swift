@@ -1,0 +1,394 @@
+import Posix
+import Raft
+
+/// This node's own connections to one virtual address: it tells its peers of them, and keeps serving them under the
+/// holder's grant once the address has left.
+struct OwnedConnections {
+    typealias Action = ConnectionForwarding.Action
+    typealias Conditions = ConnectionForwarding.Conditions
+
+    enum State: Equatable {
+        case none, holding
+        /// A planned move is announcing the connections, and has blocked new ones if `isFinal`.
+        case leaving(isFinal: Bool)
+        /// The next holder has all connections, so none of them is rebuilt if the address leaves now.
+        case handingOver
+        case suspended, owning
+    }
+
+    /// The reports to one peer.
+    private struct Stream {
+        var pending: ArraySlice<(flow: TCPFlow, isAdded: Bool)>
+        var startedAt: Instant
+        var sent: UInt32 = 0
+        var acknowledged: UInt32 = 0
+        var role: ConnectionReport.Role?
+        var sentAt = Instant.zero
+        var nextAt = Instant.zero
+        var refusal: TCPFlow?
+    }
+
+    static let maxConnections = 1 << 18
+    /// No connection outlasts its address by more than this, unless the node file says so.
+    static let maxOwnership = Nanoseconds.seconds(3600)
+    private static let holderReportInterval = Nanoseconds.seconds(1)
+    /// A move whose address is still here after this time has failed.
+    private static let leavingTimeout = PlannedMove.handoverTimeout * 3
+    /// How long an owner waits for a grant, in addition to `pauseTolerance`.
+    private static let grantTimeout = Nanoseconds.seconds(10)
+    private static let maxFinalMigration = Nanoseconds.seconds(5)
+
+    let address: IPAddress
+    private let grantDuration: Nanoseconds
+    private(set) var state = State.none
+    private var stateSince = Instant.zero
+    private var tenure: UInt64
+    private(set) var flows: Set<TCPFlow> = []
+    /// The connections that a holder has refused. The kernel may keep listing one that no worker could drop.
+    private var refused: Set<TCPFlow> = []
+    private var flowsAtGain: Set<TCPFlow> = []
+    private var streams: [NodeID: Stream] = [:]
+    private var nextListing = Instant.zero
+    /// Whether peers are told to wait for this node if it falls silent.
+    private var canResume = false
+
+    /// The term of a leader that takes the address directly from this node.
+    private var successorTerm: Term?
+    private var successorSeenAt: Instant?
+    /// Whether the connections that can be rebuilt are certain to exist nowhere else.
+    private var hasDroppedRebuildable = false
+    private(set) var holder: (node: NodeID, mac: EthernetAddress)?
+    private var grantedUntil = Instant.zero
+    /// Whether the grant has expired at some time since the last listing.
+    private var hasLapsed = false
+
+    private(set) var endsAt = Instant.distantFuture
+    private var timeout: Nanoseconds?
+    private var lastMigrationAt = Instant.zero
+    private(set) var deadline = Instant.distantFuture
+
+    init(_ address: IPAddress, tenure: UInt64, grantDuration: Nanoseconds) {
+        self.address = address
+        self.tenure = tenure
+        self.grantDuration = grantDuration
+    }
+
+    /// Whether the connections survive the loss of the address.
+    var keepsConnections: Bool {
+        switch state {
+        case .none: false
+        case .holding, .leaving: canResume
+        case .handingOver, .suspended, .owning: true
+        }
+    }
+
+    /// The connections that continue here if the address returns, or that did when it last returned.
+    var retainedFlows: Set<TCPFlow> { state == .owning ? flows : state == .holding ? flowsAtGain : [] }
+
+    var needsGrant: Bool { state != .none && state != .holding }
+
+    /// Whether the address has left, or may do so at any moment.
+    var isAway: Bool { state == .handingOver || state == .suspended || state == .owning }
+
+    func isGranted(at now: Instant) -> Bool { state == .owning && holder != nil && now < grantedUntil }
+
+    private var role: ConnectionReport.Role {
+        switch state {
+        case .none: .none
+        case .holding: canResume ? .holder : .none
+        case .leaving(let isFinal): isFinal ? .owner : .holder
+        case .suspended: .suspended
+        case .handingOver, .owning: .owner
+        }
+    }
+
+    private mutating func enter(_ state: State, at now: Instant) {
+        (self.state, stateSince) = (state, now)
+    }
+
+    /// Forgets the connections, either because they have ended or because this node holds their address.
+    private mutating func clear(entering state: State, at now: Instant, _ actions: inout [Action]) {
+        enter(state, at: now)
+        if grantedUntil > now { actions.append(.grant(address, until: .zero)) }
+        (flows, refused, streams, holder, grantedUntil) = ([], [], [:], nil, .zero)
+        (endsAt, timeout, successorSeenAt, hasDroppedRebuildable) = (.distantFuture, nil, nil, false)
+    }
+
+    private mutating func dropAll(at now: Instant, _ actions: inout [Action]) {
+        clear(entering: .none, at: now, &actions)
+        actions.append(.drop(.all([address])))
+    }
+
+    private mutating func dropRebuildable(_ actions: inout [Action]) {
+        if !hasDroppedRebuildable { actions.append(.drop(.rebuildable(address, among: flows))) }
+        (hasDroppedRebuildable, nextListing) = (true, .zero)
+    }
+
+    // MARK: The address comes and goes
+
+    mutating func gain(_ conditions: Conditions, _ actions: inout [Action]) {
+        prepareToGain(conditions, &actions)
+        flowsAtGain = state == .owning ? flows : []
+        clear(entering: .holding, at: conditions.now, &actions)
+        tenure &+= 1
+    }
+
+    /// Drops what another holder may have taken over, before a claim lets its packets in again.
+    mutating func prepareToGain(_ conditions: Conditions, _ actions: inout [Action]) {
+        guard state == .suspended, let seenAt = successorSeenAt else { return }
+        // After so long, the other holder has reset the clients.
+        if conditions.now - seenAt > conditions.policy.pauseTolerance {
+            actions.append(.drop(.flows(address, flows)))
+            clear(entering: .none, at: conditions.now, &actions)
+        } else {
+            dropRebuildable(&actions)
+        }
+    }
+
+    mutating func lose(_ conditions: Conditions, _ actions: inout [Action]) {
+        guard keepsConnections else { return clear(entering: .none, at: conditions.now, &actions) }
+        enter(state == .handingOver ? .owning : .suspended, at: conditions.now)
+        // A process that was stopped reads its peers' messages before it notices the loss.
+        if successorSeenAt.map({ conditions.now - $0 > VirtualIPOwnershipTracker.evidenceLifetime }) == true {
+            successorSeenAt = nil
+        }
+        if state == .suspended { nextListing = .zero }
+    }
+
+    /// Continues the connections that the old process of an upgrade served without their address.
+    mutating func inherit(at now: Instant) {
+        enter(.owning, at: now)
+        grantedUntil = now
+    }
+
+    mutating func remove(at now: Instant, _ actions: inout [Action]) {
+        if state == .suspended || state == .owning { dropAll(at: now, &actions) }
+    }
+
+    mutating func didSeeHolder(_ node: NodeID?, at now: Instant) {
+        if state != .suspended || successorSeenAt == nil { successorSeenAt = now }
+        if let node, needsGrant, node != holder?.node { streams[node]?.nextAt = .zero }
+    }
+
+    // MARK: Planned moves
+
+    mutating func leave(isFinal: Bool, _ conditions: Conditions) {
+        guard state == .holding && !isFinal || state == .leaving(isFinal: false) else { return }
+        enter(.leaving(isFinal: isFinal), at: conditions.now)
+        if isFinal {
+            let room = max(Self.maxConnections - flows.count, 0)
+            change(
+                added: Array(conditions.listNewConnections(address).filter { !flows.contains($0) }.prefix(room)),
+                removed: [])
+        } else {
+            list(conditions)
+        }
+        // A listing during the handover would take processor time from it.
+        nextListing = conditions.now + .milliseconds(50)
+        for node in streams.keys { streams[node]?.nextAt = .zero }
+    }
+
+    mutating func stay(at now: Instant, _ actions: inout [Action]) {
+        switch state {
+        case .leaving, .handingOver: clear(entering: .holding, at: now, &actions)
+        case .none, .holding, .suspended, .owning: break
+        }
+    }
+
+    /// The holder grants itself the time until the next one does.
+    mutating func handOverIfFinal(at now: Instant, _ actions: inout [Action]) {
+        guard state == .leaving(isFinal: true) else { return }
+        enter(.handingOver, at: now)
+        extendGrant(to: now + grantDuration, &actions)
+    }
+
+    func isStored(by node: NodeID) -> Bool {
+        streams[node].map { $0.pending.isEmpty && $0.acknowledged == $0.sent && $0.role == role } == true
+    }
+
+    func obstacle(toMovingTo node: NodeID, _ conditions: Conditions) -> ConnectionForwarding.MoveObstacle? {
+        guard case .leaving(let isFinal) = state else { return .addressLost }
+        guard let stream = streams[node] else { return .noPath(node) }
+        if let flow = stream.refusal { return .localClient(flow.peer) }
+        // The check of all connections would prolong the time for which new ones are blocked.
+        guard !isFinal, isStored(by: node) else { return nil }
+        if flows.count >= Self.maxConnections { return .tooManyConnections }
+        return flows.first(where: conditions.isFromThisMachine).map { .localClient($0.peer) }
+    }
+
+    mutating func didMigrate(_ migrated: [TCPFlow], at now: Instant) {
+        lastMigrationAt = now
+        change(added: [], removed: migrated.filter(flows.contains))
+    }
+
+    // MARK: Replies
+
+    mutating func handle(
+        _ reply: ConnectionReportReply, from node: NodeID, _ conditions: Conditions, _ actions: inout [Action]
+    ) {
+        guard reply.tenure == tenure, let stream = streams[node], reply.sentAt >= stream.startedAt,
+            reply.sentAt <= conditions.now
+        else { return }
+        streams[node]?.acknowledged = reply.sequence &+ 1
+        let hasLeft = state == .suspended || state == .owning
+        if case let new = reply.refused.filter(flows.contains), !new.isEmpty {
+            streams[node]?.refusal = new.first
+            if hasLeft, reply.sentAt >= stateSince {
+                refused.formUnion(new)
+                change(added: [], removed: new)
+                actions.append(.drop(.flows(address, Set(new))))
+            }
+        }
+        switch reply.verdict {
+        case .stored: break
+        case .resend: streams[node] = nil
+        case .revoked: if hasLeft { dropAll(at: conditions.now, &actions) }
+        case .granted(let leaderTerm, let applied):
+            let end = reply.sentAt + grantDuration
+            // After a lapse, tunnels to a backend that the cluster has deselected must close before they continue.
+            let isCurrent = conditions.now < grantedUntil || conditions.cluster.raft.applied >= applied
+            guard hasLeft, isCurrent, !conditions.policy.isStale, end > conditions.now else { return }
+            if state == .suspended {
+                if leaderTerm != successorTerm { dropRebuildable(&actions) }
+                (hasDroppedRebuildable, state) = (false, .owning)
+            }
+            holder = (node, reply.mac)
+            extendGrant(to: end, &actions)
+        }
+    }
+
+    private mutating func extendGrant(to end: Instant, _ actions: inout [Action]) {
+        guard end > grantedUntil else { return }
+        grantedUntil = end
+        actions.append(.grant(address, until: end))
+    }
+
+    // MARK: Turns
+
+    /// - Parameter peers: The nodes whose forwarded frames reach this one.
+    mutating func turn(_ conditions: Conditions, peers: [NodeID], _ actions: inout [Action]) {
+        let now = conditions.now
+        deadline = .distantFuture
+        canResume = conditions.policy.pauseTolerance > .zero && !peers.isEmpty
+        switch state {
+        case .none: break
+        case .holding: recordTerm(conditions.cluster.raft)
+        case .leaving, .handingOver:
+            recordTerm(conditions.cluster.raft)
+            if now >= stateSince + Self.leavingTimeout {
+                stay(at: now, &actions)
+            } else if state == .handingOver, grantedUntil < now + renewalInterval * 3 {
+                extendGrant(to: now + grantDuration, &actions)
+            }
+            deadline = now + renewalInterval
+        case .suspended, .owning: serve(conditions, peers: peers, &actions)
+        }
+        report(to: peers.filter(conditions.cluster.connectedPeers.contains), conditions, &actions)
+    }
+
+    private var renewalInterval: Nanoseconds { grantDuration / 4 }
+
+    private mutating func recordTerm(_ raft: RaftCoreStatus) {
+        if raft.holdsAlone {
+            successorTerm = nil
+        } else if raft.lease != nil {
+            successorTerm = Term(raft.term.number + 1)
+        } else if raft.borrowed?.resources.map(IPAddress.init).contains(address) == true {
+            successorTerm = raft.term
+        }
+    }
+
+    private mutating func serve(_ conditions: Conditions, peers: [NodeID], _ actions: inout [Action]) {
+        let (now, policy) = (conditions.now, conditions.policy)
+        if now >= grantedUntil { hasLapsed = true }
+        if now >= nextListing {
+            let ended = list(conditions)
+            // Without a grant, the RST of a connection that this node has aborted has not reached its client.
+            if hasLapsed, !ended.isEmpty { actions.append(.reset(ConnectionRebuildRecord.all(of: ended))) }
+            hasLapsed = false
+        }
+        if flows.isEmpty { return clear(entering: .none, at: now, &actions) }
+        let lastContact = max(grantedUntil, stateSince)
+        let isHeldByOutsider = conditions.cluster.reports.contains {
+            !peers.contains($0.key) && $0.value.at > lastContact && $0.value.heldAddresses.contains(address)
+        }
+        // While nobody else holds the address, it may yet return to a suspended owner.
+        let waitingSince = state == .owning ? lastContact : successorSeenAt
+        let hasTimedOut = waitingSince.map { now - $0 > policy.pauseTolerance + Self.grantTimeout } == true
+        if isHeldByOutsider || hasTimedOut { return dropAll(at: now, &actions) }
+        deadline = min(nextListing, now + renewalInterval)
+        guard state == .owning else { return }
+        // By now, a holder may have given this node up and rebuilt its connections.
+        if now - lastContact >= ConnectionForwarding.maxSilence(policy, grantDuration) - grantDuration {
+            dropRebuildable(&actions)
+        } else if now < grantedUntil {
+            hasDroppedRebuildable = false
+        }
+        if timeout != policy.ownerTimeout {
+            timeout = policy.ownerTimeout
+            endsAt = min(now + policy.ownerTimeout, stateSince + max(policy.ownerTimeout, Self.maxOwnership))
+        }
+        let lastChance = min(max(endsAt, lastMigrationAt), endsAt + Self.maxFinalMigration)
+        if now >= lastChance + PlannedMove.maxBlockTime { dropAll(at: now, &actions) }
+    }
+
+    /// Listings are frequent at first, when late handshakes complete and most connections end, unless they are long.
+    ///
+    /// - Returns: The connections that have ended since the last listing.
+    @discardableResult
+    private mutating func list(_ conditions: Conditions) -> [TCPFlow] {
+        var current = conditions.listConnections(address)
+        if !refused.isEmpty {
+            refused.formIntersection(current)
+            current.subtract(refused)
+        }
+        if current.count > Self.maxConnections { current = Set(current.prefix(Self.maxConnections)) }
+        let added = current.filter { !flows.contains($0) }
+        let hasAll = current.count - added.count == flows.count
+        let removed = hasAll ? [] : Array(flows.subtracting(current))
+        change(added: Array(added), removed: removed)
+        let interval = min((conditions.now - stateSince) / 4, .milliseconds(500))
+        let cost = min(Nanoseconds.microseconds(10) * UInt64(flows.count), .milliseconds(200))
+        nextListing = conditions.now + max(interval, cost, .milliseconds(20))
+        return removed
+    }
+
+    private mutating func change(added: [TCPFlow], removed: [TCPFlow]) {
+        if added.isEmpty, removed.isEmpty { return }
+        flows.subtract(removed)
+        flows.formUnion(added)
+        let changes = removed.map { (flow: $0, isAdded: false) } + added.map { (flow: $0, isAdded: true) }
+        for node in streams.keys { streams[node]?.pending += changes }
+    }
+
+    /// Changes go out at once, but only one report at a time, so that a long list cannot fill the lane.
+    private mutating func report(to peers: [NodeID], _ conditions: Conditions, _ actions: inout [Action]) {
+        guard let mac = conditions.links[address] else { return }
+        let now = conditions.now
+        streams = streams.filter { peers.contains($0.key) }
+        for node in peers {
+            var stream =
+                streams.removeValue(forKey: node)
+                ?? Stream(pending: flows.map { (flow: $0, isAdded: true) }[...], startedAt: now)
+            let hasNews = stream.role != role || !stream.pending.isEmpty && stream.acknowledged == stream.sent
+            if hasNews || now >= stream.nextAt {
+                // Only the last change of a connection counts.
+                let changes = Dictionary(stream.pending.prefix(ConnectionReport.maxChanges).map { ($0, $1) }) { $1 }
+                stream.pending = stream.pending.dropFirst(ConnectionReport.maxChanges)
+                let report = ConnectionReport(
+                    address: address, role: role, tenure: tenure, sequence: stream.sent,
+                    added: changes.filter(\.value).map(\.key), removed: changes.filter { !$0.value }.map(\.key),
+                    isComplete: stream.pending.isEmpty, mac: mac, sentAt: now)
+                actions.append(.send(.report(report), to: node))
+                if stream.pending.isEmpty { stream.pending = [] }
+                (stream.sent, stream.role) = (stream.sent &+ 1, role)
+                (stream.sentAt, stream.nextAt) = (now, now + renewalInterval)
+            } else if !needsGrant, stream.acknowledged == stream.sent {
+                // A node without connections only repeats itself until it is heard.
+                stream.nextAt = role == .none ? .distantFuture : stream.sentAt + Self.holderReportInterval
+            }
+            deadline = min(deadline, stream.nextAt)
+            streams[node] = stream
+        }
+    }
+}

@@ -1,0 +1,218 @@
+import Posix
+import Raft
+import Synchronization
+
+/// The state of the `ConnectionForwarder` thread, which performs the actions of `ConnectionForwarding`.
+final class ForwarderLoop {
+    /// The view is published a moment after the consensus thread has posted its events.
+    private static let viewDelay = Nanoseconds.milliseconds(2)
+    private static let probeCopies = 3
+
+    private let forwarder: ConnectionForwarder
+    private let host: any ConnectionForwardingDelegate
+    private let rebuilder: ConnectionRebuilder
+    private let stats: ConnectionMigrationStats
+    private var isUpgrade: Bool
+    private var forwarding: ConnectionForwarding
+    private var kernel: ForwardingKernel
+    private let exporter: BatchExporter
+    private var importer: BatchImporter
+    private let probes = PacketCaptures()
+    private var isCapturingProbes = false
+    private let handshakes = PacketCaptures(includesOutgoing: true)
+    /// The connections that have opened since a move was announced, or nil if they are unknown.
+    private var newFlows: Set<TCPFlow>?
+    private var listings: [IPAddress: Set<TCPFlow>] = [:]
+    private var status: ForwardingStatus?
+
+    init(
+        _ forwarder: ConnectionForwarder, _ options: ConnectionForwarder.Options, _ filter: OutgoingTCPResetFilter,
+        _ rebuilder: ConnectionRebuilder, stats: ConnectionMigrationStats
+    ) {
+        self.forwarder = forwarder
+        self.rebuilder = rebuilder
+        self.stats = stats
+        (host, isUpgrade) = (options.host, options.isUpgrade)
+        forwarding = ConnectionForwarding(timing: options.timing, isUpgrade: isUpgrade, seed: .random(in: 0 ... .max))
+        kernel = ForwardingKernel(mainInterface: options.interface, through: filter)
+        exporter = BatchExporter(host, ConnectionExporter(host, stats: stats, rebuilder: nil), stats: stats) {
+            forwarder.wake.signal()
+        }
+        importer = BatchImporter(host, stats: stats, tracking: ConnectionTracking(through: filter))
+    }
+
+    func run() {
+        var (messages, recheckAt): ([ConnectionForwarder.Message], Instant) = ([], .distantFuture)
+        while true {
+            let deadline = host.view == nil ? .now() + .milliseconds(10) : min(forwarding.deadline, kernel.nextCheck)
+            let ready = Poll.wait(
+                forInput: [forwarder.wake.raw, forwarder.mailbox.descriptor] + probes.descriptors,
+                until: min(deadline, exporter.deadline, recheckAt))
+            recheckAt = ready[0].isEmpty ? .distantFuture : .now() + Self.viewDelay
+            forwarder.wake.clear()
+            messages += forwarder.mailbox.drain()
+            for case .stop(let isUpgrade) in messages { return stop(isUpgrade: isUpgrade) }
+            if host.view == nil { continue }
+            for (packet, bytes) in probes.takePackets() {
+                guard let nonce = PathProbe.nonce(of: bytes, to: packet.destination) else { continue }
+                messages.append(.event(.probeArrived(nonce: nonce, for: packet.destination)))
+            }
+            for message in messages { handle(message) }
+            messages = []
+            kernel.checkIfDue(flows: forwarding.forwardedFlows)
+            turn(exporter.nextAddress().map { .released($0) })
+            if !isCapturingProbes { probes.close() }
+            reportStatus()
+        }
+    }
+
+    private func stop(isUpgrade: Bool) {
+        exporter.setDrain(ConnectionForwarding.Drain())
+        exporter.resume()
+        if !isUpgrade { kernel.remove() }
+    }
+
+    private func handle(_ message: ConnectionForwarder.Message) {
+        switch message {
+        case .event(.configured(let addresses)):
+            // The sets of an address that is removed are emptied first.
+            kernel.configure(
+                kernel.addresses + addresses.filter { !kernel.addresses.contains($0) }, isUpgrade: isUpgrade)
+            kernel.checkIfDue(flows: forwarding.forwardedFlows)
+            turn(.configured(addresses))
+            if kernel.addresses != addresses { kernel.configure(addresses, isUpgrade: isUpgrade) }
+            isUpgrade = isUpgrade && addresses.isEmpty
+        case .event(.move(let request)):
+            captureHandshakes(for: request)
+            turn(.move(request))
+        case .event(let event):
+            if case .held = event { kernel.checkCarriers() }
+            turn(event)
+        case .batch(.tunnels(let chunk), let node), .batch(.tunnelsWithKeys(let chunk), let node):
+            importer.receive(chunk, from: node)
+        case .batch(.offer(let offer), let node):
+            guard let batch = importer.receive(offer, from: node) else { return }
+            turn(.offered(batch))
+            importer.forgetArrival(from: node)
+        case .batch(.tunnelsReceived(let batch, let bytes), let node):
+            exporter.handleReceipt(of: batch, bytes: bytes, from: node)
+        case .batch, .stop: break
+        }
+    }
+
+    /// Listing thousands of sockets again would take tens of milliseconds, during which new clients are blocked.
+    private func captureHandshakes(for request: ConnectionForwarding.MoveRequest) {
+        let flows = handshakes.takePackets().compactMap(\.segment.flow).map { TCPFlow(local: $0.peer, peer: $0.local) }
+        guard case .announce = request else {
+            newFlows?.formUnion(flows)
+            return handshakes.close()
+        }
+        do throws(SystemError) {
+            for link in kernel.links.values {
+                try handshakes.capture(on: link.index, filter: PacketCaptures.outgoingHandshakes)
+            }
+            newFlows = []
+        } catch { newFlows = nil }
+    }
+
+    private func turn(_ event: ConnectionForwarding.Event?) {
+        guard let cluster = host.view else { return }
+        let policy = host.forwardingPolicy
+        let conditions = ConnectionForwarding.Conditions(
+            now: .now(), cluster: cluster, policy: policy, links: kernel.workingLinks,
+            isFromThisMachine: kernel.isOffLink, listConnections: list,
+            listNewConnections: { [self] address in newFlows?.filter { $0.local.ip == address } ?? list(address) })
+        let actions = forwarder.snapshot.withLock { snapshot in
+            // While the snapshot refers to the sets of connections, each change would copy them.
+            snapshot.plans = [:]
+            let actions = forwarding.turn(event, conditions)
+            snapshot = ConnectionForwarder.Snapshot(
+                plans: forwarding.takeoverPlans(policy, at: conditions.now), keptAddresses: forwarding.keptAddresses,
+                ownedConnections: forwarding.status.ownedConnections)
+            return actions
+        }
+        for event in actions.compactMap(perform) { turn(event) }
+    }
+
+    /// If the kernel cannot say, the last listing stands, because an empty one would end the forwarding.
+    private func list(_ address: IPAddress) -> Set<TCPFlow> {
+        do throws(SystemError) {
+            listings[address] = try SocketDiagnostics().unfinishedFlows(to: address).subtracting(
+                importer.uncommittedFlows)
+        } catch { Log.warning("vip: cannot list open connections: \(error)") }
+        return listings[address] ?? []
+    }
+
+    private func perform(_ action: ConnectionForwarding.Action) -> ConnectionForwarding.Event? {
+        switch action {
+        case .send(let message, let node):
+            // No peer may rely on a kernel that has not followed.
+            if kernel.failure == nil { host.send(.forwarding(message), to: [node]) }
+        case .changeFlows(let node, let address, let added, let removed):
+            kernel.changeFlows(of: node, address, added: added, removed: removed)
+        case .setRules(let rules): kernel.setRules(rules)
+        case .grant(let address, let end): kernel.grant(address, until: end)
+        case .captureProbes(let isOn):
+            isCapturingProbes = isOn
+            for link in kernel.links.values where isOn { try? probes.capture(on: link.index, filter: PathProbe.filter) }
+        case .sendProbes(let nonce, let targets):
+            for (address, mac) in targets {
+                guard let link = kernel.links[address], let packet = PathProbe.packet(nonce: nonce, to: address) else {
+                    continue
+                }
+                for _ in 0..<Self.probeCopies { probes.send(packet, on: link.index, to: mac) }
+            }
+        case .setDrain(let drain): exporter.setDrain(drain)
+        case .drop(let selection): drop(selection)
+        case .rebuild(let flows, let node): rebuilder.rebuild(flows, of: node)
+        case .reset(let records): rebuilder.reset(records)
+        case .reportMove(let move, let obstacle):
+            if let obstacle {
+                Log.warning("vip: connections cannot stay on this node in this move, because \(obstacle)")
+            }
+            forwarder.onMoveReport.withLock { $0 }(move, obstacle == nil && kernel.failure == nil)
+        case .export(let batch):
+            let (flows, timeout) = exporter.export(batch, on: kernel.links[batch.address]?.index ?? 0)
+            return .exported(flows, timeout: timeout)
+        case .erase: exporter.erase()
+        case .resume: exporter.resume()
+        case .finishExport(_, let holder): exporter.finish(relayingTo: holder)
+        case .restore(let batch): return .restored(batch, importer.restore(batch))
+        case .adopt(let batch): importer.adopt(batch)
+        case .discard(let batch): importer.discard(batch)
+        }
+        return nil
+    }
+
+    private func drop(_ selection: ConnectionSelection) {
+        let before = selection.addresses.flatMap(list)
+        exporter.withDrainSuspended { host.drop(selection) }
+        if case .all(let addresses) = selection {
+            // The old process of an upgrade may have some, and the kernel those that are closing.
+            for address in addresses { stats.addLost((try? SocketDiagnostics().destroyConnections(to: address)) ?? 0) }
+        }
+        let remaining = Set(selection.addresses.flatMap(list))
+        let dropped = before.filter { selection.includes($0, isRebuildable: !remaining.contains($0)) }
+        if dropped.isEmpty { return }
+        Log.info("vip: dropped \(dropped.count) connections that another node has rebuilt, or that it does not forward")
+        host.reportAbandoned(dropped)
+        rebuilder.resetAbsent(dropped)
+    }
+
+    private func reportStatus() {
+        var current = forwarding.status
+        current.obstacle = kernel.failure.map { "its kernel has refused a change: \($0)" }
+        guard current != status else { return }
+        if let obstacle = current.obstacle, obstacle != status?.obstacle {
+            Log.warning("vip: this node cannot forward connections, because \(obstacle)")
+        }
+        if (current.ownedConnections > 0) != ((status?.ownedConnections ?? 0) > 0) {
+            Log.info(
+                current.ownedConnections > 0
+                    ? "vip: \(current.ownedConnections) connections stay on this node without their address"
+                    : "vip: no connection is left on this node without its address")
+        }
+        status = current
+        host.report(current)
+    }
+}

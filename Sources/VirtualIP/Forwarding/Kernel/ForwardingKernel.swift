@@ -1,0 +1,166 @@
+import CLinux
+import Glibc
+import Posix
+import Raft
+
+/// Keeps the kernel's tables and policy routes as `ConnectionForwarding` wants them, on all interfaces with virtual
+/// addresses, and repairs them.
+struct ForwardingKernel {
+    typealias Rules = ConnectionForwarding.Rules
+
+    /// A holder whose table a firewall reload has removed resets every forwarded connection that sends something.
+    private static let activeCheckInterval = Nanoseconds.milliseconds(10)
+
+    private let mainInterface: String
+    private let filter: OutgoingTCPResetFilter
+    private(set) var addresses: [IPAddress] = []
+    private(set) var links: [IPAddress: ForwardingTable.Link] = [:]
+    private var hostAddresses: [InterfaceAddress] = []
+    /// The links that have a carrier. Peers may be reachable through another interface when one has none.
+    private(set) var workingLinks: [IPAddress: EthernetAddress] = [:]
+    private var tables: [String: ForwardingTable] = [:]
+    private var rules: [Rules] = []
+    private var routed: Set<IPAddress> = []
+    /// The reason why the kernel's state may be wrong until the next check.
+    private(set) var failure: SystemError?
+    private var nextLinkCheck = Instant.zero
+    private(set) var nextCheck = Instant.distantFuture
+
+    init(mainInterface: String, through filter: OutgoingTCPResetFilter) {
+        self.mainInterface = mainInterface
+        self.filter = filter
+    }
+
+    /// Removes the policy routes that a killed process may have left, unless an upgrade continues with them.
+    mutating func configure(_ addresses: [IPAddress], isUpgrade: Bool) {
+        for address in addresses where !self.addresses.contains(address) && !isUpgrade {
+            try? LocalRoutes.accept(packetsTo: address, on: nil)
+        }
+        (self.addresses, nextLinkCheck, nextCheck) = (addresses, .zero, .zero)
+    }
+
+    /// - Parameter flows: The connections that belong into the sets.
+    mutating func checkIfDue(flows: @autoclosure () -> [IPAddress: [NodeID: Set<TCPFlow>]]) {
+        let now = Instant.now()
+        guard now >= nextCheck else { return }
+        let isActive = rules.contains { $0.isOwner || !$0.owners.isEmpty }
+        nextCheck = now + (isActive && failure == nil ? Self.activeCheckInterval : NftablesTable.checkInterval)
+        let (previous, hadFailed) = (links, failure.take() != nil)
+        do throws(SystemError) {
+            let isFullCheck = now >= nextLinkCheck
+            if isFullCheck {
+                nextLinkCheck = now + NftablesTable.checkInterval
+                try findLinks()
+            }
+            for link in Dictionary(links.values.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first }).values {
+                let isDamaged = tables[link.name].map { hadFailed || $0.link != link || $0.isDamaged }
+                let hasNewAddress = links.contains { $0.value == link && previous[$0.key] != link }
+                if isDamaged != false || hasNewAddress { try install(on: link, replacing: isDamaged == true, flows()) }
+                if isDamaged == true, !hadFailed { Log.warning("vip: restored the forwarding rules of \(link.name)") }
+                if isFullCheck { try tables[link.name]?.renewSuppression() }
+            }
+            for address in routed where isFullCheck { try route(address) }
+        } catch { failure = error }
+        checkCarriers()
+    }
+
+    /// Whether the peer is on this machine, or in the network of another interface, as its containers are.
+    func isOffLink(_ flow: TCPFlow) -> Bool {
+        if flow.hasLocalClient || hostAddresses.contains(where: { $0.address == flow.peer.ip }) { return true }
+        let networks = hostAddresses.lazy.filter { $0.isNeighbour(flow.peer.ip) }
+        return !networks.isEmpty && !networks.contains { $0.interface == links[flow.local.ip]?.index }
+    }
+
+    mutating func checkCarriers() {
+        workingLinks = links.compactMapValues { link in
+            let flags = try? Self.query(SIOCGIFFLAGS, of: link.name, through: filter.socket).ifr_ifru.ifru_flags
+            return flags.map { Int($0) & IFF_RUNNING != 0 } == true ? link.mac : nil
+        }
+    }
+
+    private mutating func findLinks() throws(SystemError) {
+        var netlink = try NetlinkSocket()
+        let present = try netlink.addresses()
+        hostAddresses = present.filter { !$0.isVirtual }
+        var found: [IPAddress: ForwardingTable.Link] = [:]
+        for address in addresses {
+            // An address keeps its interface while no network contains it, as it does in the guard.
+            let name = present.interfaceName(forVirtual: address, preferring: mainInterface) ?? links[address]?.name
+            found[address] = try Self.link(named: name ?? mainInterface, through: filter.socket)
+        }
+        links = found
+    }
+
+    private static func query(_ code: Int32, of name: String, through socket: Int32) throws(SystemError) -> ifreq {
+        var request = ifreq()
+        withUnsafeMutableBytes(of: &request.ifr_ifrn) { $0.copyBytes(from: name.utf8.prefix($0.count - 1)) }
+        guard ioctl(socket, UInt(code), &request) == 0 else { throw SystemError("query", name) }
+        return request
+    }
+
+    private static func link(named name: String, through socket: Int32) throws(SystemError) -> ForwardingTable.Link {
+        let address = try query(SIOCGIFHWADDR, of: name, through: socket).ifr_ifru.ifru_hwaddr
+        guard Int32(address.sa_family) == ARPHRD_ETHER else { throw SystemError("forward on", name, code: EOPNOTSUPP) }
+        let mac = withUnsafeBytes(of: address.sa_data) { EthernetAddress(Array($0.prefix(6))) }
+        return ForwardingTable.Link(name: name, index: if_nametoindex(name), mac: mac)
+    }
+
+    private mutating func install(
+        on link: ForwardingTable.Link, replacing: Bool, _ flows: [IPAddress: [NodeID: Set<TCPFlow>]]
+    ) throws(SystemError) {
+        var table = try ForwardingTable(link, replacing: replacing, through: filter)
+        tables[link.name] = table
+        let rules = rules.filter { links[$0.address] == link }
+        // Clients must not be reset while the sets are filled.
+        try table.setRules(
+            rules.map {
+                Rules(
+                    address: $0.address, suppressesResets: true, isOwner: $0.isOwner, owners: $0.owners, peers: $0.peers
+                )
+            })
+        for (address, owners) in flows where links[address] == link {
+            for (node, flows) in owners { try table.changeFlows(of: node, address, added: Array(flows), removed: []) }
+        }
+        try table.setRules(rules)
+        tables[link.name] = table
+    }
+
+    private func route(_ address: IPAddress) throws(SystemError) {
+        try LocalRoutes.accept(packetsTo: address, on: links[address]?.name)
+    }
+
+    private mutating func change(_ body: (inout Self) throws(SystemError) -> Void) {
+        guard failure == nil else { return }
+        do throws(SystemError) { try body(&self) } catch { (failure, nextCheck) = (error, .zero) }
+    }
+
+    mutating func changeFlows(of node: NodeID, _ address: IPAddress, added: [TCPFlow], removed: [TCPFlow]) {
+        guard let name = links[address]?.name else { return }
+        change { kernel throws(SystemError) in
+            try kernel.tables[name]?.changeFlows(of: node, address, added: added, removed: removed)
+        }
+    }
+
+    mutating func grant(_ address: IPAddress, until end: Instant) {
+        guard let name = links[address]?.name else { return }
+        change { kernel throws(SystemError) in try kernel.tables[name]?.grant(address, until: end) }
+    }
+
+    mutating func setRules(_ rules: [Rules]) {
+        let (owned, wasRouted) = (Set(rules.filter(\.isOwner).map(\.address)), routed)
+        (self.rules, routed) = (rules, owned)
+        change { kernel throws(SystemError) in
+            for address in owned.subtracting(wasRouted) { try kernel.route(address) }
+            for name in Array(kernel.tables.keys) {
+                let links = kernel.links
+                try kernel.tables[name]?.setRules(rules.filter { links[$0.address]?.name == name })
+            }
+        }
+        for address in wasRouted.subtracting(owned) { try? LocalRoutes.accept(packetsTo: address, on: nil) }
+    }
+
+    func remove() {
+        for address in routed { try? LocalRoutes.accept(packetsTo: address, on: nil) }
+        for table in tables.values { table.remove() }
+    }
+}

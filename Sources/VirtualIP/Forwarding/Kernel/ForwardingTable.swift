@@ -1,0 +1,263 @@
+import CLinux
+import Glibc
+import Posix
+import Raft
+
+/// The nftables table that forwards packets on one interface. Its chains surround those of the guard's gate: marks are
+/// set before it, and packets are forwarded after it, so only under a lease or a grant. The chains are empty while
+/// this node holds all addresses and forwards nothing.
+struct ForwardingTable {
+    typealias Rules = ConnectionForwarding.Rules
+
+    struct Link: Equatable {
+        var name: String
+        var index: UInt32
+        var mac: EthernetAddress
+    }
+
+    /// `nft` could not load a saved chain whose name is one of its keywords, such as `mark`.
+    private enum Chain: String, CaseIterable {
+        case grants, owners = "to-owners", outgoing
+    }
+
+    /// A transaction of this size takes about a millisecond, for which the guard's lease renewals wait.
+    private static let elementsPerTransaction = 256
+    /// Resets stay suppressed for this long after the last check, so that a killed process leaves nothing in force.
+    private static let suppressionMilliseconds: UInt64 = 5000
+
+    let link: Link
+    private let name: String
+    private let filter: OutgoingTCPResetFilter
+    private var rules: [Rules] = []
+    private var ruleCount = 0
+    /// The sets that this process has emptied, and whose elements it therefore knows.
+    private var flowSets: Set<String> = []
+
+    /// Creates the table, or empties that of an earlier process. Throws if the kernel cannot forward.
+    init(_ link: Link, replacing: Bool, through filter: OutgoingTCPResetFilter) throws(SystemError) {
+        self.link = link
+        self.filter = filter
+        name = "gwnode-forward-\(link.name)"
+        let missing = try filter.withSocket { [name] socket in
+            Chain.allCases.filter { replacing || socket.count(.chain($0.rawValue), in: name, .netdev) != 1 }
+        }
+        try commit("set up forwarding") { batch in
+            batch.ensureTable()
+            if replacing {
+                batch.deleteTable()
+                batch.addTable()
+            }
+            for set: NftablesBatch.AddressSet in [.muted4, .muted6, .granted4, .granted6] { batch.add(set) }
+            for chain in missing { add(chain, to: &batch) }
+            // The kernel loads its modules now, rather than during a move.
+            batch.chain = Chain.owners.rawValue
+            batch.addRule(protocolNumber: UInt16(ETH_P_IP), .duplicate(to: link.index) + .forward(to: link.index))
+            batch.clearRules()
+        }
+    }
+
+    private func add(_ chain: Chain, to batch: inout NftablesBatch) {
+        let hook = chain == .outgoing ? NF_NETDEV_EGRESS : NF_NETDEV_INGRESS
+        batch.addChain(
+            chain.rawValue, UInt32(hook.rawValue), 0, [.string(NFTA_HOOK_DEV, link.name)],
+            priority: NftablesBatch.priority + (chain == .owners ? 10 : -10))
+    }
+
+    private func commit(_ operation: String, _ fill: (inout NftablesBatch) -> Void) throws(SystemError) {
+        try filter.withSocket { socket throws(SystemError) in _ = try socket.commit(operation, in: name, .netdev, fill)
+        }
+    }
+
+    /// Whether another program has removed or replaced the table.
+    var isDamaged: Bool {
+        let found = try? filter.withSocket {
+            [$0.count(.rules, in: name, .netdev), $0.count(.chain(Chain.owners.rawValue), in: name, .netdev)]
+        }
+        return zip(found ?? [], [ruleCount, 1]).contains { $0 != nil && $0 != $1 }
+    }
+
+    func remove() { try? commit("remove the nftables table \(name)") { $0.deleteTable() } }
+
+    // MARK: Elements
+
+    func grant(_ address: IPAddress, until end: Instant) throws(SystemError) {
+        let (set, timeout) = (NftablesBatch.AddressSet.granted(address), (end - .now()).count / 1_000_000)
+        try commit("renew a grant") { batch in
+            batch.renew(address, in: set, timeoutMilliseconds: timeout == 0 ? 1000 : timeout)
+            if timeout == 0 { batch.delete(address, from: set) }
+        }
+    }
+
+    func renewSuppression() throws(SystemError) {
+        if rules.contains(where: \.suppressesResets) { try commit("suppress resets", addSuppression) }
+    }
+
+    private func addSuppression(to batch: inout NftablesBatch) {
+        batch.clear(.muted4)
+        batch.clear(.muted6)
+        for rule in rules where rule.suppressesResets {
+            batch.add(rule.address, to: .muted(rule.address), timeoutMilliseconds: Self.suppressionMilliseconds)
+        }
+    }
+
+    mutating func changeFlows(of node: NodeID, _ address: IPAddress, added: [TCPFlow], removed: [TCPFlow])
+        throws(SystemError)
+    {
+        let set = try flowSet(of: node, address)
+        for (flows, type, flags) in [(removed, NFT_MSG_DELSETELEM, 0), (added, NFT_MSG_NEWSETELEM, NLM_F_CREATE)] {
+            for chunk in flows.chunks(of: Self.elementsPerTransaction) {
+                let elements = chunk.map { flow in
+                    NftablesAttribute.nested(NFTA_LIST_ELEM, [.value(NFTA_SET_ELEM_KEY, Self.key(of: flow))])
+                }
+                try commit("change the forwarded connections") {
+                    $0.append(type, flags, reference(to: set) + [.nested(NFTA_SET_ELEM_LIST_ELEMENTS, elements)])
+                }
+            }
+        }
+    }
+
+    /// Each field of a concatenation is padded to four bytes.
+    private static func key(of flow: TCPFlow) -> [UInt8] {
+        [flow.peer.port, flow.local.port].reduce(flow.peer.ip.networkBytes) {
+            $0 + [UInt8($1 >> 8), UInt8($1 & 0xff), 0, 0]
+        }
+    }
+
+    private func reference(to set: String) -> [NftablesAttribute] {
+        [.string(NFTA_SET_ELEM_LIST_TABLE, name), .string(NFTA_SET_ELEM_LIST_SET, set)]
+    }
+
+    private mutating func flowSet(of node: NodeID, _ address: IPAddress) throws(SystemError) -> String {
+        let set = "node\(node.number)_" + "\(address)".map { $0 == "." || $0 == ":" ? "_" : String($0) }.joined()
+        if flowSets.contains(set) { return set }
+        // These are the numbers by which `nft` knows ipv4_addr, ipv6_addr and inet_service.
+        let keyType: UInt32 = (address.isIPv4 ? 7 : 8) << 12 | 13 << 6 | 13
+        try commit("add a set of forwarded connections") { batch in
+            batch.append(
+                NFT_MSG_NEWSET, NLM_F_CREATE,
+                [
+                    .string(NFTA_SET_TABLE, name), .string(NFTA_SET_NAME, set), .number(NFTA_SET_ID, batch.sequence),
+                    .number(NFTA_SET_KEY_LEN, address.isIPv4 ? 12 : 24), .number(NFTA_SET_KEY_TYPE, keyType),
+                ])
+            batch.append(NFT_MSG_DELSETELEM, 0, reference(to: set))
+        }
+        flowSets.insert(set)
+        return set
+    }
+
+    // MARK: Rules
+
+    mutating func setRules(_ rules: [Rules]) throws(SystemError) {
+        self.rules = rules
+        var sets: [IPAddress: [String]] = [:]
+        for rule in rules {
+            for owner in rule.owners {
+                sets[rule.address, default: []].append(try flowSet(of: owner.node, rule.address))
+            }
+        }
+        var count = 0
+        try commit("change the forwarding rules") { batch in
+            addSuppression(to: &batch)
+            for chain in Chain.allCases {
+                batch.chain = chain.rawValue
+                batch.clearRules()
+                for rule in rules {
+                    let protocolNumber = UInt16(rule.address.isIPv4 ? ETH_P_IP : ETH_P_IPV6)
+                    for expressions in self.rules(in: chain, rule, sets[rule.address] ?? []) {
+                        batch.addRule(protocolNumber: protocolNumber, expressions)
+                    }
+                }
+            }
+            count = batch.addedRuleCount
+        }
+        ruleCount = count
+    }
+
+    private func rules(in chain: Chain, _ rule: Rules, _ sets: [String]) -> [[NftablesAttribute]] {
+        let match = PacketMatch(rule.address)
+        let mark = [NftablesAttribute].setMark(NftablesBatch.passMark)
+        let granted = [NftablesAttribute].lookup(NftablesBatch.AddressSet.granted(rule.address).rawValue)
+        let fromPeers = rule.peers.map { PacketMatch.isFrom($0) + match.isTo }
+        switch chain {
+        case .grants:
+            guard rule.isOwner else { return [] }
+            // A SYN that no holder has forwarded follows an outdated ARP entry, and belongs to the holder.
+            let isGranted: [NftablesAttribute] = match.destination + granted + mark
+            return fromPeers.map { $0 + isGranted } + [match.isTo + match.isSYN + .accept, match.isTo + isGranted]
+        case .outgoing:
+            let muted = [NftablesAttribute].lookup(NftablesBatch.AddressSet.muted(rule.address).rawValue)
+            return (rule.suppressesResets ? [match.isBareReset + match.isFrom + match.source + muted + .drop] : [])
+                + (rule.isOwner ? [match.isFrom + match.source + granted + mark] : [])
+        case .owners:
+            // The mark is of no concern to the machine's own rules.
+            let unmark: [NftablesAttribute] = .hasMark(NftablesBatch.passMark) + .setMark(0)
+            // No frame is forwarded twice. A SYN that an owner's guard relays back has been forwarded already.
+            var rules = rule.isOwner ? fromPeers.map { $0 + unmark + .accept } : []
+            for (owner, set) in zip(rule.owners, sets) {
+                let isListed: [NftablesAttribute] = match.isTo + match.flow + .lookup(set)
+                let readdress: [NftablesAttribute] =
+                    .setLinkHeader(owner.mac.bytes, offset: 0) + .setLinkHeader(link.mac.bytes, offset: 6)
+                rules.append(PacketMatch.isFrom(owner.mac) + match.isSYN + isListed + .drop)
+                rules.append(isListed + readdress + .forward(to: link.index))
+                // Every owner gets the errors that path MTU discovery needs, and ignores those of others' connections.
+                rules.append(match.isTo + match.isICMPError + readdress + .duplicate(to: link.index))
+            }
+            return rules + (rule.isOwner ? [match.isTo + unmark] : [])
+        }
+    }
+}
+
+/// The expressions that match the packets of one virtual address.
+private struct PacketMatch {
+    private let address: IPAddress
+    private let addressBytes: UInt32
+    private let sourceOffset: UInt32
+
+    init(_ address: IPAddress) {
+        self.address = address
+        (addressBytes, sourceOffset) = address.isIPv4 ? (4, 12) : (16, 8)
+    }
+
+    var source: [NftablesAttribute] { .payload(offset: sourceOffset, length: addressBytes) }
+    var destination: [NftablesAttribute] { .payload(offset: sourceOffset + addressBytes, length: addressBytes) }
+    var isFrom: [NftablesAttribute] { source + .compare(address.networkBytes) }
+    var isTo: [NftablesAttribute] { destination + .compare(address.networkBytes) }
+
+    static func isFrom(_ mac: EthernetAddress) -> [NftablesAttribute] {
+        .payload(NFT_PAYLOAD_LL_HEADER, offset: 6, length: 6) + .compare(mac.bytes)
+    }
+
+    private func hasProtocol(_ number: Int) -> [NftablesAttribute] {
+        .payload(offset: address.isIPv4 ? 9 : 6, length: 1) + .compare([UInt8(number)])
+    }
+
+    private func transport(offset: UInt32, length: UInt32, into register: UInt32 = NFT_REG_1.rawValue)
+        -> [NftablesAttribute]
+    {
+        .payload(NFT_PAYLOAD_TRANSPORT_HEADER, offset: offset, length: length, into: register)
+    }
+
+    var isSYN: [NftablesAttribute] {
+        hasProtocol(IPPROTO_TCP) + transport(offset: 13, length: 1) + .mask([0x12]) + .compare([0x02])
+    }
+
+    /// The kernel's reply to a segment of an unknown connection. It aborts its own connections with RST and ACK, and
+    /// `EarlyConnectionResets` sets PSH. Some kernels locate the transport header of outgoing frames wrongly.
+    var isBareReset: [NftablesAttribute] {
+        hasProtocol(IPPROTO_TCP) + .payload(offset: address.isIPv4 ? 33 : 53, length: 1) + .mask([0x1c])
+            + .compare([0x04])
+    }
+
+    /// "Destination unreachable" includes "fragmentation needed", whose counterpart in IPv6 is "packet too big".
+    var isICMPError: [NftablesAttribute] {
+        hasProtocol(address.isIPv4 ? IPPROTO_ICMP : IPPROTO_ICMPV6) + transport(offset: 0, length: 1)
+            + .compare([address.isIPv4 ? 3 : 2])
+    }
+
+    /// Loads the peer's address and both ports into consecutive registers.
+    var flow: [NftablesAttribute] {
+        let next = NFT_REG32_00.rawValue + addressBytes / 4
+        return hasProtocol(IPPROTO_TCP) + source + transport(offset: 0, length: 2, into: next)
+            + transport(offset: 2, length: 2, into: next + 1)
+    }
+}

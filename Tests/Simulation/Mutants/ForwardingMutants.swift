@@ -1,0 +1,40 @@
+/// Bugs in the rules that let connections stay with their node.
+let forwardingMutants = [
+    Mutant(
+        name: "a returning owner keeps the connections that were rebuilt", source: "a rebuild is final",
+        file: "OwnedConnections.swift", original: "actions.append(.drop(.flows(address, Set(new))))",
+        mutated: "if !MUTANT { actions.append(.drop(.flows(address, Set(new)))) }"),
+    Mutant(
+        name: "a returning owner is accepted without a check", source: "a rebuild is final",
+        file: "ForwardedConnections.swift", original: "refuse(conflicts, of: node, &actions)",
+        mutated: "if !MUTANT { refuse(conflicts, of: node, &actions) }"),
+    Mutant(
+        name: "an owner that is cut off keeps its grant", source: "an owner needs a grant",
+        file: "OwnedConnections.swift", original: "let end = reply.sentAt + grantDuration",
+        mutated: "let end = reply.sentAt + grantDuration * (MUTANT ? 20 : 1)"),
+    Mutant(
+        name: "a suspended node serves before the holder has checked its list", source: "a rebuild is final",
+        file: "OwnedConnections.swift", original: "if state == .suspended { nextListing = .zero }",
+        mutated: "if state == .suspended { nextListing = .zero }; "
+            + "if MUTANT { extendGrant(to: conditions.now + grantDuration, &actions) }"),
+    Mutant(
+        name: "an owner resumes a batch that it has committed", source: "at most one copy of a session",
+        file: "BatchMigration.swift", original: "actions += [.erase(batch),",
+        mutated: "actions += [MUTANT ? .resume(batch) : .erase(batch),"),
+    Mutant(
+        name: "the holder adopts a batch without its commit", source: "at most one copy of a session",
+        file: "BatchMigration.swift", original: "actions += [.discard(batch), .reset(",
+        mutated: "actions += [MUTANT ? .adopt(batch) : .discard(batch), .reset("),
+    Mutant(
+        name: "the packets of a frozen batch are lost", source: "no request waits for a retransmission",
+        file: "ConnectionForwarding.swift", original: "relayingTo: macs[batch.address]?[node]",
+        mutated: "relayingTo: MUTANT ? nil : macs[batch.address]?[node]"),
+    Mutant(
+        name: "a new holder resets the clients of a paused one", source: "pauseTolerance",
+        file: "ForwardedConnections.swift", original: "|| peers.values.contains(where: \\.isAwaited)\n",
+        mutated: "|| !MUTANT && peers.values.contains(where: \\.isAwaited)\n"),
+    Mutant(
+        name: "the clients of a dead owner are not reset", source: "no client hangs",
+        file: "ForwardedConnections.swift", original: "if isForwarding(to: node) { actions.append(.rebuild(",
+        mutated: "if !MUTANT, isForwarding(to: node) { actions.append(.rebuild("),
+]

@@ -1,20 +1,27 @@
 """Machines that are network namespaces. The machine None is the script's own, on which clients and backends run."""
 
 import ctypes
+import fcntl
 import os
 import shutil
+import signal
+import socket
+import struct
 import subprocess
 import sys
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TypeVar
 
 from lab.checks import skip
-from lab.process import run
+from lab.process import run, send_signal
 
 CLIENT, VIP = "10.78.0.254", "10.78.0.100"
+CLIENT6 = "fd78::fe"
 SWITCH = "switch0"
 CLONE_NEWNET = 0x40000000
+SIOCBRADDIF, SIOCBRDELIF = 0x89A2, 0x89A3
 Value = TypeVar("Value")
 
 
@@ -143,6 +150,24 @@ class Network:
 
     def cable(self, node: int, state: str) -> subprocess.Popen[bytes]:
         return subprocess.Popen(["ip", "link", "set", f"to-gw{node}", state])
+
+    def pause(self, nodes: Sequence[int], seconds: float, *, only_switch: bool = False) -> float:
+        """Freezes the machines and drops their frames, without a loss of carrier. Returns how long that really took.
+
+        Unlike the other faults, this one waits. It starts no program meanwhile, which would prolong the pause.
+        """
+        frozen = [] if only_switch else [pid for node in nodes for pid in pids(f"gw{node}")]
+        ports = [struct.pack("16si20x", SWITCH.encode(), socket.if_nametoindex(f"to-gw{node}")) for node in nodes]
+        with socket.socket() as control:
+            began = time.monotonic()
+            send_signal(signal.SIGSTOP, frozen)
+            for port in ports:
+                fcntl.ioctl(control, SIOCBRDELIF, port)
+            time.sleep(max(began + seconds - time.monotonic(), 0))
+            for port in ports:
+                fcntl.ioctl(control, SIOCBRADDIF, port)
+            send_signal(signal.SIGCONT, frozen)
+            return time.monotonic() - began
 
     def block(self, node: int, match: str) -> subprocess.Popen[bytes]:
         """Drops the packets from and to the machine that match an nftables expression."""

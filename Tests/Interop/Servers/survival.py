@@ -135,9 +135,7 @@ def main():
     with ending_descendants():
         machines = testbed.Lab("survival")
         start_servers(directory, binary)
-        cluster = testbed.Nodes(
-            machines, str(directory), binary, "cautious", spreads=False, check=lambda: None, additions=[ADDITIONS]
-        )
+        cluster = testbed.Nodes(machines, str(directory), binary, testbed.gateway_file(ADDITIONS))
         try:
             cluster.wait_until("PostgreSQL runs", lambda: query("CREATE TABLE events (name text)"))
             publish("subscribed", "--retain")

@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import json
+import lzma
 import secrets
 import shutil
 import socket
@@ -18,6 +19,17 @@ from lab.process import spawn, stop
 from lab.waiting import TIMEOUT, wait_for
 
 TOKEN_FILE = "admin.token"
+
+
+def unpacked(program: str, directory: Path | str) -> str:
+    """Returns the path of the program, which is unpacked first if it is compressed."""
+    if not program.endswith(".xz"):
+        return program
+    path = Path(directory) / "gwnode-released"
+    with lzma.open(program) as packed, path.open("wb") as file:
+        shutil.copyfileobj(packed, file)
+    path.chmod(0o755)
+    return str(path)
 
 
 class Cluster:

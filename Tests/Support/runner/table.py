@@ -22,6 +22,7 @@ KUBERNETES = [Requirement("etcd", "setup-interop"), Requirement(".build/kubernet
 ROUTERS = [Requirement("nft", "setup-interop"), Requirement(".build/routers/complete", "tool-routers")]
 # Only Debian's own Python, /usr/bin/python3, can import this package.
 PYTHON_H2 = Requirement("/usr/lib/python3/dist-packages/h2", "setup-interop")
+MIX = [*NAMESPACE_TOOLS, *(Requirement(f"/usr/lib/python3/dist-packages/{p}", "setup-test") for p in ("h2", "grpc"))]
 
 SWIFT = '"$PROGRAM" --testing-library swift-testing "$@"'
 # A process runs one test for each core, and many tests block, so a single process would leave the cores half idle.
@@ -36,6 +37,8 @@ IO_ONLY = "--skip '(Access|LocalResponse|Header|Rewrite|Split|Sticky|Example)Flo
 UNIT_SKIPS = ["root may read every file", "needs OpenSSL 3.5", "a new month has begun"]
 SANITIZER_SKIPS = [*UNIT_SKIPS, "needs an optimised", "needs an unsanitised build"]
 RELEASED_PROGRAMS = [shlex.quote(path) for path in os.environ.get("GWNODE_RELEASED", "").split(":") if path]
+LAST_RELEASES = RELEASED_PROGRAMS or ['"$PWD/.build-released/gwnode"']
+LAST_RELEASE_BUILD = [] if RELEASED_PROGRAMS else [Requirement(".build-released/gwnode", "build-released")]
 DEBIAN_PACKAGE = 'package=$(packaging/debian/build "$PROGRAM" .build/packages)'
 
 
@@ -54,6 +57,8 @@ in_process = partial(Suite, command=SWIFT, program=OPTIMISED_TESTS, allowed_skip
 clusters = partial(Suite, command=f"{SWIFT} --no-parallel")
 # These suites measure times or use every core, so each runs alone.
 nightly = partial(system, cores=math.inf, timeout_minutes=120)
+# Each run has its own cluster and mostly waits, so several share the machine.
+mixed = partial(system, command=python("System/Moves/mixed.py"), requires=MIX, uses_ports=False, cores=0.5)
 
 QUICK = [
     in_process(
@@ -156,6 +161,7 @@ SYSTEM = [
         arguments=["--count 8 --seed 49", "--spread --count 3 --seed 4 --only drain --only kill"],
         cores=0.5,
     ),
+    mixed("mix", arguments=["--transfers 5 --pauses 3 --seed 49"]),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
     namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
     in_process(
@@ -319,11 +325,30 @@ NIGHTLY = [
     nightly(
         "last-release",
         python("System/Released/main.py"),
-        arguments=RELEASED_PROGRAMS or ['"$PWD/.build-released/gwnode"'],
-        requires=[] if RELEASED_PROGRAMS else [Requirement(".build-released/gwnode", "build-released")],
+        arguments=LAST_RELEASES,
+        requires=LAST_RELEASE_BUILD,
     ),
     replace(
         CLIENTS, name="all-clients", requires=[*CLIENTS.requires, Requirement("php", "setup-clients")], allowed_skips=[]
+    ),
+    mixed("mix-transfers", arguments=["--transfers 100"]),
+    mixed("mix-maintenance", arguments=["--restarts 2 --drains 2 --waiting-drains 2"]),
+    mixed("mix-pauses", arguments=["--pauses 50"] * 2),
+    mixed("mix-random", arguments=[*["--random-events 100"] * 3, "--cut-offs 10"]),
+    mixed(
+        "mix-variants",
+        arguments=[
+            *(f"--variant {name} --transfers 10 --pauses 6 --cut-offs 1" for name in ("ipv6", "firewall", "router")),
+            "--variant ipv6 --variant router --variant firewall --transfers 10 --pauses 6",
+            "--variant spread --transfers 10 --drains 1 --pauses 6",
+            "--variant two-machines --transfers 10 --restarts 1",
+            *(f"--variant {name} --transfers 10 --drains 1" for name in ("dropping-switch", "no-forwarding")),
+        ],
+    ),
+    mixed(
+        "mix-released",
+        arguments=[f"--released {program} --transfers 10 --drains 1" for program in LAST_RELEASES],
+        requires=[*MIX, *LAST_RELEASE_BUILD],
     ),
     *INTEROP,
 ]

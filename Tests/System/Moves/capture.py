@@ -1,6 +1,7 @@
-"""Captures the packets of TLS connections, and checks that no position of a stream carries two different bytes.
+"""Captures the packets of connections, and checks that each has one owner and each position of a stream one byte.
 
-Two machines that sealed different records with one nonce would send them with the same sequence numbers.
+Two machines that sealed different records with one nonce would send them with the same sequence numbers. Any machine
+may send from a virtual address, because a connection stays with its owner when the address moves.
 """
 
 import collections
@@ -10,6 +11,7 @@ import select
 import socket
 import struct
 import time
+from typing import NamedTuple
 
 from link import EVERY_PROTOCOL, SOL_PACKET
 from segments import parsed
@@ -20,14 +22,52 @@ MAX_PAGES = 1024
 # A direction is forgotten after this long without data.
 IDLE_SECONDS = 120
 SYN, ACK = 0x02, 0x10
-PACKET_STATISTICS, SO_RCVBUFFORCE = 6, 33
+PACKET_STATISTICS, SO_RCVBUFFORCE, SO_TIMESTAMP = 6, 33, 29
+# A connection cannot migrate to another machine and back in less time, because that takes two moves.
+RETURN_SECONDS = 0.02
+# A new holder sends this at a position that the other end already has, to learn its sequence numbers.
+PROBE = b"\0"
+
+
+class Origin(NamedTuple):
+    """Which machine sent a segment, when, and with which acknowledgment number."""
+
+    hardware: str
+    at: float
+    acknowledged: int
+
+
+class Report(NamedTuple):
+    counts: dict[str, int]
+    problems: list[str]
+    last_data_at: dict[str, float]
+    """By hardware address, the time of day at which a machine last sent data from a virtual address."""
+
+
+class Senders:
+    """The machines that have sent data on one connection."""
+
+    def __init__(self):
+        self.latest, self.sent_at = None, {}
+
+    def add(self, origin):
+        """Returns why two machines must be serving the connection, if so."""
+        latest, sent_at = self.latest, self.sent_at.get(origin.hardware)
+        self.latest, self.sent_at[origin.hardware] = origin, origin.at
+        if latest is None or latest.hardware == origin.hardware:
+            return None
+        if 0 < (latest.acknowledged - origin.acknowledged) % (1 << 32) < 1 << 31:
+            return f"{origin.hardware} lacks bytes that {latest.hardware} has acknowledged"
+        if sent_at is not None and origin.at - sent_at < RETURN_SECONDS:
+            return f"{origin.hardware} and {latest.hardware} send in turns"
+        return None
 
 
 class Direction:
     """The bytes that were seen at each sequence number."""
 
     def __init__(self):
-        self.pages, self.seen_at = {}, 0.0
+        self.pages, self.seen_at, self.senders = {}, 0.0, Senders()
 
     def add(self, sequence, data):
         """Returns how many of the bytes were seen before, and the first position that had another byte, if any."""
@@ -54,9 +94,10 @@ class Ledger:
 
     def __init__(self, ports):
         self.ports, self.directions, self.initial_sequences = ports, collections.defaultdict(Direction), {}
-        self.counts, self.conflicts = collections.Counter(), []
+        self.counts, self.conflicts, self.last_data_at = collections.Counter(), [], {}
 
-    def add(self, source, target, flags, sequence, data):
+    def add(self, source, target, flags, sequence, data, origin=None):  # noqa: PLR0913, PLR0917
+        """Only segments from a virtual address have an `origin`."""
         if source[1] not in self.ports and target[1] not in self.ports:
             return
         is_clients_syn = flags & (SYN | ACK) == SYN and target[1] in self.ports
@@ -64,14 +105,22 @@ class Ledger:
             self.initial_sequences[source, target] = sequence
             self.directions.pop((source, target), None)
             self.directions.pop((target, source), None)
-        if not data:
+        if not data or (origin and data == PROBE):
             return
         direction = self.directions[source, target]
         direction.seen_at = time.monotonic()
         repeated, conflict = direction.add(sequence, data)
         self.counts.update({"segments": 1, "bytes": len(data), "bytes seen again": repeated})
-        if conflict is not None and len(self.conflicts) < 10:
+        if conflict is not None:
             self.conflicts.append(f"{source} sent two different bytes to {target} at sequence number {conflict}")
+        if origin:
+            self.last_data_at[origin.hardware] = origin.at
+            senders = direction.senders
+            self.counts["changes of owner"] += bool(senders.latest and senders.latest.hardware != origin.hardware)
+            if reason := senders.add(origin):
+                clock = time.strftime("%H:%M:%S", time.gmtime(origin.at))
+                self.conflicts.append(f"at {clock}, two machines serve {source} to {target}: {reason}")
+        del self.conflicts[10:]
 
     def forget_idle(self, now):
         for key in [key for key, direction in self.directions.items() if now - direction.seen_at > IDLE_SECONDS]:
@@ -81,28 +130,38 @@ class Ledger:
 class Capture:
     """Listens on an interface in a process of its own."""
 
-    def __init__(self, interface, ports):
+    def __init__(self, interface, ports, addresses):
         self.control, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         if os.fork() == 0:
             try:
                 self.control.close()
-                listen(interface, Ledger(ports), theirs)
+                listen(interface, Ledger(ports), addresses, theirs)
             finally:
                 os._exit(0)
         theirs.close()
 
     def report(self):
-        """Returns the counts and the problems so far."""
         self.control.send(b"?")
-        return json.loads(self.control.recv(1 << 16))
+        return Report(*json.loads(self.control.recv(1 << 16)))
 
 
-def listen(interface, ledger, control):
+def record(ledger, addresses, frame, timestamp):
+    if segment := parsed(frame):
+        source, target, tcp, _ = segment
+        sequence, acknowledged = struct.unpack_from("!II", tcp, 4)
+        seconds, microseconds = struct.unpack("ll", timestamp)
+        origin = Origin(frame[6:12].hex(":"), seconds + microseconds / 1e6, acknowledged)
+        data = tcp[(tcp[12] >> 4) * 4 :]
+        ledger.add(source, target, tcp[13], sequence, data, origin if source[0] in addresses else None)
+
+
+def listen(interface, ledger, addresses, control):
     packets = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
     try:
         packets.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 64 << 20)
     except PermissionError:
         packets.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 << 20)
+    packets.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)
     packets.bind((interface, EVERY_PROTOCOL))
     missed = 0
     while True:
@@ -110,9 +169,8 @@ def listen(interface, ledger, control):
         is_asked = select.select([control], [], [], 0.01)[0]
         try:
             while True:
-                if segment := parsed(packets.recv(1 << 17)):
-                    source, target, tcp, _ = segment
-                    ledger.add(source, target, tcp[13], int.from_bytes(tcp[4:8]), tcp[(tcp[12] >> 4) * 4 :])
+                frame, [(_, _, timestamp)], *_ = packets.recvmsg(1 << 17, 64)
+                record(ledger, addresses, frame, timestamp)
         except BlockingIOError:
             pass
         if is_asked:
@@ -121,4 +179,4 @@ def listen(interface, ledger, control):
             ledger.forget_idle(time.monotonic())
             missed += struct.unpack("II", packets.getsockopt(SOL_PACKET, PACKET_STATISTICS, 8))[1]
             problems = ledger.conflicts + [f"the capture has missed {missed} packets"] * (missed > 0)
-            control.send(json.dumps([ledger.counts, problems]).encode())
+            control.send(json.dumps(Report(ledger.counts, problems, ledger.last_data_at)).encode())

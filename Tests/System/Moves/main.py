@@ -101,8 +101,8 @@ class Run:
             additions.append(secure.configuration(self.secure.tls))
         self.load.start()
         self.cluster = testbed.Nodes(
-            self.lab, directory, os.path.abspath(options.binary), options.timing, options.spread, self.check,
-            additions, uses_tls=options.tls)
+            self.lab, directory, os.path.abspath(options.binary),
+            testbed.gateway_file(*additions, spreads=options.spread), self.check, timing=options.timing, tls=options.tls)
 
     @staticmethod
     def make_socket(space, address):

@@ -26,7 +26,7 @@ from secure_clients import ECHO_BACKENDS, HTTPS_PORT
 
 WEBSOCKET_GUID = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 MAX_DELAY_SECONDS = 0.05
-# A move waits 2 s for an endless response. Moves without one are observed just as long, so that noise counts alike.
+# Moves with and without streams are observed equally long, so that noise counts alike.
 OBSERVED_SECONDS = 2.5
 PAGE = b"""<!doctype html><script>
 const state = { opened: 0, closed: 0, sent: 0, received: 0, wrong: 0 };
@@ -69,14 +69,7 @@ class Moves:
         threading.Thread(target=lambda: asyncio.run(run_backends()), daemon=True).start()
         self.context = ssl.create_default_context(cafile=tls["certificates"][0]["certificate"])
         self.cluster = testbed.Nodes(
-            machines,
-            directory,
-            binary,
-            "cautious",
-            spreads=False,
-            check=lambda: None,
-            additions=[secure.configuration(tls)],
-            uses_tls=True,
+            machines, directory, binary, testbed.gateway_file(secure.configuration(tls)), tls=True
         )
         self.cluster.wait_until_well()
 

@@ -22,6 +22,8 @@ KNOWN_SECONDS = 0.2
 GIVE_UP_SECONDS = 2
 # What lost packets may add: a neighbour lookup is repeated after 1 s, and a probe after 0.6 s, 0.6 s, 1.2 s and 2.4 s.
 RETRY_SECONDS = 6
+# The default `pauseTolerance`, for which the next holder waits for a silent machine.
+TOLERANCE_SECONDS = 1
 
 # All these requests take less than the 0.5 s for which a move holds new connections back.
 RESTING = Temper("resting", None, sizes=(1, 200, 4000))
@@ -72,7 +74,7 @@ class Secure:
         """Replaces the clients of `load`, except for the resting ones, which show what the other nodes know."""
         self.load, self.loss_seconds, self.tls = load, loss_seconds, listener_tls(directory)
         self.certificate = self.tls["certificates"][0]["certificate"]
-        self.capture = Capture("near1", {HTTPS_PORT, *TCP_PORTS.values()})
+        self.capture = Capture("near1", {HTTPS_PORT, *TCP_PORTS.values()}, set(load.silences))
         self.connections, self.failures, self.violations = [], [], []
         self.all, self.kept, self.waits = collections.Counter(), collections.Counter(), collections.defaultdict(list)
         self.young_count = 0
@@ -122,6 +124,7 @@ class Secure:
         """Call this once the cluster is well again."""
         found = []
         is_lost = event.silences_the_machine or event in (Event.KILL, Event.KILL_AND_START)
+        limit = self.loss_seconds + TOLERANCE_SECONDS * event.silences_the_machine + RETRY_SECONDS * self.is_lossy
         for connection in self.affected:
             key, is_open = (event, connection.client.kind), connection.is_open()
             self.all[key] += 1
@@ -130,7 +133,7 @@ class Secure:
                 self.load.history.problems.append(f"a connection has outlived its gateway ({connection})")
             elif not is_open and not event.is_planned:
                 self.waits[event, self.is_lossy].append(waited := connection.ended_at - self.began_at)
-                if is_lost and waited > self.loss_seconds + RETRY_SECONDS * self.is_lossy:
+                if is_lost and waited > limit:
                     found.append(f"a client learned of the loss after {waited:.2f} s ({connection})")
             elif not is_open and connection.client.kind != "h2":
                 found.append(f"a connection should have survived ({connection})")
@@ -138,7 +141,7 @@ class Secure:
             refused = self.load.refusals.total() - self.refusals
             found += self.failures + [f"{refused} requests were refused"] * (refused > 0)
         self.violations += [f"{said}: {violation}" for violation in found]
-        self.load.history.problems += self.capture.report()[1]
+        self.load.history.problems += self.capture.report().problems
 
     def lines(self):
         kinds = ("https", "h2", "wss", "tcp")
@@ -149,5 +152,5 @@ class Secure:
             waits = (sorted(self.waits[event, is_lossy]) for is_lossy in (False, True))
             times = (f"{each[len(each) // 2]:.2f} s, {each[-1]:.2f} s" if each else "-" for each in waits)
             yield f"{event.value:26}{counts}  {'; '.join(times)}"
-        yield f"captured: {self.capture.report()[0]}; too young when their machine fell silent: {self.young_count}"
+        yield f"captured: {self.capture.report().counts}; too young when their machine fell silent: {self.young_count}"
         yield from self.violations

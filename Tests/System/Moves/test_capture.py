@@ -1,8 +1,8 @@
-"""The capture finds every position that carries two different bytes, and nothing else."""
+"""The capture finds every position that carries two different bytes and every second owner, and nothing else."""
 
 import unittest
 
-from capture import ACK, PAGE_BYTES, SYN, Ledger
+from capture import ACK, PAGE_BYTES, PROBE, SYN, Ledger, Origin
 
 CLIENT, GATEWAY = ("10.0.0.1", 40000), ("10.0.0.2", 443)
 
@@ -26,6 +26,26 @@ class LedgerTests(unittest.TestCase):
         probe = (GATEWAY, CLIENT, SYN, 3, b"")
         assert self.conflicts(first, (5, b"a"), second, (5, b"b")) == []
         assert self.conflicts(first, (5, b"a"), first, probe, (5, b"b")) == [5]
+
+
+class OwnerTests(unittest.TestCase):
+    def reasons(self, *origins, data=b"a"):
+        ledger = Ledger({443})
+        for origin in origins:
+            ledger.add(GATEWAY, CLIENT, ACK, 1, data, Origin(*origin))
+        return [conflict.rpartition(": ")[2] for conflict in ledger.conflicts]
+
+    def test_a_connection_may_migrate_and_return(self):
+        assert self.reasons(("a", 0, (1 << 32) - 1), ("b", 0.001, 5), ("a", 1, 5)) == []
+
+    def test_an_owner_with_an_old_state_is_found(self):
+        assert self.reasons(("a", 0, 5), ("b", 1, 9), ("a", 2, 5)) == ["a lacks bytes that b has acknowledged"]
+
+    def test_owners_that_take_turns_are_found(self):
+        assert self.reasons(("a", 0, 5), ("b", 0.001, 5), ("a", 0.002, 5)) == ["a and b send in turns"]
+
+    def test_probes_do_not_count(self):
+        assert self.reasons(("a", 0, 5), ("b", 0.001, 0), ("a", 0.002, 5), data=PROBE) == []
 
 
 if __name__ == "__main__":

@@ -4,7 +4,8 @@ from pathlib import Path
 
 from lab.checks import CheckError
 from lab.cluster import Cluster
-from lab.network import CLIENT, SWITCH, VIP, Network, add_cable, add_machine, addresses_of, bring_up, on, pids, plug_in
+from lab.failover.observer import Observer
+from lab.network import CLIENT, CLIENT6, SWITCH, VIP, Network, add_cable, add_machine, bring_up, on, pids, plug_in
 from lab.process import send_signal
 from lab.waiting import WaitError, wait_for
 from link import Link
@@ -20,7 +21,22 @@ CLIENTS = {"usual": None, "stampless": "tcp_timestamps", "sackless": "tcp_sack",
 LIMIT_SECONDS = 100
 
 
-class Lab(Network):
+class DualStackNetwork(Network):
+    def __init__(self, count, *sysctls):
+        super().__init__(count, *sysctls)
+        bring_up(None, SWITCH, f"{CLIENT6}/64")
+        self.observers = {address: Observer(self, address) for address in SPREAD_ADDRESSES}
+
+    def add(self, n):
+        super().add(n)
+        bring_up(f"gw{n}", "eth0", f"fd78::{n}/64")
+
+    def holders(self, addresses):
+        """Of each address the machines that answer for it. A previous holder still has it on its interface."""
+        return {address: sorted(self.observers[address].holders(0.003)) for address in addresses}
+
+
+class Lab(DualStackNetwork):
     """Clients have machines of their own on a second switch. A rough link leads from there to the machines."""
 
     def __init__(self, seed, buffer_bytes=None):
@@ -29,7 +45,6 @@ class Lab(Network):
         super().__init__(3, *(limits if buffer_bytes else []))
         # The backend's address is on one switch alone; nobody is to be told of another way to it.
         on(None, "sysctl -qw net.ipv4.conf.all.arp_ignore=1")
-        bring_up(None, SWITCH, "fd78::fe/64")
         on(None, "ip link add switch1 up type bridge")
         for switch, end in ((SWITCH, "near"), ("switch1", "far")):
             add_cable(None, f"{end}0", None, f"{end}1")
@@ -41,37 +56,34 @@ class Lab(Network):
             plug_in(name, f"{self.address(number)}/24", f"fd78::{number}/64", switch="switch1", options="gso_max_segs 1")
         self.link = Link("near1", "far1", seed)
 
-    def add(self, n):
-        super().add(n)
-        bring_up(f"gw{n}", "eth0", f"fd78::{n}/64")
 
-    def holders(self, addresses):
-        """Of each address the machines that have it."""
-        held = {n: addresses_of(f"gw{n}") for n in self.numbers}
-        return {address: [n for n in self.numbers if address in held[n]] for address in addresses}
+def gateway_file(*additions, spreads=False):
+    """Each of `additions` extends the lists of the file."""
+    gateway = {"virtualAddresses": SPREAD_ADDRESSES if spreads else ADDRESSES, "spreadVirtualAddresses": spreads,
+               "listeners": [{"name": "web", "port": PORT}], "routes": [{"path": "/", "upstream": "app"}],
+               "upstreams": [{"name": "app", "backends": [{"address": f"{BACKEND[0]}:{BACKEND[1]}"}]}]}
+    for addition in additions:
+        for key, entries in addition.items():
+            gateway[key] += entries
+    return gateway
 
 
 class Nodes(Cluster):
-    """Three nodes, each with its own copy of the program, as an upgrade replaces it."""
+    """A node on each machine, each with its own copy of the program, as an upgrade replaces it."""
 
-    def __init__(self, lab, directory, binary, timing, spreads, check, additions=(), uses_tls=False):
-        """`check` raises when there is nothing more to wait for. Each of `additions` extends the lists of the gateway file.
-        `uses_tls` is about the connections between the nodes."""
+    def __init__(self, lab, directory, binary, gateway, check=lambda: None, programs=None, **settings):
+        """`check` raises when there is nothing more to wait for. `programs` has the nodes that run another binary.
+        `settings` are those of `configure`."""
         super().__init__(binary, Path(directory), network=lab)
-        self.spreads, self.check = spreads, check
-        self.addresses = SPREAD_ADDRESSES if spreads else ADDRESSES
+        self.spreads, self.check = gateway.get("spreadVirtualAddresses"), check
+        self.addresses = gateway["virtualAddresses"]
         # The gateway's pid on each machine, which an upgrade changes.
         self.gateways = {}
-        gateway = {"virtualAddresses": self.addresses, "spreadVirtualAddresses": spreads,
-                   "listeners": [{"name": "web", "port": PORT}], "routes": [{"path": "/", "upstream": "app"}],
-                   "upstreams": [{"name": "app", "backends": [{"address": f"{BACKEND[0]}:{BACKEND[1]}"}]}]}
-        for addition in additions:
-            for key, entries in addition.items():
-                gateway[key] += entries
         self.write("gateway.json5", gateway)
-        self.configure([None] * 3, tls=uses_tls, timing=timing, logLevel="debug", workers=2)
+        self.configure([None] * len(lab.numbers), **{"timing": "cautious", "logLevel": "debug", "workers": 2} | settings)
         for n in self.nodes:
             self.install(n)
+        self.installed |= programs or {}
         self.start(*self.nodes)
 
     def wait_until(self, what, condition, pause=0.1, seconds=LIMIT_SECONDS):

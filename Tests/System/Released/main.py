@@ -1,8 +1,6 @@
 """Three nodes change from the released program to this one, back, and up again. Nothing may be lost on the way."""
 
-import lzma
 import re
-import shutil
 import sys
 import tempfile
 from contextlib import closing
@@ -10,7 +8,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 from lab.checks import CheckError, check
-from lab.cluster import Cluster
+from lab.cluster import Cluster, unpacked
 from lab.ports import free_ports
 from lab.waiting import wait_for
 
@@ -18,17 +16,6 @@ APPLY_WITH_MESSAGE = ("config", "apply", "next.json5", "--message", "why")
 # Released versions write "can not", and later ones "cannot".
 UNREADABLE = r"can ?not be read|cannot read"
 PORT, *NODE_PORTS = free_ports(4)
-
-
-def unpacked(program: str, directory: str) -> str:
-    """Returns the path of the program, which is unpacked first if it is compressed."""
-    if not program.endswith(".xz"):
-        return program
-    path = Path(directory) / "gwnode-released"
-    with lzma.open(program) as packed, path.open("wb") as file:
-        shutil.copyfileobj(packed, file)
-    path.chmod(0o755)
-    return str(path)
 
 
 def write_gateway_file(cluster: Cluster, name: str, routes: int) -> None:

@@ -18,15 +18,15 @@ class RestingConnections:
 
     REQUEST = b"GET / HTTP/1.1\r\nHost: bench\r\n\r\n"
 
-    def __init__(self):
+    def __init__(self, count=RESTING, rest_seconds=REST_SECONDS):
         connections = []
-        for _ in range(RESTING):
+        for _ in range(count):
             try:
                 connections.append(socket.create_connection((VIP, 8080), timeout=KEPT_SECONDS))
             except OSError:
                 pass
         self.connections = self.ask(connections)
-        time.sleep(REST_SECONDS)
+        time.sleep(rest_seconds)
 
     def ask(self, connections):
         """Those that are answered in time."""
@@ -65,8 +65,10 @@ class Attempts:
 
     REQUEST = b"GET / HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n"
 
-    def __init__(self):
+    def __init__(self, limit=LIMIT):
         self.poll, self.pending, self.opened = select.epoll(), {}, 0
+        # The seconds that an attempt may take, and the most that one has taken.
+        self.limit, self.longest = limit, 0
         # When those began that failed, and when it was noticed last.
         self.failed, self.last_failure = [], time.monotonic()
 
@@ -90,7 +92,7 @@ class Attempts:
             except OSError:
                 is_good = False
             self.close(descriptor, is_good)
-        self.give_up(LIMIT)
+        self.give_up(self.limit)
 
     def give_up(self, seconds):
         """Those that have waited for so long."""
@@ -104,13 +106,14 @@ class Attempts:
     def close(self, descriptor, is_good):
         attempt, began = self.pending.pop(descriptor)
         attempt.close()
+        self.longest = max(self.longest, time.monotonic() - began)
         if not is_good:
             self.failed.append(began)
             self.last_failure = time.monotonic()
 
     def end(self):
         """Those that are under way count as failed when they have waited for half of their time."""
-        self.give_up(LIMIT / 2)
+        self.give_up(self.limit / 2)
         for attempt, _ in self.pending.values():
             attempt.close()
         self.poll.close()

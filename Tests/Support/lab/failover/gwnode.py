@@ -23,6 +23,13 @@ class Gwnode(Side):
         self.name, self.binary = name, binary
         folder = Path(directory, name)
         folder.mkdir()
+        self.cluster = Cluster(binary, folder, network=lab)
+        self.cluster.write("gateway.json5", self.gateway_file(lab, folder))
+        self.cluster.configure([None] * len(lab.numbers), tls=self.with_tunnels, timing=timing, workers=1)
+        super().__init__(lab, folder)
+        self.settle()
+
+    def gateway_file(self, lab: Network, folder: Path) -> dict[str, Any]:
         tls = {"certificates": [make_certificate(folder, "bench", "DNS:bench").files]}
         gateway: dict[str, Any] = {
             "virtualAddresses": [VIP],
@@ -39,11 +46,7 @@ class Gwnode(Side):
             ]
             echo = {"name": "echo", "backends": [f"{CLIENT}:{ECHO_PORT}"], "sourceAddress": "virtual"}
             gateway["upstreams"].append(echo)
-        self.cluster = Cluster(binary, folder, network=lab)
-        self.cluster.write("gateway.json5", gateway)
-        self.cluster.configure([None] * len(lab.numbers), tls=self.with_tunnels, timing=timing, workers=1)
-        super().__init__(lab, folder)
-        self.settle()
+        return gateway
 
     def start(self, n: int) -> None:
         self.cluster.start(n)

@@ -1,0 +1,196 @@
+"""What happens to the cluster under the mix. Each scenario returns a function that says which failures it excuses."""
+
+import enum
+import itertools
+import time
+
+from events import Event, cause
+from lab.checks import CheckError
+from lab.mix.results import MIGRATING, QUICK, STREAMS, Outcome, time_of_day
+
+# The default `moveTimeout` of a drain or stop.
+MOVE_TIMEOUT_SECONDS = 10
+BACK_TO_BACK_SHARE = 0.3
+PAUSE_SECONDS = (0.05, 0.7)
+# A busy machine can prolong a pause. One that exceeds its range by more than this proves nothing, and is repeated.
+PAUSE_SLACK_SECONDS = 0.1
+# A pause has no effect later than this: the default `pauseTolerance` and the probes that follow it.
+PAUSE_EFFECT_SECONDS = 3
+# An owner that is cut off has lost its grant after this time, and is then observed for as long again.
+GRANT_SECONDS = 1.5
+
+
+class Paused(enum.StrEnum):
+    HOLDER = "holder"
+    FOLLOWERS = "followers"
+    SWITCH = "switch"
+
+
+class Scenarios:
+    def __init__(self, cluster, mix, watch, dice, *, forwards):
+        """Unless the cluster `forwards`, a planned move may end all but quick requests and migrating connections."""
+        self.cluster, self.site, self.mix, self.watch = cluster, cluster.network, mix, watch
+        self.dice, self.forwards = dice, forwards
+
+    def say(self, text):
+        print(f"{time_of_day(time.monotonic())} {text}", flush=True)
+
+    def holder(self):
+        """With spread addresses, this is one of the holders."""
+        holders = self.cluster.wait_until("one holder for each address", self.cluster.holders, pause=0.01)
+        return self.dice.choice(list(holders.values()))
+
+    def settle(self):
+        self.cluster.wait_until_well()
+        self.mix.wait_until_served()
+
+    def transfer(self):
+        """Returns the previous leader."""
+        leader = self.cluster.wait_until("a leader", self.cluster.leader)
+        self.say(f"transfer from gw{leader}")
+        self.cluster.check_output("leader", "transfer", via=[leader])
+        self.cluster.wait_until("another leader", lambda: self.cluster.leader() not in (None, leader), pause=0.01)
+        self.holder()
+        self.site.forget_path_mtu()
+        return leader
+
+    def is_excused_in_move(self, entry):
+        return not self.forwards and entry.kind not in QUICK | MIGRATING
+
+    def is_excused_after_timeouts(self, periods):
+        """Streams may be cut once `moveTimeout` has passed in one of the periods, each that of a drain or stop."""
+        return lambda entry: (
+            self.is_excused_in_move(entry)
+            or (
+                entry.kind in STREAMS
+                and entry.outcome is Outcome.CUT
+                and any(began + MOVE_TIMEOUT_SECONDS - 0.5 < entry.at < ended + 1 for began, ended in periods)
+            )
+        )
+
+    def calm(self, seconds):
+        time.sleep(seconds)
+        return lambda _: False
+
+    def transfers(self, count):
+        for _ in range(count):
+            self.transfer()
+            if self.dice.random() > BACK_TO_BACK_SHARE:
+                time.sleep(self.dice.uniform(0.2, 2))
+        return self.is_excused_in_move
+
+    def restarts(self, count):
+        """Each round restarts all nodes. It takes the holder whenever it can, so that most restarts move addresses."""
+        periods = []
+        for _ in range(count):
+            waiting = list(self.cluster.nodes)
+            while waiting:
+                n = holder if (holder := self.holder()) in waiting else waiting[0]
+                waiting.remove(n)
+                self.say(f"restart of gw{n}")
+                began = time.monotonic()
+                cause(Event.STOP, n, self.cluster)()
+                periods.append((began, time.monotonic()))
+                self.settle()
+        return self.is_excused_after_timeouts(periods)
+
+    def drain_and_switch_off(self, *options):
+        """Returns when the command began and ended."""
+        n, began = self.holder(), time.monotonic()
+        self.say(" ".join(["drain", f"gw{n}", *options]))
+        self.say(self.cluster.check_output("node", "drain", f"gw{n}", *options))
+        ended = time.monotonic()
+        self.cluster.crash(n)
+        time.sleep(1)
+        self.cluster.reboot(n)
+        self.cluster.order(n, "node", "undrain", f"gw{n}")
+        self.settle()
+        return began, ended
+
+    def drains(self, count):
+        return self.is_excused_after_timeouts([self.drain_and_switch_off() for _ in range(count)])
+
+    def waiting_drains(self, count):
+        for _ in range(count):
+            self.drain_and_switch_off("--wait")
+        return self.is_excused_in_move
+
+    def pause(self, paused, seconds):
+        holder = self.holder()
+        followers = [n for n in self.cluster.nodes if n != holder]
+        nodes = {Paused.HOLDER: [holder], Paused.FOLLOWERS: followers, Paused.SWITCH: self.cluster.nodes}[paused]
+        self.say(f"pause of the {paused} for {seconds:.2f} s; gw{holder} holds")
+        return self.site.pause(nodes, seconds, only_switch=paused is Paused.SWITCH)
+
+    def pauses(self, count):
+        prolonged = []
+        for paused in itertools.islice(itertools.cycle(Paused), count):
+            while (took := self.pause(paused, self.dice.uniform(*PAUSE_SECONDS))) > PAUSE_SECONDS[
+                1
+            ] + PAUSE_SLACK_SECONDS:
+                self.say(f"it took {took:.2f} s, and does not count")
+                prolonged.append((time.monotonic() - took, time.monotonic() + PAUSE_EFFECT_SECONDS))
+                if len(prolonged) > 2 + count // 10:
+                    raise CheckError("this machine is too busy for pauses of a given length")
+                time.sleep(PAUSE_EFFECT_SECONDS)
+                self.settle()
+            self.settle()
+            # TCP's backoff would add up pauses that follow each other closely.
+            time.sleep(took + self.dice.uniform(0.2, 0.6))
+        return lambda entry: any(began < entry.at < ended for began, ended in prolonged)
+
+    def partition(self, n):
+        """The machine loses the other nodes, but still reaches clients and backends."""
+        self.site.block(n, "meta l4proto { tcp, udp } th dport 8101").wait()
+
+    def check_silence(self, n):
+        time.sleep(2 * GRANT_SECONDS)
+        if (seconds := self.watch.seconds_since_data(n)) < GRANT_SECONDS:
+            raise CheckError(f"gw{n} still sent data {2 * GRANT_SECONDS - seconds:.2f} s after it was cut off")
+
+    def cut_offs(self, count):
+        for _ in range(count):
+            # Streams that the last round has cut are open again after this time.
+            time.sleep(1)
+            n = self.transfer()
+            time.sleep(0.5)
+            if (seconds := self.watch.seconds_since_data(n)) > 0.3:
+                raise CheckError(
+                    f"the previous holder gw{n} has served nobody for {seconds:.2f} s, before it is cut off"
+                )
+            self.say(f"partition of gw{n}")
+            self.partition(n)
+            self.check_silence(n)
+            self.site.unblock()
+            self.settle()
+        return lambda _: True
+
+    def random_events(self, count):
+        """Half of the faults follow a transfer at once, so that they hit a cluster with two owners."""
+        faults = [Event.KILL, Event.KILL_AND_START, Event.CRASH, Event.CUT, Event.PAUSE_GATEWAY, "partition", *Paused]
+        previous = None
+        for _ in range(count):
+            if previous is None and self.dice.random() < 0.5:
+                previous = self.transfer()
+                time.sleep(self.dice.choice([0, self.dice.random()]))
+                continue
+            n = self.dice.choice([previous or self.holder(), self.holder(), self.dice.choice(self.cluster.nodes)])
+            self.cause_fault(self.dice.choice(faults), n, self.dice.uniform(0.05, 2))
+            previous = None
+            self.settle()
+            if problems := self.watch.problems():
+                raise CheckError(problems[0])
+        return lambda _: True
+
+    def cause_fault(self, fault, n, seconds):
+        if isinstance(fault, Paused):
+            self.pause(fault, seconds)
+            return
+        self.say(f"gw{n}, for {seconds:.2f} s: {getattr(fault, 'value', fault)}")
+        if isinstance(fault, Event):
+            mend = cause(fault, n, self.cluster)
+        else:
+            self.partition(n)
+            mend = self.site.unblock
+        time.sleep(seconds)
+        mend()

@@ -67,7 +67,11 @@ class KeepalivedHAProxy(Keepalived):
     def __init__(self, lab, directory, name, advert):
         self.configuration = f"{directory}/haproxy.conf"
         with open(self.configuration, "w") as file:
-            file.write(f"""global
+            file.write(self.haproxy_configuration(directory))
+        super().__init__(lab, directory, name, advert)
+
+    def haproxy_configuration(self, directory):
+        return f"""global
  nbthread 1
  maxconn 4096
 defaults
@@ -86,8 +90,7 @@ listen echo
  bind :{TCP_PORT}
  bind :{TLS_PORT} ssl crt {directory}/bench.pem
  server e {CLIENT}:{ECHO_PORT}
-""")
-        super().__init__(lab, directory, name, advert)
+"""
 
     def start_proxy(self, n):
         self.launch(n, "haproxy", "-db", "-f", self.configuration)

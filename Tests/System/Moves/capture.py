@@ -41,7 +41,7 @@ class Report(NamedTuple):
     counts: dict[str, int]
     problems: list[str]
     last_data_at: dict[str, float]
-    """By hardware address, the time of day at which a machine last sent data from a virtual address."""
+    """By hardware address, the time of day at which a machine last sent data."""
 
 
 class Senders:
@@ -97,7 +97,7 @@ class Ledger:
         self.counts, self.conflicts, self.last_data_at = collections.Counter(), [], {}
 
     def add(self, source, target, flags, sequence, data, origin=None):  # noqa: PLR0913, PLR0917
-        """Only segments from a virtual address have an `origin`."""
+        """Only segments that a gateway has sent have an `origin`."""
         if source[1] not in self.ports and target[1] not in self.ports:
             return
         is_clients_syn = flags & (SYN | ACK) == SYN and target[1] in self.ports
@@ -128,7 +128,7 @@ class Ledger:
 
 
 class Capture:
-    """Listens on an interface in a process of its own."""
+    """Listens on an interface in a process of its own. The gateways send from `addresses`."""
 
     def __init__(self, interface, ports, addresses):
         self.control, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)

@@ -47,10 +47,10 @@ class Scenarios:
     def transfer(self):
         """Returns the previous leader."""
         leader = self.cluster.wait_until("a leader", self.cluster.leader)
-        self.say(f"transfer from gw{leader}")
-        self.cluster.check_output("leader", "transfer", via=[leader])
-        self.cluster.wait_until("another leader", lambda: self.cluster.leader() not in (None, leader), pause=0.01)
-        self.holder()
+        successor = self.dice.choice([n for n in self.cluster.nodes if n != leader])
+        self.say(f"transfer from gw{leader} to gw{successor}")
+        self.cluster.check_output("leader", "transfer", "--to", f"gw{successor}", via=[leader])
+        self.cluster.wait_until("the move", lambda: self.cluster.spreads or self.holder() != leader, pause=0.01)
         self.site.forget_path_mtu()
         return leader
 

@@ -16,9 +16,10 @@ ASKING_SECONDS, MARKS = 0.005, 8
 class Watch:
     def __init__(self, site):
         self.site, self.two_holders = site, []
+        sources = [*site.addresses, *map(site.address, site.numbers)]
         self.captures = [
             Capture(site.clients_port, LISTENER_PORTS, site.addresses),
-            Capture(SWITCH, {messages.TCP_BACKEND, messages.VIRTUAL_WEBSOCKET_BACKEND}, site.addresses),
+            Capture(SWITCH, {messages.TCP_BACKEND, messages.VIRTUAL_WEBSOCKET_BACKEND}, sources),
         ]
         self.observers = {address: Observer(site, address, MARKS) for address in site.addresses}
         threading.Thread(target=self.ask, daemon=True).start()
@@ -37,7 +38,7 @@ class Watch:
         return self.two_holders[:10] + [problem for capture in self.captures for problem in capture.report().problems]
 
     def seconds_since_data(self, n):
-        """Returns how long ago the machine last sent data from a virtual address, to a client or a backend."""
+        """Returns how long ago the machine last sent data to a client, or to the backend of a tunnel."""
         hardware = next(hardware.hex(":") for hardware, node in self.site.hardware.items() if node == n)
         now = time.time()
         return now - max(capture.report().last_data_at.get(hardware, 0) for capture in self.captures)

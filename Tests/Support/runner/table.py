@@ -301,6 +301,8 @@ NIGHTLY = [
         arguments=[
             "--scenario moves --seeds 5000",
             "--scenario moves --seeds 5000 --first 5001",
+            "--scenario forwarded-moves --seeds 2000",
+            "--scenario forwarding --seeds 2000",
             "--scenario spread --seeds 1000",
             "--scenario lone --seeds 1000",
         ],

@@ -27,7 +27,8 @@ import Waiting
 
     private func makeMigration() throws -> ConnectionMigration {
         try ConnectionMigration(
-            on: "lo", host, sharing: ConnectionRebuildPublisher(), resetFilter: nil, moves: ConnectionMigrationStats(),
+            on: "lo", host, sharing: ConnectionRebuildPublisher(), resetFilter: nil, forwarding: nil,
+            moves: ConnectionMigrationStats(),
             rebuilds: stats)
     }
 
@@ -42,7 +43,7 @@ import Waiting
 
     @Test func lateStepsKeepTheRecordsOfTheNewHolder() throws {
         let migration = try makeMigration()
-        defer { migration.stop() }
+        defer { migration.stop(isUpgrade: false) }
         let offers = ConnectionMigrationOffer.split(move: 7, of: [address], [])
         let steps: [() -> Void] = [
             {
@@ -62,7 +63,7 @@ import Waiting
 
     @Test func aClientOnThisMachineIsResetInsteadOfExported() throws {
         let migration = try makeMigration()
-        defer { migration.stop() }
+        defer { migration.stop(isUpgrade: false) }
         let connection = try LoopbackConnection()
         let departing = DepartingConnections(addresses: [connection.address.ip], workers: 1)
         departing.add(connection.detachServer())
@@ -73,7 +74,7 @@ import Waiting
 
     @Test func droppedConnectionsAreReportedAndTheOfferStands() throws {
         let migration = try makeMigration()
-        defer { migration.stop() }
+        defer { migration.stop(isUpgrade: false) }
         let flows = [record(1).flow]
         var exported = ExportedConnections([address], move: 7)
         exported.flowsToReset = flows

@@ -195,6 +195,8 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
             attachment.conflictMonitor.setHeld(claimed)
         }
         if !address.isIPv4 { waitForLocalRoute(to: address, leaseEnd: end) }
+        // The relay of a recent move would also pass each SYN to the last holder, which accepts it as an owner.
+        attachment.relay.deliverLocally([address])
     }
 
     /// Waits until the kernel delivers packets for a new IPv6 address, which takes a work item that can run milliseconds

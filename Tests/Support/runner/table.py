@@ -333,7 +333,7 @@ NIGHTLY = [
     replace(
         CLIENTS, name="all-clients", requires=[*CLIENTS.requires, Requirement("php", "setup-clients")], allowed_skips=[]
     ),
-    mixed("mix-transfers", arguments=["--transfers 100"]),
+    mixed("mix-transfers", arguments=["--transfers 100 --returns 20"]),
     mixed("mix-maintenance", arguments=["--restarts 2 --drains 2 --waiting-drains 2"]),
     mixed("mix-pauses", arguments=["--pauses 50"] * 2),
     mixed("mix-random", arguments=[*["--random-events 100"] * 3, "--cut-offs 10"]),

@@ -26,6 +26,7 @@ from watching import Watch
 SCENARIOS = {
     "calm": (Scenarios.calm, "seconds without an event"),
     "transfers": (Scenarios.transfers, "leadership transfers, some back to back"),
+    "returns": (Scenarios.returns, "transfers that are reversed within a second"),
     "restarts": (Scenarios.restarts, "rolling restarts of all nodes"),
     "drains": (Scenarios.drains, "times `node drain`, after which the machine is switched off"),
     "waiting-drains": (Scenarios.waiting_drains, "times the same with --wait"),

@@ -44,10 +44,10 @@ class Scenarios:
         self.cluster.wait_until_well()
         self.mix.wait_until_served()
 
-    def transfer(self):
+    def transfer(self, successor=None):
         """Returns the previous leader."""
         leader = self.cluster.wait_until("a leader", self.cluster.leader)
-        successor = self.dice.choice([n for n in self.cluster.nodes if n != leader])
+        successor = successor or self.dice.choice([n for n in self.cluster.nodes if n != leader])
         self.say(f"transfer from gw{leader} to gw{successor}")
         self.cluster.check_output("leader", "transfer", "--to", f"gw{successor}", via=[leader])
         self.cluster.wait_until("the move", lambda: self.cluster.spreads or self.holder() != leader, pause=0.01)
@@ -77,6 +77,15 @@ class Scenarios:
             self.transfer()
             if self.dice.random() > BACK_TO_BACK_SHARE:
                 time.sleep(self.dice.uniform(0.2, 2))
+        return self.is_excused_in_move
+
+    def returns(self, count):
+        """The address returns while its guard still relays SYNs to the other node, which by then owns connections."""
+        for _ in range(count):
+            first = self.transfer()
+            time.sleep(0.4)
+            self.transfer(first)
+            time.sleep(1)
         return self.is_excused_in_move
 
     def restarts(self, count):

@@ -33,6 +33,7 @@ FIREWALL = f"""table inet firewall {{
         tcp dport {{ {", ".join(map(str, LISTENER_PORTS))} }} accept
         meta l4proto {{ tcp, udp }} th dport 8101 accept
     }}
+    chain marks {{ type filter hook prerouting priority mangle; ct state established meta mark set ct mark; }}
     chain forward {{ type filter hook forward priority 0; policy drop; }}
 }}
 """

@@ -1,3 +1,4 @@
+import CLinux
 import Posix
 import Raft
 import Synchronization
@@ -45,7 +46,23 @@ package final class ConnectionForwarder: Sendable {
     package static func obstacle(on interface: String, _ filter: OutgoingTCPResetFilter) -> String? {
         let table = NftablesLeaseGate.tableName(for: interface)
         let found = try? filter.withSocket { $0.count(.chain(NftablesBatch.egressChain), in: table, .netdev) }
-        return found == 1 ? nil : "its kernel is older than Linux 5.16, or its guard needs a restart of the node"
+        guard found == 1 else { return "its kernel is older than Linux 5.16, or its guard needs a restart of the node" }
+        // The transaction leaves nothing behind, but makes the kernel load its modules now rather than during a move.
+        do throws(SystemError) {
+            try filter.withSocket { socket throws(SystemError) in
+                _ = try socket.commit("forward frames", in: "gwnode-test-\(interface)", .netdev) { batch in
+                    batch.ensureTable()
+                    batch.chain = "test"
+                    batch.append(
+                        NFT_MSG_NEWCHAIN, NLM_F_CREATE,
+                        [.string(NFTA_CHAIN_TABLE, batch.table), .string(NFTA_CHAIN_NAME, batch.chain)])
+                    let readdress: [NftablesAttribute] = .setLinkHeader([0, 0, 0, 0, 0, 0], offset: 0)
+                    batch.addRule(protocolNumber: UInt16(ETH_P_IP), readdress + .duplicate(to: 1) + .forward(to: 1))
+                    batch.deleteTable()
+                }
+            }
+        } catch { return "its kernel lacks a module, or does not allow it in a user namespace (\(error))" }
+        return nil
     }
 
     init() throws(SystemError) {

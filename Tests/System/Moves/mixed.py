@@ -5,6 +5,7 @@ owners. scenarios.py says which failures of clients each one excuses.
 """
 
 import argparse
+import os
 import random
 import shutil
 import sys
@@ -13,7 +14,7 @@ import time
 from pathlib import Path
 
 import testbed
-from lab.checks import CheckError
+from lab.checks import CheckError, skip
 from lab.cluster import unpacked
 from lab.mix.driver import Mix
 from lab.mix.results import Kind, Outcome
@@ -92,6 +93,9 @@ def main():
     options = parser.parse_args()
     if not any(vars(options)[name] for name in SCENARIOS):
         parser.error("name at least one scenario")
+    if os.geteuid() != 0:
+        skip("the mix of clients", "needs root, because newer kernels forward no frames in a user namespace")
+        return 0
     enter_namespaces(or_skip="the mix of clients")
     print(f"seed {options.seed}", flush=True)
     folder, has_passed = Path(tempfile.mkdtemp(prefix="gwnode-mix-", dir="/var/tmp")), False

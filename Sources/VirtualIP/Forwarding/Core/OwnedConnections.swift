@@ -317,7 +317,13 @@ struct OwnedConnections {
         let hasTimedOut = waitingSince.map { now - $0 > policy.pauseTolerance + Self.grantTimeout } == true
         if isHeldByOutsider || hasTimedOut { return dropAll(at: now, &actions) }
         deadline = min(nextListing, now + renewalInterval)
-        guard state == .owning else { return }
+        guard state == .owning else {
+            // Stale copies would keep the holder's connections from migrating back in a move without forwarding.
+            if successorSeenAt.map({ now - $0 > grantDuration * 3 }) == true, !hasDroppedRebuildable {
+                dropRebuildable(&actions)
+            }
+            return
+        }
         // By now, a holder may have given this node up and rebuilt its connections.
         if now - lastContact >= ConnectionForwarding.maxSilence(policy, grantDuration) - grantDuration {
             dropRebuildable(&actions)

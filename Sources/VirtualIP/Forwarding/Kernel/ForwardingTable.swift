@@ -33,7 +33,7 @@ struct ForwardingTable {
     /// The sets that this process has emptied, and whose elements it therefore knows.
     private var flowSets: Set<String> = []
 
-    /// Creates the table, or empties that of an earlier process. Throws if the kernel cannot forward.
+    /// Creates the table, or empties that of an earlier process.
     init(_ link: Link, replacing: Bool, through filter: OutgoingTCPResetFilter) throws(SystemError) {
         self.link = link
         self.filter = filter
@@ -49,10 +49,6 @@ struct ForwardingTable {
             }
             for set: NftablesBatch.AddressSet in [.muted4, .muted6, .granted4, .granted6] { batch.add(set) }
             for chain in missing { add(chain, to: &batch) }
-            // The kernel loads its modules now, rather than during a move.
-            batch.chain = Chain.owners.rawValue
-            batch.addRule(protocolNumber: UInt16(ETH_P_IP), .duplicate(to: link.index) + .forward(to: link.index))
-            batch.clearRules()
         }
     }
 

@@ -122,6 +122,8 @@ def echo_gateway(binary: str, environment: Mapping[str, str] | None = None) -> I
         cluster.start(1)
         try:
             wait_for("the listeners", lambda: accepts(tcp) and accepts(https))
+            # A ticket from before the cluster's first key would not resume its session.
+            wait_for("the ticket key", lambda: "rotated the session ticket key" in str(cluster.logs()))
             yield Gateway(tcp, https, cluster.processes[1].pid, cluster.folder)
         except Exception as error:
             error.add_note(cluster.log_tails())

@@ -6,7 +6,7 @@ import time
 
 from events import Event, cause
 from lab.checks import CheckError
-from lab.mix.results import MIGRATING, QUICK, STREAMS, Outcome, time_of_day
+from lab.mix.results import MIGRATING, QUICK, STREAMS, Kind, Outcome, time_of_day
 
 # The default `moveTimeout` of a drain or stop.
 MOVE_TIMEOUT_SECONDS = 10
@@ -146,7 +146,10 @@ class Scenarios:
             self.settle()
             # TCP's backoff would add up pauses that follow each other closely.
             time.sleep(took + self.dice.uniform(0.2, 0.6))
-        return lambda entry: any(began < entry.at < ended for began, ended in prolonged)
+        # A rebuild is final, also that of a plain tunnel whose last bytes are on the paused machine.
+        return lambda entry: (entry.kind, entry.outcome) == (Kind.VIRTUAL_TCP, Outcome.CUT) or any(
+            began < entry.at < ended for began, ended in prolonged
+        )
 
     def partition(self, n):
         """The machine loses the other nodes, but still reaches clients and backends."""

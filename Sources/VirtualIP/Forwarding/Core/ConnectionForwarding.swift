@@ -128,7 +128,11 @@ package struct ConnectionForwarding {
         switch event {
         case .configured(let addresses): configure(addresses, conditions, &actions)
         case .held(let addresses): setHeld(addresses, conditions, &actions)
-        case .campaigning: for index in owned.indices { owned[index].prepareToGain(conditions, &actions) }
+        case .campaigning:
+            for index in owned.indices {
+                owned[index].prepareToGain(conditions, &actions)
+                forwarded[index].campaign(conditions.cluster.raft)
+            }
         case .message(let message, let node): handle(message, from: node, conditions, &actions)
         case .probeArrived(let nonce, let address): paths.handleFrame(nonce, for: address)
         case .gatewayDied(let node): for index in forwarded.indices { forwarded[index].handleDeath(of: node) }

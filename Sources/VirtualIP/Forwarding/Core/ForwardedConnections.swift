@@ -63,6 +63,8 @@ struct ForwardedConnections {
     private var peers: [NodeID: Peer] = [:]
     private let createdAt: Instant
     private var heldSince: Instant?
+    /// The term after that of the last leader before this node's campaign. Failed elections do not count.
+    private var termAfterLastLeader: Term?
     private var suppressesResetsUntil = Instant.zero
     private var pendingRebuilds = 0
     /// The connections that this node has rebuilt, and those that it resets unless their owner returns.
@@ -102,6 +104,8 @@ struct ForwardedConnections {
     }
 
     // MARK: The address comes and goes
+
+    mutating func campaign(_ raft: RaftCoreStatus) { termAfterLastLeader = Term(raft.last.term.number + 1) }
 
     mutating func gain(_ conditions: Conditions, _ actions: inout [Action]) {
         (heldSince, pendingRebuilds) = (conditions.now, pendingRebuilds + 1)
@@ -175,7 +179,8 @@ struct ForwardedConnections {
         if report.isComplete { complete(node, conditions, &actions) }
         let raft = conditions.cluster.raft
         guard isForwarding(to: node), peers[node]?.refused.isEmpty == true, !raft.holdsAlone else { return .stored }
-        return .granted(leaderTerm: raft.role == .leader ? raft.term : .zero, applied: raft.applied)
+        let term = min(raft.term, termAfterLastLeader ?? raft.term)
+        return .granted(leaderTerm: raft.role == .leader ? term : .zero, applied: raft.applied)
     }
 
     /// Acts on a list that is up to date.

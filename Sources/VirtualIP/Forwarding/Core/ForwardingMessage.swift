@@ -45,7 +45,8 @@ package struct ConnectionReportReply: Equatable, Sendable {
         case stored
         /// The peer has missed a report.
         case resend
-        /// The peer holds the address and forwards the connections. The term is zero unless it leads.
+        /// The peer holds the address and forwards the connections. The term is zero unless it leads, and
+        /// disregards the elections that failed before its own.
         case granted(leaderTerm: Term, applied: LogIndex)
         /// The holder has reset or rebuilt the connections of this tenure.
         case revoked

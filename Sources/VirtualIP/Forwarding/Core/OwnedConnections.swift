@@ -249,7 +249,7 @@ struct OwnedConnections {
             let isCurrent = conditions.now < grantedUntil || conditions.cluster.raft.applied >= applied
             guard hasLeft, isCurrent, !conditions.policy.isStale, end > conditions.now else { return }
             if state == .suspended {
-                if leaderTerm != successorTerm { dropRebuildable(&actions) }
+                if leaderTerm == .zero || leaderTerm > successorTerm ?? .zero { dropRebuildable(&actions) }
                 (hasDroppedRebuildable, state) = (false, .owning)
             }
             holder = (node, reply.mac)

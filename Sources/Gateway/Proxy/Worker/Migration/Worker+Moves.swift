@@ -145,6 +145,8 @@ extension Worker where E: ~Copyable {
     mutating func awaitLastRequest(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         client.pointee.session.closesAfterResponse = true
         if client.pointee.timer == .requestHead, !migration.isDeparting { return }
+        // Nobody waits for an owner, so a slow new client keeps its usual time for the first request.
+        if !client.pointee.hasBeenUsed, migration.departure?.endsStreams == false { return }
         client.pointee.timer = .keepAlive
         timers.set(slot, at: min(now + options.timings.lastRequest, migration.idleDeadline))
     }

@@ -146,9 +146,10 @@ class Scenarios:
             self.settle()
             # TCP's backoff would add up pauses that follow each other closely.
             time.sleep(took + self.dice.uniform(0.2, 0.6))
-        # A rebuild is final, also that of a plain tunnel whose last bytes are on the paused machine.
-        return lambda entry: (entry.kind, entry.outcome) == (Kind.VIRTUAL_TCP, Outcome.CUT) or any(
-            began < entry.at < ended for began, ended in prolonged
+        # A returning holder drops the connections that another node has rebuilt, or may have.
+        return lambda entry: (
+            entry.kind in (Kind.VIRTUAL_TCP, Kind.IDLE_HTTP)
+            or any(began < entry.at < ended for began, ended in prolonged)
         )
 
     def partition(self, n):

@@ -161,7 +161,7 @@ SYSTEM = [
         arguments=["--count 8 --seed 49", "--spread --count 3 --seed 4 --only drain --only kill"],
         cores=0.5,
     ),
-    mixed("mix", arguments=["--transfers 5 --pauses 3 --seed 49"]),
+    mixed("mix", arguments=["--transfers 5 --returns 1 --pauses 3 --seed 49 --timing cautious"]),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
     namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
     in_process(

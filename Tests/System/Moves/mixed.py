@@ -67,7 +67,8 @@ def run(options, folder):
     gateway = mix.gateway_file() | site.gateway_settings()
     programs = {2: unpacked(str(options.released.resolve()), folder)} if options.released else {}
     binary = str(options.binary.resolve())
-    cluster = testbed.Nodes(site, folder, binary, gateway, mix.check, programs, tls=True, **site.node_settings())
+    settings = site.node_settings() | ({"timing": options.timing} if options.timing else {})
+    cluster = testbed.Nodes(site, folder, binary, gateway, mix.check, programs, tls=True, **settings)
     forwards = not programs and not {Variant.DROPPING_SWITCH, Variant.NO_FORWARDING} & set(options.variant)
     scenarios = Scenarios(cluster, mix, watch, random.Random(options.seed), forwards=forwards)
     has_passed = True
@@ -89,6 +90,7 @@ def main():
         parser.add_argument(f"--{name}", dest=name, type=int, default=0, metavar="N", help=f"N {text}")
     parser.add_argument("--variant", type=Variant, choices=list(Variant), action="append", default=[])
     parser.add_argument("--released", type=Path, metavar="BINARY", help="gw2 runs this, which does not forward")
+    parser.add_argument("--timing", help="for a busy machine, on which the default one loses leases")
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
     options = parser.parse_args()
     if not any(vars(options)[name] for name in SCENARIOS):

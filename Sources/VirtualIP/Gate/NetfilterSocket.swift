@@ -16,6 +16,8 @@ struct NetfilterSocket: ~Copyable {
         descriptor = FileDescriptor(owning: raw)
         var timeout = Self.responseTimeout
         setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
+        // The kernel queues an acknowledgement for each message, and forwarding many addresses takes hundreds of rules.
+        try? Socket.enlarge(raw, .receiving, toHold: 2 << 20)
     }
 
     var raw: Int32 { descriptor.raw }

@@ -109,6 +109,8 @@ package final class HandoverPacketRelay: Sendable {
                 relayBuffer.didRestoreConnections().forEach(send)
             }
             relayBuffer.awaitsConnections = state.awaitsConnections
+            // This also forgets the last holder of a returning address, which must get none of the waiting packets.
+            for packet in relayBuffer.takeForLocalDelivery(state.returning) { injector.deliver(packet) }
             while let (bytes, protocolNumber, sender) = socket.receive(into: &buffer) {
                 relayBuffer.handlePacket(bytes, protocolNumber: protocolNumber, from: sender).forEach(send)
             }

@@ -303,8 +303,17 @@ enum Sample {
             activeRequests: active == 0 ? [:] : [FakeNode.backend: active])
     }
 
-    /// The tracker is shared so that repeated evaluations report the same start time for a problem.
-    private static let problemStartTimes = ProblemStartTimeTracker()
+    private static let problemsStartedAt = WallTime.now()
+
+    /// Gives the sample's problems the same start time, and so the same order, in every test.
+    private static func problemStartTimes(at now: Instant) -> ProblemStartTimeTracker {
+        let tracker = ProblemStartTimeTracker()
+        let problems = ["node gw3", "backends of app"].map {
+            ClusterProblem($0, .degraded, summary: "", effect: "", since: problemsStartedAt)
+        }
+        _ = tracker.backdate(problems, at: now)
+        return tracker
+    }
 
     static func sources() -> ClusterStatusInputs {
         let now = Instant.zero + .seconds(100)
@@ -341,7 +350,7 @@ enum Sample {
                 NodeID(3): .init(report: report(.follower, pid: 103, applied: 9), at: now - .seconds(2)),
             ],
             connected: [NodeID(1), NodeID(3)], state: state, configuration: configuration, localBackends: [:])
-        sources.problemStartTimes = problemStartTimes
+        sources.problemStartTimes = problemStartTimes(at: now)
         return sources
     }
 

@@ -160,9 +160,6 @@ import Testing
 
     @Test func sortsProblemsBySeverity() {
         var sources = Self.healthy
-        // Outages are sorted by start time, and other tests may already have recorded one of these in the shared
-        // tracker.
-        sources.problemStartTimes = nil
         sources.connected = [NodeID(1)]
         disable([Self.first, Self.second], &sources)
         #expect(sources.currentProblems().all.map(\.severity) == [.outage, .degraded])

@@ -124,7 +124,7 @@ final class AutomaticProposalController {
         case .member: return describeMember(view)
         case .leader: return isLeader ? leaderElectedCommand(view) : nil
         case .virtualAddresses: return addressHolderCommand(view)
-        case .level: return isLeader ? raiseLevelCommand(view.state) : nil
+        case .level: return raiseLevelCommand(view.state, isLeader: isLeader)
         case .seed: return isLeader && isSeedDue(view.state) ? context.seed?.command : nil
         case .expire: return isLeader ? expireRegistrations() : nil
         case .ticketKey: return isLeader ? rotateTicketKeysCommand(view) : nil
@@ -166,14 +166,15 @@ final class AutomaticProposalController {
 
     /// Returns the command that raises the cluster's feature level, if its first configuration needs a higher one.
     /// Reports a problem instead if a member is too old. Later configurations raise the level when they are applied.
-    private func raiseLevelCommand(_ state: ClusterState) -> ClusterStateCommand? {
-        guard state.configuration == nil, let seed = context.seed, let need = seed.requiredLevel,
+    private func raiseLevelCommand(_ state: ClusterState, isLeader: Bool) -> ClusterStateCommand? {
+        let subject = "first configuration"
+        guard isLeader, state.configuration == nil, let seed = context.seed, let need = seed.requiredLevel,
             state.level < need.level
         else {
+            dataPlane.reportExtension.resolveProblem(subject)
             return nil
         }
         let outdatedMembers = status.sources(of: context.view.current, isStale: true).members(below: need.level)
-        let subject = "first configuration"
         guard outdatedMembers.isEmpty else {
             dataPlane.reportExtension.recordProblem(
                 subject, .outage,

@@ -14,6 +14,9 @@ package struct ConnectionResetSchedule: Sendable {
         /// The delays between the successive TCP probes that provoke the reset of a lost connection's client. TCP
         /// stacks answer a SYN on an open connection at most once every half second.
         package static let retryDelays = [60, 600, 600, 1_200, 2_400, 4_800, 4_800].map { Nanoseconds.milliseconds($0) }
+        /// The next holder of an address takes over only the clients that have had fewer probes. It starts afresh, so
+        /// frequent moves would otherwise keep probing ports that new connections use.
+        package static let probesWithoutHandover = 4
         /// The number of lost connections whose clients are probed at a time in order to reset them, once per
         /// `burstInterval`.
         package static let burstSize = 256
@@ -47,9 +50,10 @@ package struct ConnectionResetSchedule: Sendable {
         }
     }
 
-    /// Returns the lost connections to `addresses` whose clients are still being probed in order to reset them.
+    /// Returns the lost connections to `addresses` whose clients the next holder has to probe.
     package func pending(to addresses: Set<IPAddress>) -> [ConnectionRebuildRecord.Flow] {
-        batches.flatMap(\.records).lazy.map(\.flow).filter { addresses.contains($0.local.ip) }
+        batches.filter { $0.probesSent < Limit.probesWithoutHandover }.flatMap(\.records).lazy.map(\.flow)
+            .filter { addresses.contains($0.local.ip) }
     }
 
     /// Stops trying to reset clients of any virtual address outside `addresses`, because the nodes that now hold those

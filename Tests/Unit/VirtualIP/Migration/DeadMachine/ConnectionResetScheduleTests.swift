@@ -59,18 +59,20 @@ private func records(_ count: Int, to address: String = "10.0.0.100") -> [Connec
         #expect(schedule.nextDeadline == nil)
     }
 
-    /// A connection stays pending until its last probe, whichever node holds the address by then.
+    /// The next holder takes a connection over until it has had several probes.
     @Test func listsPendingResetsByAddress() throws {
         let (first, second) = (records(2), records(1, to: "10.0.0.101"))
         var schedule = ConnectionResetSchedule()
         schedule.add(first, at: start)
         schedule.add(second, at: start)
-        while let now = schedule.nextDeadline {
+        for _ in 0..<ConnectionResetSchedule.Limit.probesWithoutHandover {
+            let now = try #require(schedule.nextDeadline)
             #expect(schedule.pending(to: [IPAddress("10.0.0.100")!]) == first.map(\.flow))
             #expect(schedule.pending(to: [IPAddress("10.0.0.101")!]) == second.map(\.flow))
             _ = schedule.turn(at: now)
         }
         #expect(schedule.pending(to: [IPAddress("10.0.0.100")!, IPAddress("10.0.0.101")!]) == [])
+        #expect(schedule.count == 3)
     }
 
     @Test func capacityIsBounded() {

@@ -18,6 +18,9 @@ struct ConnectionPublishingScanner: ~Copyable {
     private static let slotBits: UInt32 = 24
     /// The maximum number of connections that one scan examines, so that no turn takes long.
     private static let slotsPerScan: UInt32 = 4096
+    /// Each record takes several system calls, so a scan pauses for `turnDelay` after this many.
+    private static let recordsPerTurn = 128
+    private static let turnDelay = Nanoseconds.milliseconds(1)
 
     /// Nil if connections are not published.
     private let publisher: ConnectionRebuildPublisher?
@@ -26,6 +29,8 @@ struct ConnectionPublishingScanner: ~Copyable {
     private let firstRecordID: UInt32
     private(set) var nextScanAt: Instant
     private var startedAt = Instant.zero
+    /// The number of records that the current scan may still publish, or zero between scans.
+    private var budget = 0
     /// The indices of the slots that the current scan has yet to examine. The next scan starts where it stops.
     private var remaining: Range<UInt32> = 0..<0
     /// The value of `ConnectionRebuildPublisher.generation` at the start of the current scan.
@@ -37,23 +42,28 @@ struct ConnectionPublishingScanner: ~Copyable {
         maxRecordsPerScan = ConnectionRebuildPublisher.recordsPerWorker(among: options.workers)
         firstRecordID = UInt32(worker) << Self.slotBits
         nextScanAt = publisher == nil ? .distantFuture : now + ConnectionRebuildPublisher.scanInterval
-        if publisher != nil { records.reserveCapacity(maxRecordsPerScan) }
+        if publisher != nil { records.reserveCapacity(Self.recordsPerTurn + 1) }
     }
 
     /// Returns false if nothing can be published now.
-    mutating func startScan(among slots: Range<UInt32>, isDeparting: Bool, at now: Instant) -> Bool {
-        (startedAt, nextScanAt) = (now, now + ConnectionRebuildPublisher.scanInterval)
-        guard let publisher, publisher.isEnabled, !isDeparting else { return false }
-        generation = publisher.generation
+    mutating func startTurn(among slots: Range<UInt32>, isDeparting: Bool, at now: Instant) -> Bool {
+        guard let publisher, publisher.isEnabled, !isDeparting else {
+            (budget, nextScanAt) = (0, now + ConnectionRebuildPublisher.scanInterval)
+            return false
+        }
+        if budget > 0 { return true }
+        (startedAt, budget, generation) = (now, maxRecordsPerScan, publisher.generation)
         remaining = (max(remaining.lowerBound, slots.lowerBound)..<slots.upperBound).prefix(Int(Self.slotsPerScan))
         return true
     }
 
     mutating func nextSlot() -> ConnectionSlot? {
-        records.count < maxRecordsPerScan ? remaining.popFirst().map { ConnectionSlot($0) } : nil
+        records.count < min(budget, Self.recordsPerTurn) ? remaining.popFirst().map { ConnectionSlot($0) } : nil
     }
 
-    mutating func finishScan(among slots: Range<UInt32>) {
+    mutating func finishTurn(among slots: Range<UInt32>, at now: Instant) {
+        budget = remaining.isEmpty ? 0 : max(budget - records.count, 0)
+        nextScanAt = budget > 0 ? now + Self.turnDelay : startedAt + ConnectionRebuildPublisher.scanInterval
         if remaining.lowerBound >= slots.upperBound { remaining = 0..<0 }
         if !records.isEmpty { publisher?.publish(records) }
         records.removeAll(keepingCapacity: true)

@@ -19,7 +19,7 @@ extension Worker where E: ~Copyable {
             case .storeTunnel: storeTunnel(requests[client.pointee.request], client)
             }
         }
-        storeScanner.finishTurn(at: now)
+        storeScanner.finishTurn(at: .now())
     }
 
     private mutating func storeTunnel(
@@ -37,7 +37,7 @@ extension Worker where E: ~Copyable {
 
     mutating func publishConnections() {
         guard
-            publishingScanner.startScan(among: clients.touchedSlots, isDeparting: migration.isBlockingClients, at: now)
+            publishingScanner.startTurn(among: clients.touchedSlots, isDeparting: migration.isBlockingClients, at: now)
         else { return }
         while let slot = publishingScanner.nextSlot() {
             guard clients.isLive(slot), !clients[slot].pointee.isStream, isServed(slot) else { continue }
@@ -50,7 +50,7 @@ extension Worker where E: ~Copyable {
             case .publishTunnel: publishTunnel(requests[client.pointee.request], client)
             }
         }
-        publishingScanner.finishScan(among: clients.touchedSlots)
+        publishingScanner.finishTurn(among: clients.touchedSlots, at: .now())
     }
 
     private mutating func publishTunnel(

@@ -23,7 +23,7 @@ from lab.mix.echoes import Exchange, GRPCClient, tcp_stream, websocket
 from lab.mix.http1 import HTTP1Client, Target, tls_context
 from lab.mix.http2 import HTTP2Client
 from lab.mix.messages import PIECE_SECONDS, Body, CorruptionError, Request, ip_version
-from lab.mix.results import MIGRATING, QUICK, STREAMS, Journal, Kind, Outcome
+from lab.mix.results import IDLE_CLIENTS, MIGRATING, QUICK, STREAMS, Journal, Kind, Outcome
 
 # A client gives up if a byte is this late. It allows for three retransmissions of a SYN.
 TIMEOUT_SECONDS = 10
@@ -65,7 +65,7 @@ class Clients:
     def all(self) -> Iterator[Coroutine[None, None, None]]:
         """With several addresses, each kind has clients of different ones."""
         for kind in Kind:
-            for number in range(4 if kind in (Kind.IDLE_HTTP, Kind.IDLE_HTTPS, Kind.SLOW_HTTP1) else 2):
+            for number in range(IDLE_CLIENTS if kind in (Kind.IDLE_HTTP, Kind.IDLE_HTTPS, Kind.SLOW_HTTP1) else 2):
                 yield from self.of_kind(kind, next(self.addresses), prefers_http2=number == 1)
             next(self.addresses)
 

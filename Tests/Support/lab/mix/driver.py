@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -12,13 +11,10 @@ from lab.certificates import make_certificate
 from lab.checks import CheckError
 from lab.mix import messages
 from lab.mix.messages import BACKEND_HOSTS, endpoint, ip_version
-from lab.mix.results import Entry, Kind, Outcome, Result, parse_entry
+from lab.mix.results import IDLE_CLIENTS, Entry, Kind, Outcome, Result, parse_entry
 from lab.network import CLIENT, launcher, on
 from lab.process import spawn, stop
 from lab.waiting import wait_for
-
-# From the first response until all clients have connected and the other nodes know their connections.
-WARM_UP_SECONDS = 1
 
 
 class Mix:
@@ -83,8 +79,8 @@ class Mix:
         self.read()
         self.entries = []
         self.clients = self.launch(self.machine, "clients", str(self.certificate.path), str(seed), *self.addresses)
-        self.wait_until_served()
-        time.sleep(WARM_UP_SECONDS)
+        # All clients connect at once, and an idle one sends its second request at least half a second after its first.
+        self.wait_for_responses(Kind.IDLE_HTTPS, IDLE_CLIENTS + 1)
 
     def read(self) -> list[Entry]:
         """Returns the entries that are new."""
@@ -95,14 +91,19 @@ class Mix:
 
     def wait_until_served(self) -> None:
         """Waits until a request on a new connection succeeds."""
+        self.read()
+        self.wait_for_responses(Kind.NEW, 1)
 
-        def is_served() -> bool:
+    def wait_for_responses(self, kind: Kind, count: int) -> None:
+        responses: list[Entry] = []
+
+        def have_arrived() -> bool:
             if self.clients.poll() is not None:
                 raise self.clients_error()
-            return any((entry.kind, entry.outcome) == (Kind.NEW, Outcome.COMPLETED) for entry in self.read())
+            responses.extend(entry for entry in self.read() if (entry.kind, entry.outcome) == (kind, Outcome.COMPLETED))
+            return len(responses) >= count
 
-        self.read()
-        wait_for("a response to a new client", is_served, interval=0.02)
+        wait_for(f"a response to a client of the kind {kind}", have_arrived, interval=0.02)
 
     def clients_error(self) -> CheckError:
         return CheckError(f"the clients have crashed:\n{(self.folder / 'clients.log').read_text()[-3000:]}")

@@ -36,6 +36,8 @@ QUICK = {Kind.NEW, Kind.QUICK_HTTP1, Kind.QUICK_HTTP2}
 STREAMS = {Kind.EVENTS, Kind.GRPC, Kind.WEBSOCKET, Kind.TCP}
 # These connections can migrate. Their clients never end them, so even an orderly close counts as a loss.
 MIGRATING = {Kind.IDLE_HTTP, Kind.IDLE_HTTPS, Kind.VIRTUAL_WEBSOCKET, Kind.VIRTUAL_TCP}
+# The number of clients of each kind that spends most of its time waiting.
+IDLE_CLIENTS = 4
 
 
 class Outcome(enum.StrEnum):

@@ -270,6 +270,9 @@ package final class WorkerPool: Sendable {
 
     package func releaseBatch() { post(.releaseBatch) }
 
+    /// Lets the tunnels of each of these addresses relay their clients' bytes only until its time.
+    package func setGrants(_ ends: [IPAddress: Instant]) { post(.setGrants(ends)) }
+
     /// Lets the connections of future listeners send after their address has left. Only a gate that filters outgoing
     /// packets makes that safe.
     package func makeListenersTransparent() { state.withLock { $0.hasTransparentListeners = true } }

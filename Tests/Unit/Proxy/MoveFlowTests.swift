@@ -222,6 +222,32 @@ import VirtualIP
         #expect(try client.readToEnd() == (isWithinFrame ? [66] : []) + [0x88, 2, 0x03, 0xE9])
     }
 
+    @Test(arguments: [true, false])
+    func tunnelRelaysItsClientsBytesOnlyUnderAGrant(isSecure: Bool) throws {
+        let isGranted = Lock(false)
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readMessage(hasBody: false)
+            try socket.send(Self.switching + "other\r\n\r\n")
+            let bytes = try socket.readBytes(count: 6)
+            try socket.send(isGranted.withLock { $0 } ? bytes : Array("early!".utf8))
+        }
+        let gateway = try gateway(backend, isSecure: isSecure)
+        let client = try gateway.connect()
+        try client.send(Self.upgrade.replacing("websocket", with: "other"))
+        #expect(try client.readMessage(hasBody: false).status == 101)
+        let received = gateway.pool.statistics.bytesReceived
+        for part in ["com", "mit"] {
+            gateway.pool.setGrants([gateway.address.ip: .zero])
+            gateway.waitForCommands()
+            try client.send(part)
+            for _ in 0..<3 { gateway.waitForCommands() }
+        }
+        #expect(gateway.pool.statistics.bytesReceived == received)
+        isGranted.withLock { $0 = true }
+        gateway.pool.setGrants([gateway.address.ip: .distantFuture])
+        #expect(try client.readBytes(count: 6) == Array("commit".utf8))
+    }
+
     @Test func otherTunnelEndsWithoutAFrame() throws {
         let backend = try TestBackend { socket, _ in
             _ = try socket.readMessage(hasBody: false)

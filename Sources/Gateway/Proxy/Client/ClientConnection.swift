@@ -77,6 +77,8 @@ struct ClientConnection {
     var isAwaitedByMigration = false
     /// Whether the tunnel ends as soon as no WebSocket frame is partly sent, because its virtual address is moving.
     var isTunnelEnding = false
+    /// Whether the tunnel receives nothing from the client until its virtual address has a grant again.
+    var isAwaitingGrant = false
     var tunnelMobility = TunnelMobility.none
     /// Whether the connection is a WebSocket from another process, which is relayed here like a TCP connection.
     var isContinuedWebSocket = false

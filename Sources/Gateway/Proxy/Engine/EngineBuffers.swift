@@ -29,6 +29,17 @@ struct EngineBuffers: ~Copyable {
         return count
     }
 
+    /// Puts `bytes` in front of a socket's buffered input, of which there is some only if it exceeded the scratch buffer.
+    mutating func putBack(_ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<EngineSocketState>) {
+        if bytes.isEmpty { return }
+        var combined = pool.acquire(copying: bytes)
+        if !channel.pointee.unread.isEmpty {
+            pool.append(channel.pointee.unread.bytes, to: &combined)
+            pool.release(&channel.pointee.unread)
+        }
+        channel.pointee.unread = combined
+    }
+
     /// Moves as much of a socket's buffered input into the scratch buffer as fits, and returns it.
     mutating func takeUnread(_ channel: UnsafeMutablePointer<EngineSocketState>) -> UnsafeMutableRawBufferPointer {
         let count = min(Int(channel.pointee.unread.count), ReceiveBufferLayout.capacity)

@@ -222,10 +222,7 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     package mutating func unread(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) {
-        let channel = channels + Int(slot.index)
-        precondition(channel.pointee.unread.isEmpty, "unread may be called only once per receive")
-        if bytes.isEmpty { return }
-        channel.pointee.unread = buffers.pool.acquire(copying: bytes)
+        buffers.putBack(bytes, channels + Int(slot.index))
     }
 
     /// Handles a reused connection that appears readable before its first send. Reports `reuseFailed` if there really

@@ -827,21 +827,7 @@ package struct IOUringEngine: ~Copyable, Engine {
     }
 
     package mutating func unread(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) {
-        let channel = channels + Int(slot.index)
-        if bytes.isEmpty { return }
-        guard channel.pointee.unread.isEmpty else { return prependToUnread(bytes, channel) }
-        channel.pointee.unread = buffers.pool.acquire(copying: bytes)
-    }
-
-    /// Puts `bytes` back in front of other unread input. This only happens after a burst that exceeded the scratch
-    /// buffer.
-    private mutating func prependToUnread(
-        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<EngineSocketState>
-    ) {
-        var combined = buffers.pool.acquire(copying: bytes)
-        buffers.pool.append(channel.pointee.unread.bytes, to: &combined)
-        buffers.pool.release(&channel.pointee.unread)
-        channel.pointee.unread = combined
+        buffers.putBack(bytes, channels + Int(slot.index))
     }
 
     @inline(__always)

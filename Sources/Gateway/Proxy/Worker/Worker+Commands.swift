@@ -22,6 +22,7 @@ extension Worker where E: ~Copyable {
             case .endDeparture: endDeparture()
             case .setBackgroundDeparture(let departing): if migration.setBackground(departing) { endDeparture() }
             case .releaseBatch: releaseBatch()
+            case .setGrants(let ends): setGrants(ends)
             case .adoptConnections(let connections): adoptConnections(connections)
             case .adoptTunnels(let tunnels): for tunnel in tunnels { adoptTunnel(tunnel) }
             case .transferToNewProcess(let departing, let deadline): transferToNewProcess(departing, until: deadline)

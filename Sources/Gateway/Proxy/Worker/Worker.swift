@@ -54,6 +54,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var tcpConnections: TCPConnectionTable
     var proxyHeaderLogThrottle = LogThrottle()
     var migration = WorkerConnectionMigrationState()
+    var grants = WorkerGrants()
     /// The departing tunnels, by the index of their client's slot.
     var detachingTunnels: [UInt32: DetachingTunnel] = [:]
     var storeScanner: DescriptorStoreScanner

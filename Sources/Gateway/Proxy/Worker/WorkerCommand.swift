@@ -35,6 +35,7 @@ enum WorkerCommand: Sendable {
     /// Replaces the drain of the connections whose address has already left.
     case setBackgroundDeparture(DepartingConnections?)
     case releaseBatch
+    case setGrants([IPAddress: Instant])
     /// Continues serving connections that have migrated to this worker.
     case adoptConnections([MigratedConnection])
     case adoptTunnels([MigratedTunnel])

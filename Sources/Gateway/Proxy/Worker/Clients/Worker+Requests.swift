@@ -5,6 +5,7 @@ import Posix
 /// The start of a request: parses the head, identifies the client, matches a route and runs the route's steps.
 extension Worker where E: ~Copyable {
     mutating func handleClientData(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
+        if grants.hasAnyExpired(at: now), awaitGrant(slot, UnsafeRawBufferPointer(bytes)) { return }
         let client = clients[slot]
         counters.pointee.bytesReceived.increase(by: UInt64(bytes.count))
         if let request = request(on: client) {

@@ -38,7 +38,9 @@ extension Worker where E: ~Copyable {
             slot == client
             ? connection.pointee.fromClient.splicesNext(afterBulk: isBulk)
             : connection.pointee.fromBackend.splicesNext(afterBulk: isBulk)
-        guard splices else { return engine.receive(slot, limit: ReceiveBufferLayout.unreadCapacity) }
+        guard splices, !grants.hasAnyExpired(at: now) else {
+            return engine.receive(slot, limit: ReceiveBufferLayout.unreadCapacity)
+        }
         engine.relay(slot, to: slot == client ? request.pointee.backendConnection : client)
     }
 

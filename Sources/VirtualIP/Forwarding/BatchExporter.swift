@@ -37,22 +37,28 @@ final class BatchExporter {
         self.wake = wake
     }
 
-    var deadline: Instant { connections.isEmpty && tunnels.isEmpty ? closeCapturesAt : .now() + Self.pollInterval }
+    var deadline: Instant {
+        connections.isEmpty && tunnels.isEmpty && !isDrainPostponed ? closeCapturesAt : .now() + Self.pollInterval
+    }
+
+    /// A drain that started before the holder has said whether it accepts keys would close all TLS connections.
+    private var isDrainPostponed: Bool { departing == nil && !drain.addresses.isEmpty }
 
     func setDrain(_ drain: ConnectionForwarding.Drain) {
         let previous = departing.take()
         self.drain = drain
-        if !drain.addresses.isEmpty {
+        let acceptances = drain.holders.map(host.acceptsKeys)
+        if !drain.addresses.isEmpty, drain.isFinal || !acceptances.contains(nil) {
             departing = DepartingConnections(
                 draining: drain.addresses, migrates: drain.migrates,
-                migratesTLS: drain.migrates && drain.holders.allSatisfy(host.acceptsKeys), isFinal: drain.isFinal,
+                migratesTLS: drain.migrates && acceptances.allSatisfy { $0 == true }, isFinal: drain.isFinal,
                 onRelease: wake
             ) { [host] connections, tunnels in
                 host.adopt(connections)
                 host.adopt(tunnels: tunnels)
             }
         }
-        host.setBackgroundDeparture(departing)
+        if departing != nil || previous != nil { host.setBackgroundDeparture(departing) }
         guard let previous else { return }
         collect(from: previous)
         host.adopt(connections)
@@ -85,6 +91,7 @@ final class BatchExporter {
             captures.close()
             closeCapturesAt = .distantFuture
         }
+        if isDrainPostponed { setDrain(drain) }
         guard let departing else { return nil }
         collect(from: departing)
         let ready = connections.lazy.filter(Self.fitsIntoImage)

@@ -95,7 +95,7 @@ package final class ConnectionForwarder: Sendable {
     func turn(_ turn: RaftApplicationTurnContext, held: [IPAddress]) {
         let isCandidate = turn.raft.role == .candidate
         lastTurn.withLock { last in
-            if isCandidate, !last.isCandidate { handle(.campaigning) }
+            if isCandidate, !last.isCandidate { handle(.campaigning(lastTerm: turn.raft.last.term)) }
             if held != last.held { handle(.held(Set(held))) }
             if turn.connected != last.connected { wake.signal() }
             last = (held, isCandidate, turn.connected)

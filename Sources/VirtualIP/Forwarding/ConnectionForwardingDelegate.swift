@@ -5,8 +5,11 @@ import Raft
 package protocol ConnectionForwardingDelegate: ConnectionMigrationDelegate {
     var forwardingPolicy: ConnectionForwarding.Policy { get }
 
-    /// Whether the keys of TLS connections may go to `node`.
-    func acceptsKeys(_ node: NodeID) -> Bool
+    /// Whether the keys of TLS connections may go to `node`, or nil if it has just started and not said so yet.
+    func acceptsKeys(_ node: NodeID) -> Bool?
+
+    /// Makes the workers relay the clients' bytes on each of these addresses only until its time.
+    func setGrants(_ grants: [IPAddress: Instant])
 
     /// Makes the workers release or close the connections of `departing` whenever no move or upgrade needs them.
     func setBackgroundDeparture(_ departing: DepartingConnections?)

@@ -23,6 +23,8 @@ final class ForwarderLoop {
     /// The connections that have opened since a move was announced, or nil if they are unknown.
     private var newFlows: Set<TCPFlow>?
     private var listings: [IPAddress: Set<TCPFlow>] = [:]
+    private var grants: [IPAddress: Instant] = [:]
+    private var lastFallback: String?
     private var status: ForwardingStatus?
 
     init(
@@ -69,6 +71,7 @@ final class ForwarderLoop {
     private func stop(isUpgrade: Bool) {
         exporter.setDrain(ConnectionForwarding.Drain())
         exporter.resume()
+        host.setGrants([:])
         if !isUpgrade { kernel.remove() }
     }
 
@@ -132,6 +135,10 @@ final class ForwarderLoop {
             return actions
         }
         for event in actions.compactMap(perform) { turn(event) }
+        if case let current = forwarding.grants, current != grants {
+            grants = current
+            host.setGrants(current)
+        }
     }
 
     /// If the kernel cannot say, the last listing stands, because an empty one would end the forwarding.
@@ -167,10 +174,11 @@ final class ForwarderLoop {
         case .rebuild(let flows, let node): rebuilder.rebuild(flows, of: node)
         case .reset(let records): rebuilder.reset(records)
         case .reportMove(let move, let obstacle):
-            if let obstacle {
-                Log.warning("vip: connections cannot stay on this node in this move, because \(obstacle)")
+            lastFallback = obstacle?.description ?? kernelObstacle
+            forwarder.onMoveReport.withLock { $0 }(move, lastFallback == nil)
+            if let lastFallback {
+                Log.warning("vip: connections cannot stay on this node in this move, because \(lastFallback)")
             }
-            forwarder.onMoveReport.withLock { $0 }(move, obstacle == nil && kernel.failure == nil)
         case .export(let batch):
             let (flows, timeout) = exporter.export(batch, on: kernel.links[batch.address]?.index ?? 0)
             return .exported(flows, timeout: timeout)
@@ -199,9 +207,11 @@ final class ForwarderLoop {
         rebuilder.resetAbsent(dropped)
     }
 
+    private var kernelObstacle: String? { kernel.failure.map { "its kernel has refused a change: \($0)" } }
+
     private func reportStatus() {
         var current = forwarding.status
-        current.obstacle = kernel.failure.map { "its kernel has refused a change: \($0)" }
+        (current.obstacle, current.lastFallback) = (kernelObstacle, lastFallback)
         guard current != status else { return }
         if let obstacle = current.obstacle, obstacle != status?.obstacle {
             Log.warning("vip: this node cannot forward connections, because \(obstacle)")

@@ -11,6 +11,8 @@ package struct ForwardingStatus: Equatable, Sendable {
     package var endsAt: Instant?
     /// The nodes whose forwarded test frames do not arrive here, so that moves to them close what cannot migrate.
     package var blockedPeers: [NodeID] = []
+    /// Why the connections could not stay on this node in its last planned move, as a clause, or nil if they could.
+    package var lastFallback: String?
 
     package init() {}
 }

@@ -6,7 +6,7 @@ import time
 
 from events import Event, cause
 from lab.checks import CheckError
-from lab.mix.results import MIGRATING, QUICK, STREAMS, Kind, Outcome, time_of_day
+from lab.mix.results import MIGRATING, QUICK, STREAMS, Outcome, time_of_day
 
 # The default `moveTimeout` of a drain or stop.
 MOVE_TIMEOUT_SECONDS = 10
@@ -146,11 +146,7 @@ class Scenarios:
             self.settle()
             # TCP's backoff would add up pauses that follow each other closely.
             time.sleep(took + self.dice.uniform(0.2, 0.6))
-        # A returning holder drops the connections that another node has rebuilt, or may have.
-        return lambda entry: (
-            entry.kind in (Kind.VIRTUAL_TCP, Kind.IDLE_HTTP)
-            or any(began < entry.at < ended for began, ended in prolonged)
-        )
+        return lambda entry: any(began < entry.at < ended for began, ended in prolonged)
 
     def partition(self, n):
         """The machine loses the other nodes, but still reaches clients and backends."""

@@ -121,7 +121,12 @@ struct ConnectionMigrationSetup {
                 stopTimeout: stopTimeout, isStale: view?.isStale == true)
         }
 
-        func acceptsKeys(_ node: NodeID) -> Bool { raft.obstacleToMovingTLS(to: node, cluster) == nil }
+        func acceptsKeys(_ node: NodeID) -> Bool? {
+            guard cluster.current?.lastReports[node]?.reportExtension.forwarding != nil else { return nil }
+            return raft.obstacleToMovingTLS(to: node, cluster) == nil
+        }
+
+        func setGrants(_ grants: [IPAddress: Instant]) { workers.setGrants(grants) }
         func setBackgroundDeparture(_ departing: DepartingConnections?) { workers.setBackgroundDeparture(departing) }
         func releaseNextBatch() { workers.releaseBatch() }
         func drop(_ selection: ConnectionSelection) { workers.drop(selection, waitingUntil: .now() + Self.dropTimeout) }

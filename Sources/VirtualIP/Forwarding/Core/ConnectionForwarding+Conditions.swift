@@ -54,8 +54,9 @@ extension ConnectionForwarding {
     package enum Event: Sendable {
         case configured([IPAddress])
         case held(Set<IPAddress>)
-        /// The node is a candidate, so it may hold addresses within milliseconds.
-        case campaigning
+        /// The node is a candidate, so it may hold addresses within milliseconds. By the time that this is handled,
+        /// the view may already show the log after the election.
+        case campaigning(lastTerm: Term)
         case message(ForwardingMessage, from: NodeID)
         case probeArrived(nonce: UInt32, for: IPAddress)
         /// A guard has reported that its gateway has exited.

@@ -66,6 +66,11 @@ package struct ConnectionForwarding {
         return plans
     }
 
+    /// The times until which this node may serve the connections to the addresses that have left it.
+    var grants: [IPAddress: Instant] {
+        Dictionary(uniqueKeysWithValues: owned.filter(\.hasLeft).map { ($0.address, $0.grantedUntil) })
+    }
+
     /// The contents of the kernel's sets, from which a damaged table is repaired.
     var forwardedFlows: [IPAddress: [NodeID: Set<TCPFlow>]] {
         Dictionary(uniqueKeysWithValues: forwarded.map { ($0.address, $0.flows) })
@@ -128,10 +133,10 @@ package struct ConnectionForwarding {
         switch event {
         case .configured(let addresses): configure(addresses, conditions, &actions)
         case .held(let addresses): setHeld(addresses, conditions, &actions)
-        case .campaigning:
+        case .campaigning(let lastTerm):
             for index in owned.indices {
                 owned[index].prepareToGain(conditions, &actions)
-                forwarded[index].campaign(conditions.cluster.raft)
+                forwarded[index].campaign(after: lastTerm)
             }
         case .message(let message, let node): handle(message, from: node, conditions, &actions)
         case .probeArrived(let nonce, let address): paths.handleFrame(nonce, for: address)
@@ -259,11 +264,11 @@ package struct ConnectionForwarding {
     }
 
     private mutating func reportMove(_ conditions: Conditions, _ actions: inout [Action]) {
-        guard let move, !move.isReported, !paths.isProbing(move.recipient), !batches.isImporting(move.addresses)
+        guard let move, !move.isReported, paths.hasResult(move.recipient), !batches.isImporting(move.addresses)
         else { return }
         let indices = owned.indices.filter { move.addresses.contains(owned[$0].address) }
         let obstacle =
-            !paths.isConfirmed(move.recipient) || indices.count < move.addresses.count
+            !paths.open.contains(move.recipient) || indices.count < move.addresses.count
             ? .noPath(move.recipient)
             : indices.compactMap { owned[$0].obstacle(toMovingTo: move.recipient, conditions) }.first
         guard obstacle != nil || indices.allSatisfy({ owned[$0].isStored(by: move.recipient) }) else { return }

@@ -105,7 +105,7 @@ struct ForwardedConnections {
 
     // MARK: The address comes and goes
 
-    mutating func campaign(_ raft: RaftCoreStatus) { termAfterLastLeader = Term(raft.last.term.number + 1) }
+    mutating func campaign(after lastTerm: Term) { termAfterLastLeader = lastTerm.next }
 
     mutating func gain(_ conditions: Conditions, _ actions: inout [Action]) {
         (heldSince, pendingRebuilds) = (conditions.now, pendingRebuilds + 1)

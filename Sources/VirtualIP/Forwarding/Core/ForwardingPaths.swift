@@ -45,10 +45,12 @@ struct ForwardingPaths {
     var open: [NodeID] { paths.filter { $0.value.result == .open }.keys.sorted() }
     var blocked: [NodeID] { connected.filter { paths[$0]?.result == .blocked }.sorted() }
 
-    func isProbing(_ node: NodeID) -> Bool { paths[node].map { $0.probe != nil || $0.nextAt == .zero } == true }
-
-    /// Whether the last probe has succeeded.
-    func isConfirmed(_ node: NodeID) -> Bool { paths[node].map { $0.result == .open && $0.unanswered == 0 } == true }
+    /// An open path that has missed a probe has no result until the next ones, because a move that fell back on account
+    /// of a stall would cut its streams.
+    func hasResult(_ node: NodeID) -> Bool {
+        guard let path = paths[node] else { return true }
+        return path.probe == nil && path.nextAt != .zero && (path.result != .open || path.unanswered == 0)
+    }
 
     mutating func probeNow(_ node: NodeID) { if paths[node]?.probe == nil { paths[node]?.nextAt = .zero } }
 

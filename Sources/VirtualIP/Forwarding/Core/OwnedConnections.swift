@@ -58,7 +58,7 @@ struct OwnedConnections {
     /// Whether the connections that can be rebuilt are certain to exist nowhere else.
     private var hasDroppedRebuildable = false
     private(set) var holder: (node: NodeID, mac: EthernetAddress)?
-    private var grantedUntil = Instant.zero
+    private(set) var grantedUntil = Instant.zero
     /// Whether the grant has expired at some time since the last listing.
     private var hasLapsed = false
 
@@ -87,8 +87,10 @@ struct OwnedConnections {
 
     var needsGrant: Bool { state != .none && state != .holding }
 
+    var hasLeft: Bool { state == .suspended || state == .owning }
+
     /// Whether the address has left, or may do so at any moment.
-    var isAway: Bool { state == .handingOver || state == .suspended || state == .owning }
+    var isAway: Bool { state == .handingOver || hasLeft }
 
     func isGranted(at now: Instant) -> Bool { state == .owning && holder != nil && now < grantedUntil }
 
@@ -162,7 +164,7 @@ struct OwnedConnections {
     }
 
     mutating func remove(at now: Instant, _ actions: inout [Action]) {
-        if state == .suspended || state == .owning { dropAll(at: now, &actions) }
+        if hasLeft { dropAll(at: now, &actions) }
     }
 
     mutating func didSeeHolder(_ node: NodeID?, at now: Instant) {
@@ -230,7 +232,6 @@ struct OwnedConnections {
             reply.sentAt <= conditions.now
         else { return }
         streams[node]?.acknowledged = reply.sequence &+ 1
-        let hasLeft = state == .suspended || state == .owning
         if case let new = reply.refused.filter(flows.contains), !new.isEmpty {
             streams[node]?.refusal = new.first
             if hasLeft, reply.sentAt >= stateSince {

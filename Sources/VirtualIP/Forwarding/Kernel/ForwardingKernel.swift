@@ -131,7 +131,10 @@ struct ForwardingKernel {
 
     private mutating func change(_ body: (inout Self) throws(SystemError) -> Void) {
         guard failure == nil else { return }
-        do throws(SystemError) { try body(&self) } catch { (failure, nextCheck) = (error, .zero) }
+        do throws(SystemError) { try body(&self) } catch {
+            Log.warning("vip: setting up the forwarding rules again, because the kernel has refused a change: \(error)")
+            (failure, nextCheck) = (error, .zero)
+        }
     }
 
     mutating func changeFlows(of node: NodeID, _ address: IPAddress, added: [TCPFlow], removed: [TCPFlow]) {

@@ -212,7 +212,9 @@ final class SimulatedGateway {
         conditions.isStale = machine.isStale
         let result = ownership.turn(conditions, addressGuard)
         performOwnershipActions()
-        if status.role == .candidate, lastStatus?.role != .candidate { forwarder?.handle(.campaigning) }
+        if status.role == .candidate, lastStatus?.role != .candidate {
+            forwarder?.handle(.campaigning(lastTerm: status.last.term))
+        }
         if connected != lastConnected { forwarder?.wake() }
         lastConnected = connected
         if held != addressGuard.held {

@@ -16,6 +16,8 @@ package struct ClusterAdminClient: Sendable {
     private static let maxTransferAttempts = 3
     /// The time in which a node that runs reports the term of a new leader.
     private static let newTermTimeout = Nanoseconds.milliseconds(300)
+    /// The leader gives up a transfer within this time of its target's silence, and does not report that.
+    private static let silentTargetTimeout = Nanoseconds.seconds(5)
     private static let reportTimeout = Nanoseconds.seconds(2)
 
     private let addresses: [AdminAddress]
@@ -157,10 +159,12 @@ package struct ClusterAdminClient: Sendable {
         for attempt in 1...Self.maxTransferAttempts {
             try send(.post("/v1/leader/transfer", json: LeadershipMoveDocument(to: target)))
             let term = latest.term
-            _ = try wait(Self.transferTimeout) { status in
+            func hasEnded(_ status: StatusDocument) -> Bool {
                 latest = status
                 return status.leader != nil && (status.term > term || attempt > 1 && !status.isInCurrentTerm(target))
             }
+            _ = try wait(Self.transferTimeout) { hasEnded($0) || $0.nodes.contains { $0.id == target && !$0.alive } }
+            if !hasEnded(latest) { _ = try wait(Self.silentTargetTimeout, until: hasEnded) }
             guard latest.term > term, let leader = latest.nodes.first(where: { $0.id == latest.leader }) else { break }
             if isWanted(leader) { return (leader, latest) }
             // A transfer to a node that has paused fails without an election, so another attempt would wait in vain.
@@ -182,7 +186,7 @@ package struct ClusterAdminClient: Sendable {
 
     /// Returns a line that says how many requests `node` has cut since this status of it, or nothing if it has cut none. Call it
     /// after a planned move away from that node.
-    func cutRequestsNotice(of node: StatusDocument.Node) -> String {
+    package func cutRequestsNotice(of node: StatusDocument.Node) -> String {
         var latest: StatusDocument.Node?
         // The new leader can be known before the report in which the former one counts the move.
         _ = try? wait(Self.reportTimeout) { status in
@@ -192,8 +196,11 @@ package struct ClusterAdminClient: Sendable {
         guard let before = node.movedConnections?.lost, let after = latest?.movedConnections?.lost, after > before
         else { return "" }
         let count = after - before
-        return "the move cut \(count) \(count == 1 ? "request" : "requests") in flight; to wait longer, raise "
-            + "moveTimeout in the node file of \(printable(node.name))\n"
+        let notice =
+            "the move cut \(counted(Int(count), "request")) in flight; to wait longer, raise moveTimeout in the node "
+            + "file of \(printable(node.name))\n"
+        guard let reason = latest?.forwarding?.obstacle ?? latest?.forwarding?.lastFallback else { return notice }
+        return notice + printable("connections could not stay on \(node.name), because \(reason)") + "\n"
     }
 
     /// Waits until the node is no member any more. Returns false on timeout.

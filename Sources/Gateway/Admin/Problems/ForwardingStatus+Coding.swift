@@ -10,17 +10,21 @@ extension ForwardingStatus {
 
     init(from reader: inout BinaryReader, at now: Instant) throws(BinaryDecodingError) {
         self.init()
-        if try reader.readBool("has an obstacle") {
-            obstacle = try reader.readString("obstacle", limit: Self.maxObstacleBytes)
-        }
+        (obstacle, lastFallback) = (try Self.readReason(from: &reader), try Self.readReason(from: &reader))
         ownedConnections = Int(try reader.read(UInt32.self))
         if try reader.readBool("has an end") { endsAt = now + .milliseconds(UInt64(try reader.read(UInt32.self))) }
         blockedPeers = try reader.readList("blocked peers", limit: ClusterState.Limit.members)
     }
 
+    private static func readReason(from reader: inout BinaryReader) throws(BinaryDecodingError) -> String? {
+        try reader.readBool("has an obstacle") ? try reader.readString("obstacle", limit: maxObstacleBytes) : nil
+    }
+
     func write(to writer: inout BinaryWriter, at now: Instant) {
-        writer.write(obstacle != nil)
-        if let obstacle { writer.write(obstacle.truncated(toBytes: Self.maxObstacleBytes)) }
+        for reason in [obstacle, lastFallback] {
+            writer.write(reason != nil)
+            if let reason { writer.write(reason.truncated(toBytes: Self.maxObstacleBytes)) }
+        }
         writer.write(UInt32(clamping: ownedConnections))
         writer.write(endsAt != nil)
         if let endsAt { writer.write(UInt32(clamping: Int((endsAt - now).milliseconds))) }

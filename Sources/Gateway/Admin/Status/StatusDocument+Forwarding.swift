@@ -14,9 +14,11 @@ extension StatusDocument {
         package var endsInSeconds: Int?
         /// The IDs of the nodes whose forwarded frames do not arrive at this node.
         package var blockedPeers: [UInt64]
+        /// Why the connections could not stay on the node in its last planned move. Absent if they could.
+        package var lastFallback: String?
 
         package init(_ status: ForwardingStatus, at now: Instant) {
-            obstacle = status.obstacle
+            (obstacle, lastFallback) = (status.obstacle, status.lastFallback)
             ownedConnections = status.ownedConnections
             endsInSeconds =
                 status.ownedConnections > 0 ? status.endsAt.map { Int(($0 - now).seconds.rounded(.up)) } : nil

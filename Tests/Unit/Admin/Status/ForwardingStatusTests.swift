@@ -33,6 +33,7 @@ import VirtualIP
         var forwarding = ForwardingStatus()
         (forwarding.obstacle, forwarding.ownedConnections) = ("its guard is too old", 70_000)
         (forwarding.endsAt, forwarding.blockedPeers) = (sent + .seconds(3600), [NodeID(3)])
+        forwarding.lastFallback = "the address has already left"
         var report = NodeReportExtension(pid: 7)
         (report.forwarding, report.hasHandedOver) = (forwarding, true)
         let decoded = try NodeReportExtension(decoding: report.encoded(at: sent), at: received)

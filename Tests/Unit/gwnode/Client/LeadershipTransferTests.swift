@@ -5,6 +5,7 @@ import Node
 import Posix
 import Synchronization
 import Testing
+import VirtualIP
 import gwnode
 
 /// A cluster whose status becomes the next of `outcomes` with each request for a transfer.
@@ -19,7 +20,7 @@ private final class ScriptedElections: Sendable {
     var client: ClusterAdminClient {
         ClusterAdminClient(addresses: [.unix(path: "/run/admin.sock")]) { request, _ throws(AdminExchangeError) in
             if request.method == .post { self.requests.withLock { $0 += 1 } }
-            let status = self.outcomes[min(self.transfers, self.outcomes.count) - 1]
+            let status = self.outcomes[max(min(self.transfers, self.outcomes.count) - 1, 0)]
             return AdminClientResponse(status: 200, entityTag: nil, body: AdminResponse.json(status).body)
         }
     }
@@ -38,6 +39,29 @@ private final class ScriptedElections: Sendable {
         let error = #expect(throws: CommandError.self) { try cluster.client.transferLeadership(from: before, to: 2) }
         #expect(error?.lines == ["leadership went to another node: gw3 (3) leads, term 4; try again"])
         #expect(cluster.transfers == 1)
+    }
+
+    @Test func givesUpOnASilentTarget() throws {
+        var status = try SampleStatus.healthy()
+        status.nodes[1].alive = false
+        let error = #expect(throws: CommandError.self) {
+            try ScriptedElections([status]).client.transferLeadership(from: SampleStatus.healthy(), to: 2)
+        }
+        #expect(error?.lines == ["leadership did not move: gw1 (1) leads, term 3; try again"])
+    }
+
+    @Test func saysWhyAMoveHasCutRequests() throws {
+        var (after, forwarding) = (try election(of: 2, term: 4, termOfTarget: 4), ForwardingStatus())
+        forwarding.lastFallback = "node 2 cannot forward packets to this node"
+        after.nodes[0].movedConnections = MigratedConnectionCounts()
+        let before = after.nodes[0]
+        after.nodes[0].movedConnections?.lost = 3
+        (after.nodes[0].role, after.nodes[0].forwarding) = (.follower, .init(forwarding, at: .zero))
+        #expect(
+            ScriptedElections([after]).client.cutRequestsNotice(of: before).split(separator: "\n") == [
+                "the move cut 3 requests in flight; to wait longer, raise moveTimeout in the node file of gw1",
+                "connections could not stay on gw1, because node 2 cannot forward packets to this node",
+            ])
     }
 
     @Test func triesAgainIfTheTargetHasOnlyLostTheElection() throws {

@@ -93,7 +93,7 @@ let package = Package(
             name: "VirtualIPModel", dependencies: ["Raft", "Posix"], path: "Sources/VirtualIP/Model",
             swiftSettings: strict),
         .target(
-            name: "VirtualIP", dependencies: ["VirtualIPModel", "Raft", "Posix", "CLinux"], exclude: ["Model"],
+            name: "VirtualIP", dependencies: ["VirtualIPModel", "Raft", "TLS", "Posix", "CLinux"], exclude: ["Model"],
             swiftSettings: strict),
         gateway("HTTP", uses: ["COpenSSL", "Posix", "TLS"], settings: strict),
         gateway(

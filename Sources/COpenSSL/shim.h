@@ -67,6 +67,23 @@ static inline void gw_sha256_update(SHA256_CTX *context, const void *bytes, size
 static inline void gw_sha256_finish(SHA256_CTX *context, unsigned char *digest) { SHA256_Final(digest, context); }
 #pragma GCC diagnostic pop
 
+static inline EVP_PKEY *gw_generate_exchange_key(void) { return EVP_PKEY_Q_keygen(NULL, NULL, "X25519"); }
+
+/* Writes the SHA-256 digest of the X25519 secret of `own` and a raw public key. Returns 1 on success. */
+static inline int gw_derive_shared_key(EVP_PKEY *own, const unsigned char *peer_key, size_t count, unsigned char *digest) {
+    unsigned char secret[32];
+    size_t length = sizeof secret;
+    EVP_PKEY *peer = EVP_PKEY_new_raw_public_key(EVP_PKEY_X25519, NULL, peer_key, count);
+    EVP_PKEY_CTX *context = EVP_PKEY_CTX_new(own, NULL);
+    int is_derived = peer && context && EVP_PKEY_derive_init(context) == 1 && EVP_PKEY_derive_set_peer(context, peer) == 1
+        && EVP_PKEY_derive(context, secret, &length) == 1
+        && EVP_Digest(secret, length, digest, NULL, EVP_sha256(), NULL) == 1;
+    OPENSSL_cleanse(secret, sizeof secret);
+    EVP_PKEY_CTX_free(context);
+    EVP_PKEY_free(peer);
+    return is_derived;
+}
+
 /* Calls `body` with each URI in the certificate's subjectAltName extension. */
 static inline void gw_for_each_uri(X509 *certificate, void (*body)(const unsigned char *, int, void *), void *context) {
     GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);

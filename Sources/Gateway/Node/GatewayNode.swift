@@ -104,7 +104,7 @@ package final class GatewayNode: Sendable {
                 onControlThread: { events.post(.perform($0)) })
         }
         let migration = try migrationSetup.makeMigration(
-            raft, workers, view, addressProblems, dataPlane.reportExtension, isUpgrade: inherited != nil)
+            raft, workers, view, addressProblems, dataPlane, isUpgrade: inherited != nil)
         let forwarder = try VirtualAddressSetup.makeForwarder(configuration, key: noticeKey, view, raft, dataPlane)
         let mover = try StartupError.wrap { () throws(SystemError) in
             try VirtualIPMover(

@@ -117,7 +117,7 @@ final class BatchExporter {
             try captures.capture(on: interface, filter: PacketRelayBPFFilter.program(.everything, for: [batch.address]))
         } catch { Log.debug("vip: packets of migrating connections are lost: \(error)") }
         var (connections, summary) = exporter.export(
-            takeBatch(batch.address), move: batch.id, resetsOpenConnections: false)
+            takeBatch(batch.address), move: batch.id, to: batch.peer, resetsOpenConnections: false)
         stats.addLost(summary.released - summary.captured - summary.closedByClients)
         host.reportAbandoned(connections.flowsToReset)
         (connections.isBatch, connections.flowsToReset) = (true, [])

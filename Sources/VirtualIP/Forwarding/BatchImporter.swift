@@ -45,7 +45,8 @@ struct BatchImporter {
     /// Restores all connections of the batch, or none.
     mutating func restore(_ batch: ConnectionForwarding.Batch) -> [TCPFlow]? {
         guard let arrival = arrivals.removeValue(forKey: batch.peer), arrival.id == batch.id else { return nil }
-        guard let (tunnels, sessions) = arrival.chunks.map({ try? $0.contents() }) ?? ([], [:]) else { return nil }
+        guard let (tunnels, sessions) = arrival.chunks.map({ try? $0.contents(openingWith: host.keyring) }) ?? ([], [:])
+        else { return nil }
         let flows = arrival.images.map(\.flow) + tunnels.flatMap(\.flows)
         guard flows.allSatisfy({ $0.local.ip == batch.address }) else { return nil }
         let connections =

@@ -162,7 +162,7 @@ final class ConnectionImporter: Sendable {
         var restored = TCPRepairSocket.restored(images.prefix(room)).map { RestoredConnection.socket($0) }
         if let tunnels, tunnels.move == offer.move {
             do throws(BinaryDecodingError) {
-                let (images, sessions) = try tunnels.contents()
+                let (images, sessions) = try tunnels.contents(openingWith: host.keyring)
                 restored += restore(images.filter { addresses.contains($0.address) }, sessions, of: offer.move)
                 imports.add(restored, of: offer.move, by: node)
                 imports.replace(of: offer.move, by: node) { $0.continuing(sessions) }

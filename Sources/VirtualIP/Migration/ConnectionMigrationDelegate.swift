@@ -6,6 +6,11 @@ package protocol ConnectionMigrationDelegate: Sendable {
     /// The current view of the cluster, or nil before the first iteration of the consensus loop.
     var view: AddressView? { get }
 
+    var keyring: SessionKeyring { get }
+
+    /// Returns the public key of another node's `SessionKeyring`, or nil if it has none.
+    func publicKey(of node: NodeID) -> [UInt8]?
+
     /// Drops a message that `containsKeys` rather than sending it without TLS.
     func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID])
 

@@ -57,6 +57,8 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var anycastStanding: AnycastStanding?
     /// Whether the node can continue the TLS connections of another.
     package var adoptsTLS = false
+    /// The public key of the node's `SessionKeyring`. Nil for older versions.
+    package var sessionKey: [UInt8]?
     /// Nil for older versions, and for providers without forwarding.
     package var forwarding: ForwardingStatus?
     /// Whether the node is drained, and `forwarding` already counts the connections of all addresses that it gave up.
@@ -98,6 +100,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case anycastStanding = 150
         case forwarding = 160
         case hasHandedOver = 161
+        case sessionKey = 162
     }
 
     package func encoded(at now: Instant = .now()) -> [UInt8] {
@@ -137,6 +140,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if isWitness { write(.isWitness) { $0.write(true) } }
         if lacksBGPConnection { write(.lacksBGPConnection) { $0.write(true) } }
         if adoptsTLS { write(.adoptsTLS) { $0.write(true) } }
+        if let sessionKey { write(.sessionKey) { $0.write(bytes: sessionKey) } }
         if let forwarding { write(.forwarding) { forwarding.write(to: &$0, at: now) } }
         if hasHandedOver { write(.hasHandedOver) { $0.write(true) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
@@ -185,6 +189,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .isWitness: isWitness = try attribute.readBool("is witness")
             case .lacksBGPConnection: lacksBGPConnection = try attribute.readBool("lacks a BGP connection")
             case .adoptsTLS: adoptsTLS = try attribute.readBool("adopts TLS")
+            case .sessionKey: sessionKey = try attribute.readBytes("public key", limit: EphemeralKeyPair.publicKeyBytes)
             case .forwarding: forwarding = try ForwardingStatus(from: &attribute, at: now)
             case .hasHandedOver: hasHandedOver = try attribute.readBool("has handed over")
             case .cacheSecret:

@@ -56,9 +56,9 @@ struct ConnectionMigrationSetup {
     /// unsupported.
     func makeMigration(
         _ raft: RaftNode<GatewayRaftApplication>, _ workers: WorkerPool, _ view: SharedClusterStateView,
-        _ problems: VirtualIPProblemReporter, _ report: LocalNodeReportExtension, isUpgrade: Bool
+        _ problems: VirtualIPProblemReporter, _ dataPlane: DataPlaneState, isUpgrade: Bool
     ) throws(StartupError) -> ConnectionMigration? {
-        let obstacle = forwardingObstacle
+        let (obstacle, report) = (forwardingObstacle, dataPlane.reportExtension)
         if case .netlink = configuration.virtualAddress {
             var status = ForwardingStatus()
             status.obstacle = obstacle
@@ -67,6 +67,7 @@ struct ConnectionMigrationSetup {
         guard let interface else { return nil }
         let host = MigrationHostAdapter(
             raft: raft, workers: workers, cluster: view, problems: problems, reportExtension: report,
+            keyring: dataPlane.sessionKeyring,
             moveTimeout: configuration.moveTimeout.map { max($0, PlannedMove.maxBlockTime) })
         let forwarding = ConnectionForwarder.Options(
             interface: interface, timing: RaftTiming(configuration.timing), isUpgrade: isUpgrade, host: host)
@@ -94,9 +95,12 @@ struct ConnectionMigrationSetup {
         let cluster: SharedClusterStateView
         let problems: VirtualIPProblemReporter
         let reportExtension: LocalNodeReportExtension
+        let keyring: SessionKeyring
         let moveTimeout: Nanoseconds?
 
         var view: AddressView? { cluster.current?.addressView }
+
+        func publicKey(of node: NodeID) -> [UInt8]? { cluster.current?.lastReports[node]?.reportExtension.sessionKey }
 
         func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID]) {
             let bytes = message.encoded()

@@ -20,6 +20,7 @@ final class VirtualIPMover: Sendable {
     private struct Run {
         var move: PlannedMove
         var departing = DepartingConnections(addresses: [], workers: 0)
+        var recipient: NodeID?
         var tlsObstacle: String?
         var exported: ExportedConnections?
     }
@@ -170,6 +171,7 @@ final class VirtualIPMover: Sendable {
         let (id, addresses) = (run.move.id, run.move.addresses)
         switch action {
         case .announce(let recipient):
+            run.recipient = recipient
             run.tlsObstacle = recipient.flatMap { raft.obstacleToMovingTLS(to: $0, view) }
             run.departing = workers.announceDeparture(
                 from: addresses, migrates: recipient != nil, migratesTLS: recipient != nil && run.tlsObstacle == nil)
@@ -187,7 +189,7 @@ final class VirtualIPMover: Sendable {
         case .export(let resetsOpenConnections):
             guard let exporter else { preconditionFailure("connections migrate only with an exporter") }
             let (exported, summary) = exporter.export(
-                run.departing, move: id, resetsOpenConnections: resetsOpenConnections)
+                run.departing, move: id, to: run.recipient, resetsOpenConnections: resetsOpenConnections)
             run.exported = exported
             run.move.record(.exported(summary))
         case .exported(let action): run.exported = run.exported.take().flatMap { exporter?.perform(action, on: $0) }

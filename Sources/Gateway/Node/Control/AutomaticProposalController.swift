@@ -7,6 +7,7 @@ import Posix
 import Raft
 import State
 import TLS
+import VirtualIP
 
 /// Makes the Raft proposals that this node originates without an operator: its health check results, its own member
 /// details, its election as leader, the node that holds the virtual addresses, and the first configuration. Confined to
@@ -107,7 +108,9 @@ final class AutomaticProposalController {
     private func publishReportExtension(_ view: ClusterStateView, at now: Instant) {
         let hasHandedOver = handover.update(
             isDrained: view.state.drained.contains(node.node.id), holdsAddresses: !view.heldAddresses.isEmpty, at: now)
-        dataPlane.reportExtension.update { $0.hasHandedOver = hasHandedOver }
+        dataPlane.reportExtension.update { [sessionKey = dataPlane.sessionKeyring.publicKey(at: now)] in
+            ($0.hasHandedOver, $0.sessionKey) = (hasHandedOver, sessionKey)
+        }
         let report = dataPlane.reportExtension.current
         let opened = view.openedConnections
         let hasChanged = lastSentExtension.map { $0.report != report || $0.openedConnections != opened } ?? true

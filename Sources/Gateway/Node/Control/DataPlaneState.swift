@@ -9,6 +9,7 @@ import Raft
 import State
 import Synchronization
 import TLS
+import VirtualIP
 
 /// The state behind this node's routing tables: the parsed configuration, the local health verdicts, and the runtime
 /// counters. The control thread updates it, and the admin API reads it.
@@ -56,6 +57,7 @@ package final class DataPlaneState: Sendable {
     /// The additional status, such as current problems, that this node sends to its peers alongside its regular status
     /// report.
     package let reportExtension = LocalNodeReportExtension(pid: getpid())
+    let sessionKeyring = SessionKeyring()
     let encryptionKeys = SharedEncryptionKeyring()
 
     var keyring: EncryptionKeyring { encryptionKeys.current }

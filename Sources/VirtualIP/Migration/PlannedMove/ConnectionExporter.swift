@@ -23,7 +23,9 @@ package struct ConnectionExporter: Sendable {
     ///
     /// - Parameter resetsOpenConnections: Whether the kernel may have further connections. No packet leaves this
     ///   machine any more, so their clients would wait forever unless the next holder reset them.
-    package func export(_ departing: DepartingConnections, move: UInt64, resetsOpenConnections: Bool)
+    package func export(
+        _ departing: DepartingConnections, move: UInt64, to recipient: NodeID?, resetsOpenConnections: Bool
+    )
         -> (ExportedConnections, PlannedMove.Export)
     {
         var exported = ExportedConnections(departing.addresses, move: move)
@@ -60,7 +62,7 @@ package struct ConnectionExporter: Sendable {
         let closed = departing.resetFlows + (rebuilder?.pendingResets(to: departing.addresses) ?? [])
         exported.flowsToReset += (open + lostTunnels + closed).filter { !flows.contains($0) && !$0.hasLocalClient }
 
-        exported.hasKeys = !exported.sessions.isEmpty
+        (exported.hasKeys, exported.recipientKey) = (!exported.sessions.isEmpty, recipient.flatMap(host.publicKey))
         if exported.hasKeys || !exported.tunnels.isEmpty {
             exported.encodeChunks(maxBytes: TunnelOfferChunk.maxTotalBytes)
         }

@@ -22,6 +22,8 @@ package struct ExportedConnections {
     /// The encoded size of `idleSessions`.
     var idleSessionBytes = 0
     var hasKeys = false
+    /// The public key of the recipient's `SessionKeyring`.
+    var recipientKey: [UInt8]?
     var isOffered = false
 
     /// The number of client connections, including those of tunnels.
@@ -65,7 +67,8 @@ package struct ExportedConnections {
         let flows = tunnels.flatMap(\.image.flows)
         tunnels = RepairedTunnel.limit(tunnels, toBytes: maxBytes - idleSessionBytes)
         flowsToReset += Set(flows).subtracting(tunnels.lazy.flatMap(\.image.flows))
-        unsentChunks = TunnelOfferChunk.split(move: move, tunnels.map(\.image), sessions: sessions)[...]
+        unsentChunks =
+            TunnelOfferChunk.split(move: move, tunnels.map(\.image), sessions: sessions, sealedFor: recipientKey)[...]
     }
 
     /// Disconnects the exported sockets without a FIN or RST. Closing them would not be enough, because the guard

@@ -7,18 +7,28 @@ extension DetachedSocket {
     package static let batchSize = DescriptorChannel.maxDescriptors - 1
 
     package static func encodeToFile(_ sockets: some Collection<DetachedSocket>) -> FileDescriptor? {
-        var writer = BinaryWriter()
+        MemoryFile.containing(encode(sockets))
+    }
+
+    private static func encode(_ sockets: some Collection<DetachedSocket>) -> [UInt8] {
+        // The buffer must not grow, because that would leave a copy of the keys in freed memory.
+        var writer = BinaryWriter(
+            reserving: sockets.reduce(0) { $0 + 5 + $1.unread.count + ($1.tls?.encodedSize ?? 0) })
         for socket in sockets {
             writer.write(bytes: socket.unread)
             writer.write(optional: socket.tls)
         }
-        return MemoryFile.containing(writer.bytes)
+        return writer.bytes
     }
 
     /// Pairs the result of `encodeToFile` with the sockets' `descriptors`, and takes ownership of them. If the two do
     /// not match, it resets all connections and returns none.
     package static func decode(file: consuming FileDescriptor, _ descriptors: [Int32]) -> [DetachedSocket] {
-        var reader = BinaryReader(MemoryFile.contents(of: file, forSockets: descriptors.count))
+        MemoryFile.read(file, forSockets: descriptors.count) { decode($0, descriptors) }
+    }
+
+    private static func decode(_ bytes: [UInt8], _ descriptors: [Int32]) -> [DetachedSocket] {
+        var reader = BinaryReader(bytes)
         do throws(BinaryDecodingError) {
             var sockets: [DetachedSocket] = []
             for descriptor in descriptors {

@@ -8,9 +8,9 @@ import Synchronization
 /// the encoding to another process must therefore not continue it, unless that process has confirmed that it never will.
 package struct MigratedTLSSession: Sendable {
     /// The keys and the rest of the TLS layer's state, which are erased when they are taken or released.
-    package final class Keys: Sendable {
-        fileprivate static let maxBytes = 64 << 10
-        fileprivate let bytes: Lock<[UInt8]>
+    package final class Keys: Sendable, BinaryCodable {
+        private static let maxBytes = 64 << 10
+        private let bytes: Lock<[UInt8]>
 
         package init(_ bytes: consuming [UInt8]) { self.bytes = Lock(bytes) }
 
@@ -23,12 +23,20 @@ package struct MigratedTLSSession: Sendable {
                 return body(bytes)
             }
         }
+
+        var encodedSize: Int { 4 + bytes.withLock { $0.count } }
+
+        package func write(to writer: inout BinaryWriter) { writer.write(bytes: bytes.withLock { $0 }) }
+
+        package convenience init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+            self.init(try reader.readBytes("TLS state", limit: Self.maxBytes))
+        }
     }
 
     /// The limit on `plaintext` and on `unsent`. It is more than a worker buffers for one direction.
     private static let maxBufferedBytes = 1 << 20
 
-    package let keys: Keys
+    package var keys: Keys
     /// The client's bytes that were decrypted but not processed. They precede the socket's unread input.
     package var plaintext: [UInt8]
     /// The records that were sealed, but that the kernel has not accepted.
@@ -43,18 +51,18 @@ package struct MigratedTLSSession: Sendable {
     package var isWithinLimits: Bool { max(plaintext.count, unsent.count) <= Self.maxBufferedBytes }
 
     /// An upper bound that includes the addresses of the connection.
-    var encodedSize: Int { 64 + keys.bytes.withLock { $0.count } + plaintext.count + unsent.count }
+    var encodedSize: Int { 64 + keys.encodedSize + plaintext.count + unsent.count }
 }
 
 extension MigratedTLSSession: BinaryCodable {
     package func write(to writer: inout BinaryWriter) {
-        writer.write(bytes: keys.bytes.withLock { $0 })
+        writer.write(keys)
         writer.write(bytes: plaintext)
         writer.write(bytes: unsent)
     }
 
     package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
-        keys = Keys(try reader.readBytes("TLS state", limit: Keys.maxBytes))
+        keys = try reader.read(Keys.self)
         plaintext = try reader.readBytes("decrypted bytes", limit: Self.maxBufferedBytes)
         unsent = try reader.readBytes("unsent records", limit: Self.maxBufferedBytes)
     }

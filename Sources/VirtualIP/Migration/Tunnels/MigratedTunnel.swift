@@ -52,10 +52,13 @@ extension MigratedTunnel {
                 writer.write(bytes: end.socket.unread)
             }
         }
-        if tunnels.contains(where: { $0.client.socket.tls != nil }) {
-            for tunnel in tunnels { writer.write(optional: tunnel.client.socket.tls) }
-        }
-        return writer.bytes
+        let sessions = tunnels.map(\.client.socket.tls)
+        if sessions.allSatisfy({ $0 == nil }) { return writer.bytes }
+        // The buffer must not grow, because that would leave a copy of the keys in freed memory.
+        var whole = BinaryWriter(reserving: sessions.reduce(writer.count) { $0 + 1 + ($1?.encodedSize ?? 0) })
+        whole.write(raw: writer.bytes)
+        for session in sessions { whole.write(optional: session) }
+        return whole.bytes
     }
 
     /// Pairs the result of `encode` with the tunnels' `descriptors`, and takes ownership of them. If the two do not
@@ -100,6 +103,6 @@ extension MigratedTunnel {
     }
 
     package static func decode(file: consuming FileDescriptor, _ descriptors: [Int32]) -> [MigratedTunnel] {
-        decode(MemoryFile.contents(of: file, forSockets: descriptors.count), descriptors)
+        MemoryFile.read(file, forSockets: descriptors.count) { decode($0, descriptors) }
     }
 }

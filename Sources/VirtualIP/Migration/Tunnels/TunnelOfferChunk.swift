@@ -2,7 +2,7 @@ import Posix
 
 /// A piece of the encoded tunnels of a planned move. The pieces precede the move's `ConnectionMigrationOffer`s, because
 /// a single busy tunnel can exceed the size of a message. The TLS sessions of tunnels and of other connections follow
-/// the tunnels, if there are any.
+/// the tunnels, if there are any. Their keys come last, as `SealedSessionKeys`, unless the recipient is too old for that.
 package struct TunnelOfferChunk: Equatable, Sendable {
     package static let maxBytes = 256 << 10
     /// The limit on all tunnels of a move, during whose transfer no client is served.
@@ -17,14 +17,21 @@ package struct TunnelOfferChunk: Equatable, Sendable {
 
     package typealias Sessions = [ConnectionRebuildRecord.Flow: MigratedTLSSession]
 
-    package static func split(move: UInt64, _ tunnels: [TunnelImage], sessions: Sessions = [:]) -> [TunnelOfferChunk] {
+    /// - Parameter publicKey: That of the recipient's `SessionKeyring`.
+    package static func split(
+        move: UInt64, _ tunnels: [TunnelImage], sessions: Sessions = [:], sealedFor publicKey: [UInt8]? = nil
+    ) -> [TunnelOfferChunk] {
         var writer = BinaryWriter(reserving: tunnels.reduce(0) { $0 + $1.encodedSize })
         writer.write(list: tunnels)
         if !sessions.isEmpty {
+            let sealed = publicKey.flatMap { SealedSessionKeys(sessions.values.map(\.keys), for: $0) }
             writer.write(list: sessions) { writer, entry in
+                var session = entry.value
+                if sealed != nil { session.keys = MigratedTLSSession.Keys([]) }
                 writer.write(entry.key)
-                writer.write(entry.value)
+                writer.write(session)
             }
+            if let sealed { writer.write(sealed) }
         }
         return writer.bytes.chunks(of: maxBytes).enumerated().map {
             TunnelOfferChunk(move: move, offset: $0 * maxBytes, bytes: Array($1))
@@ -39,13 +46,21 @@ package struct TunnelOfferChunk: Equatable, Sendable {
     }
 
     /// Decodes the tunnels and sessions, once all pieces have been appended to the first.
-    package func contents() throws(BinaryDecodingError) -> (tunnels: [TunnelImage], sessions: Sessions) {
+    package func contents(openingWith keyring: SessionKeyring = SessionKeyring()) throws(BinaryDecodingError) -> (
+        tunnels: [TunnelImage], sessions: Sessions
+    ) {
         var reader = BinaryReader(bytes)
         let tunnels: [TunnelImage] = try reader.readList("tunnels", limit: Self.maxTunnels)
         if reader.offset == bytes.count { return (tunnels, [:]) }
-        let sessions = try reader.readList("TLS sessions", limit: Self.maxSessions) {
+        var sessions = try reader.readList("TLS sessions", limit: Self.maxSessions) {
             reader throws(BinaryDecodingError) in
             (try reader.read(ConnectionRebuildRecord.Flow.self), try reader.read(MigratedTLSSession.self))
+        }
+        if case let offset = reader.offset, offset < bytes.count {
+            guard let keys = try reader.read(SealedSessionKeys.self).open(sessions.count, with: keyring) else {
+                throw .invalid(label: "sealed TLS keys", offset: offset)
+            }
+            for index in sessions.indices { sessions[index].1.keys = keys[index] }
         }
         try reader.finish()
         return (tunnels, Dictionary(sessions) { first, _ in first })

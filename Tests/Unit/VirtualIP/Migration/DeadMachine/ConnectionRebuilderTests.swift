@@ -12,7 +12,9 @@ import Waiting
         let isStalled = Atomic(false)
         let mayContinue = Atomic(false)
 
+        let keyring = SessionKeyring()
         var view: AddressView? { nil }
+        func publicKey(of node: NodeID) -> [UInt8]? { nil }
         func reportResetFilter(failure: SystemError?) {}
         func adopt(tunnels: [MigratedTunnel]) {}
         func adopt(_ connections: [MigratedConnection]) {}

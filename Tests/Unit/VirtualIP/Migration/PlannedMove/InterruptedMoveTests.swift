@@ -11,7 +11,9 @@ import Waiting
     private final class Host: ConnectionMigrationDelegate {
         let sent = Lock<[ConnectionMigrationMessage]>([])
 
+        let keyring = SessionKeyring()
         var view: AddressView? { nil }
+        func publicKey(of node: NodeID) -> [UInt8]? { nil }
         func reportResetFilter(failure: SystemError?) {}
         func adopt(tunnels: [MigratedTunnel]) {}
         func adopt(_ connections: [MigratedConnection]) {}
@@ -67,7 +69,7 @@ import Waiting
         let connection = try LoopbackConnection()
         let departing = DepartingConnections(addresses: [connection.address.ip], workers: 1)
         departing.add(connection.detachServer())
-        let (exported, _) = migration.exporter.export(departing, move: 7, resetsOpenConnections: false)
+        let (exported, _) = migration.exporter.export(departing, move: 7, to: holder, resetsOpenConnections: false)
         #expect(exported.count == 0)
         #expect(try connection.clientReceives() == .failure(ECONNRESET))
     }

@@ -174,6 +174,8 @@ struct ConnectionRebuildDriver: ~Copyable {
         var stillWaiting: [PendingRetransmission] = []
         for pending in awaitingData {
             let raw = pending.connection.socket.descriptor
+            // Otherwise the request could arrive between the check and the decision to leave it to its owner.
+            if now >= pending.deadline { try? Socket.dropIncomingPackets(raw) }
             var bytes = [UInt8](repeating: 0, count: pending.unacknowledged)
             let count = recv(raw, &bytes, bytes.count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
             if count == pending.unacknowledged, RetransmittedRequestCheck.isSafeToProcess(bytes) {
@@ -197,7 +199,6 @@ struct ConnectionRebuildDriver: ~Copyable {
 
     /// Closes a restored socket silently unless it has acknowledged bytes, which the connection's owner would lack.
     private static func abandonIfUntouched(_ raw: Int32) -> Bool {
-        try? Socket.dropIncomingPackets(raw)
         guard (try? TCPRepairSocket.queueLengths(of: raw))?.unread == 0 else { return false }
         TCPRepairSocket.abandon(raw)
         close(raw)

@@ -846,9 +846,11 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket {
         var socket = base.takeDetached(slot)
         guard findChannel(slot) != nil else { return socket }
-        var connection = exportTLS(slot)
-        discardTLS(slot)
-        socket.tls = connection?.takeSession(unsent: socket.unsent)
+        socket.tls = erasingStack {
+            var connection = exportTLS(slot)
+            discardTLS(slot)
+            return connection?.takeSession(unsent: socket.unsent)
+        }
         socket.unsent = []
         if socket.tls == nil { socket.hasFailed = true }
         return socket
@@ -858,9 +860,12 @@ struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
     mutating func continueTLS(
         _ slot: ConnectionSlot, _ session: MigratedTLSSession, with server: TLSServerContext, peer: SocketAddress
     ) -> Bool {
-        guard var connection = ExportedTLSConnection(taking: session) else { return false }
-        defer { connection.records.wipe() }
-        guard adoptTLS(slot, connection, with: server, peer: peer) else { return false }
+        let isAdopted = erasingStack {
+            guard var connection = ExportedTLSConnection(taking: session) else { return false }
+            defer { connection.records.wipe() }
+            return adoptTLS(slot, connection, with: server, peer: peer)
+        }
+        guard isAdopted else { return false }
         if session.unsent.isEmpty { return true }
         switch session.unsent.withUnsafeBytes({ base.send(slot, $0) }) {
         case .done, .pending: return true

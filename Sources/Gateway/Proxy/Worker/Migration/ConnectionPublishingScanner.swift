@@ -19,7 +19,7 @@ struct ConnectionPublishingScanner: ~Copyable {
     /// The maximum number of connections that one scan examines, so that no turn takes long.
     private static let slotsPerScan: UInt32 = 4096
     /// Each record takes several system calls, so a scan pauses for `turnDelay` after this many.
-    private static let recordsPerTurn = 128
+    private static let recordsPerTurn = 32
     private static let turnDelay = Nanoseconds.milliseconds(1)
 
     /// Nil if connections are not published.
@@ -29,8 +29,8 @@ struct ConnectionPublishingScanner: ~Copyable {
     private let firstRecordID: UInt32
     private(set) var nextScanAt: Instant
     private var startedAt = Instant.zero
-    /// The number of records that the current scan may still publish, or zero between scans.
-    private var budget = 0
+    /// The number of `records` at which the current turn ends.
+    private var turnLimit = 0
     /// The indices of the slots that the current scan has yet to examine. The next scan starts where it stops.
     private var remaining: Range<UInt32> = 0..<0
     /// The value of `ConnectionRebuildPublisher.generation` at the start of the current scan.
@@ -42,29 +42,38 @@ struct ConnectionPublishingScanner: ~Copyable {
         maxRecordsPerScan = ConnectionRebuildPublisher.recordsPerWorker(among: options.workers)
         firstRecordID = UInt32(worker) << Self.slotBits
         nextScanAt = publisher == nil ? .distantFuture : now + ConnectionRebuildPublisher.scanInterval
-        if publisher != nil { records.reserveCapacity(Self.recordsPerTurn + 1) }
+        if publisher != nil { records.reserveCapacity(maxRecordsPerScan + 1) }
     }
 
     /// Returns false if nothing can be published now.
     mutating func startTurn(among slots: Range<UInt32>, isDeparting: Bool, at now: Instant) -> Bool {
+        // Peers would take the records of an address that has left as a sign that this node still holds it.
+        if publisher?.generation != generation { records.removeAll(keepingCapacity: true) }
         guard let publisher, publisher.isEnabled, !isDeparting else {
-            (budget, nextScanAt) = (0, now + ConnectionRebuildPublisher.scanInterval)
+            startedAt = now
+            finishScan()
             return false
         }
-        if budget > 0 { return true }
-        (startedAt, budget, generation) = (now, maxRecordsPerScan, publisher.generation)
+        turnLimit = min(records.count + Self.recordsPerTurn, maxRecordsPerScan)
+        guard records.isEmpty else { return true }
+        (startedAt, generation) = (now, publisher.generation)
         remaining = (max(remaining.lowerBound, slots.lowerBound)..<slots.upperBound).prefix(Int(Self.slotsPerScan))
         return true
     }
 
     mutating func nextSlot() -> ConnectionSlot? {
-        records.count < min(budget, Self.recordsPerTurn) ? remaining.popFirst().map { ConnectionSlot($0) } : nil
+        records.count < turnLimit ? remaining.popFirst().map { ConnectionSlot($0) } : nil
     }
 
     mutating func finishTurn(among slots: Range<UInt32>, at now: Instant) {
-        budget = remaining.isEmpty ? 0 : max(budget - records.count, 0)
-        nextScanAt = budget > 0 ? now + Self.turnDelay : startedAt + ConnectionRebuildPublisher.scanInterval
+        nextScanAt = now + Self.turnDelay
+        guard remaining.isEmpty || records.count >= maxRecordsPerScan else { return }
         if remaining.lowerBound >= slots.upperBound { remaining = 0..<0 }
+        finishScan()
+    }
+
+    private mutating func finishScan() {
+        nextScanAt = startedAt + ConnectionRebuildPublisher.scanInterval
         if !records.isEmpty { publisher?.publish(records) }
         records.removeAll(keepingCapacity: true)
     }

@@ -21,7 +21,7 @@ struct DescriptorStoreScanner: ~Copyable {
     private static let maxInterval = Nanoseconds.seconds(1)
     /// The number of connections that are examined in one turn, so that no turn takes long. The scan continues after
     /// `turnDelay`.
-    private static let slotsPerTurn: UInt32 = 256
+    private static let slotsPerTurn: UInt32 = 128
     private static let turnDelay = Nanoseconds.microseconds(500)
 
     /// Nil if descriptors are not stored.

@@ -22,7 +22,8 @@ final class ForwarderLoop {
     private let handshakes = PacketCaptures(includesOutgoing: true)
     /// The connections that have opened since a move was announced, or nil if they are unknown.
     private var newFlows: Set<TCPFlow>?
-    private var listings: [IPAddress: Set<TCPFlow>] = [:]
+    /// The kernel walks all its sockets for a listing, so one serves all addresses in a turn.
+    private var listing = (flows: [IPAddress: [TCPFlow]](), isFresh: false)
     private var grants: [IPAddress: Instant] = [:]
     private var lastFallback: String?
     private var status: ForwardingStatus?
@@ -59,10 +60,10 @@ final class ForwarderLoop {
                 guard let nonce = PathProbe.nonce(of: bytes, to: packet.destination) else { continue }
                 messages.append(.event(.probeArrived(nonce: nonce, for: packet.destination)))
             }
-            for message in messages { handle(message) }
+            handle(messages)
             messages = []
             kernel.checkIfDue(flows: forwarding.forwardedFlows)
-            turn(exporter.nextAddress().map { .released($0) })
+            turn(exporter.nextAddress().map { [.released($0)] } ?? [])
             if !isCapturingProbes { probes.close() }
             reportStatus()
         }
@@ -75,6 +76,20 @@ final class ForwarderLoop {
         if !isUpgrade { kernel.remove() }
     }
 
+    private func handle(_ messages: [ConnectionForwarder.Message]) {
+        var shared: [ConnectionForwarding.Event] = []
+        for message in messages {
+            if case .event(let event) = message, event.canShareTurn {
+                shared.append(event)
+                continue
+            }
+            if !shared.isEmpty { turn(shared) }
+            shared = []
+            handle(message)
+        }
+        if !shared.isEmpty { turn(shared) }
+    }
+
     private func handle(_ message: ConnectionForwarder.Message) {
         switch message {
         case .event(.configured(let addresses)):
@@ -82,20 +97,20 @@ final class ForwarderLoop {
             kernel.configure(
                 kernel.addresses + addresses.filter { !kernel.addresses.contains($0) }, isUpgrade: isUpgrade)
             kernel.checkIfDue(flows: forwarding.forwardedFlows)
-            turn(.configured(addresses))
+            turn([.configured(addresses)])
             if kernel.addresses != addresses { kernel.configure(addresses, isUpgrade: isUpgrade) }
             isUpgrade = isUpgrade && addresses.isEmpty
         case .event(.move(let request)):
             captureHandshakes(for: request)
-            turn(.move(request))
+            turn([.move(request)])
         case .event(let event):
             if case .held = event { kernel.checkCarriers() }
-            turn(event)
+            turn([event])
         case .batch(.tunnels(let chunk), let node), .batch(.tunnelsWithKeys(let chunk), let node):
             importer.receive(chunk, from: node)
         case .batch(.offer(let offer), let node):
             guard let batch = importer.receive(offer, from: node) else { return }
-            turn(.offered(batch))
+            turn([.offered(batch)])
             importer.forgetArrival(from: node)
         case .batch(.tunnelsReceived(let batch, let bytes), let node):
             exporter.handleReceipt(of: batch, bytes: bytes, from: node)
@@ -118,8 +133,9 @@ final class ForwarderLoop {
         } catch { newFlows = nil }
     }
 
-    private func turn(_ event: ConnectionForwarding.Event?) {
+    private func turn(_ events: [ConnectionForwarding.Event]) {
         guard let cluster = host.view else { return }
+        listing.isFresh = false
         let policy = host.forwardingPolicy
         let conditions = ConnectionForwarding.Conditions(
             now: .now(), cluster: cluster, policy: policy, links: kernel.workingLinks,
@@ -128,26 +144,30 @@ final class ForwarderLoop {
         let actions = forwarder.snapshot.withLock { snapshot in
             // While the snapshot refers to the sets of connections, each change would copy them.
             snapshot.plans = [:]
-            let actions = forwarding.turn(event, conditions)
+            let actions = forwarding.turn(events, conditions)
             snapshot = ConnectionForwarder.Snapshot(
                 plans: forwarding.takeoverPlans(policy, at: conditions.now), keptAddresses: forwarding.keptAddresses,
                 ownedConnections: forwarding.status.ownedConnections)
             return actions
         }
-        for event in actions.compactMap(perform) { turn(event) }
+        for event in actions.compactMap(perform) { turn([event]) }
         if case let current = forwarding.grants, current != grants {
             grants = current
             host.setGrants(current)
         }
     }
 
-    /// If the kernel cannot say, the last listing stands, because an empty one would end the forwarding.
     private func list(_ address: IPAddress) -> Set<TCPFlow> {
+        if !listing.isFresh { refreshListing() }
+        return Set(listing.flows[address] ?? []).subtracting(importer.uncommittedFlows)
+    }
+
+    /// If the kernel cannot say, the last listing stands, because an empty one would end the forwarding.
+    private func refreshListing() {
         do throws(SystemError) {
-            listings[address] = try SocketDiagnostics().unfinishedFlows(to: address).subtracting(
-                importer.uncommittedFlows)
+            let flows = try SocketDiagnostics().unfinishedFlows(to: Set(kernel.addresses))
+            listing = (Dictionary(grouping: flows, by: \.local.ip), true)
         } catch { Log.warning("vip: cannot list open connections: \(error)") }
-        return listings[address] ?? []
     }
 
     private func perform(_ action: ConnectionForwarding.Action) -> ConnectionForwarding.Event? {
@@ -193,12 +213,14 @@ final class ForwarderLoop {
     }
 
     private func drop(_ selection: ConnectionSelection) {
+        refreshListing()
         let before = selection.addresses.flatMap(list)
         exporter.withDrainSuspended { host.drop(selection) }
         if case .all(let addresses) = selection {
             // The old process of an upgrade may have some, and the kernel those that are closing.
             for address in addresses { stats.addLost((try? SocketDiagnostics().destroyConnections(to: address)) ?? 0) }
         }
+        refreshListing()
         let remaining = Set(selection.addresses.flatMap(list))
         let dropped = before.filter { selection.includes($0, isRebuildable: !remaining.contains($0)) }
         if dropped.isEmpty { return }

@@ -74,6 +74,14 @@ extension ConnectionForwarding {
         case exported([TCPFlow], timeout: Nanoseconds)
         /// The workers have released connections to this address.
         case released(IPAddress)
+
+        /// Each address has its own reports, and each turn visits all addresses.
+        package var canShareTurn: Bool {
+            switch self {
+            case .message(.report, _), .message(.reply, _): true
+            default: false
+            }
+        }
     }
 
     /// A step of a `PlannedMove`. The first two are answered by `Action.reportMove`.

@@ -88,14 +88,14 @@ package struct ConnectionForwarding {
 
     // MARK: Turns
 
-    /// Handles an event, or only the passing of time. The caller performs the actions in order, and calls again at
-    /// `deadline` at the latest.
-    package mutating func turn(_ event: Event?, _ conditions: Conditions) -> [Action] {
+    /// Handles one event, several that `canShareTurn`, or only the passing of time. The caller performs the actions in
+    /// order, and calls again at `deadline` at the latest.
+    package mutating func turn(_ events: [Event], _ conditions: Conditions) -> [Action] {
         var (actions, conditions): ([Action], Conditions) = ([], conditions)
         if isStopping { conditions.policy.ownerTimeout = conditions.policy.stopTimeout }
         if conditions.now > deadline + Self.stallGrace { graceEnd = conditions.now + Self.stallGrace }
         conditions.graceEnd = graceEnd
-        if let event { handle(event, conditions, &actions) }
+        for event in events { handle(event, conditions, &actions) }
         paths.turn(conditions, isInUse: owned.contains { $0.state == .owning }, &actions)
         let peers = paths.open
         for index in owned.indices {

@@ -53,7 +53,9 @@ struct ForwardingKernel {
                 try findLinks()
             }
             for link in Dictionary(links.values.map { ($0.name, $0) }, uniquingKeysWith: { first, _ in first }).values {
-                let isDamaged = tables[link.name].map { hadFailed || $0.link != link || $0.isDamaged }
+                let isDamaged = tables[link.name].map {
+                    hadFailed || $0.link != link || $0.isDamaged(countingRules: isFullCheck)
+                }
                 let hasNewAddress = links.contains { $0.value == link && previous[$0.key] != link }
                 if isDamaged != false || hasNewAddress { try install(on: link, replacing: isDamaged == true, flows()) }
                 if isDamaged == true, !hadFailed { Log.warning("vip: restored the forwarding rules of \(link.name)") }

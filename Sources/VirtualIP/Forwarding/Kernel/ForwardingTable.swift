@@ -64,12 +64,14 @@ struct ForwardingTable {
         }
     }
 
-    /// Whether another program has removed or replaced the table.
-    var isDamaged: Bool {
-        let found = try? filter.withSocket {
-            [$0.count(.rules, in: name, .netdev), $0.count(.chain(Chain.owners.rawValue), in: name, .netdev)]
+    /// Whether another program has removed or replaced the table. Counting its rules takes much longer than the rest.
+    func isDamaged(countingRules: Bool) -> Bool {
+        let checks: [(query: NftablesBatch.Query, count: Int)] = [
+            (.chain(Chain.owners.rawValue), 1), (.rules, ruleCount),
+        ]
+        return checks.prefix(countingRules ? 2 : 1).contains { query, expected in
+            (try? filter.withSocket { $0.count(query, in: name, .netdev) }).map { $0 != expected } == true
         }
-        return zip(found ?? [], [ruleCount, 1]).contains { $0 != nil && $0 != $1 }
     }
 
     func remove() { try? commit("remove the nftables table \(name)") { $0.deleteTable() } }

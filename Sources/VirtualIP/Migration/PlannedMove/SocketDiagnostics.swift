@@ -57,18 +57,18 @@ package struct SocketDiagnostics: ~Copyable {
         }
     }
 
-    /// Returns the connections to `address` for which this machine still expects packets. That includes handshakes and
+    /// Returns the connections to `addresses` for which this machine still expects packets. That includes handshakes and
     /// half-closed connections, but not those that no process has and that have no data left for an unresponsive peer.
-    borrowing func unfinishedFlows(to address: IPAddress) throws(SystemError) -> Set<TCPFlow> {
+    borrowing func unfinishedFlows(to addresses: Set<IPAddress>) throws(SystemError) -> [TCPFlow] {
         let (synSent, finWait2): (UInt8, UInt8) = (2, 5)
         var flows: [TCPFlow] = []
-        try forEach(to: [address], states: Self.activeStates | 1 << synSent | 1 << finWait2) { message in
+        try forEach(to: addresses, states: Self.activeStates | 1 << synSent | 1 << finWait2) { message in
             // The kernel's queue counts a FIN as one byte.
             let isUnanswered = message.idiag_retrans > 3 && message.idiag_wqueue <= 1
             let isFinished = message.idiag_inode == 0 && (message.idiag_state == finWait2 || isUnanswered)
             if !isFinished, let flow = TCPFlow(message) { flows.append(flow) }
         }
-        return Set(flows)
+        return flows
     }
 
     /// Destroys the connections to `address`, and returns how many of them some process still had.

@@ -63,14 +63,16 @@ final class SimulatedForwarder {
     private func turn() {
         guard !isPerforming, let view = gateway.view else { return }
         let released = exported.isEmpty ? departure?.released.first?.client.address : nil
-        let event = inbox.isEmpty ? released.map { .released($0) } : inbox.removeFirst()
+        var events = Array(inbox.prefix(max(inbox.prefix(while: \.canShareTurn).count, 1)))
+        inbox.removeFirst(events.count)
+        if events.isEmpty, let released { events = [.released(released)] }
         let mac = EthernetAddress([UInt8(machine.index)])
         let conditions = ConnectionForwarding.Conditions(
             now: machine.now, cluster: view, policy: policy,
             links: Dictionary(uniqueKeysWithValues: cluster.addresses.map { ($0, mac) }),
             isFromThisMachine: { _ in false },
             listConnections: flows, listNewConnections: flows)
-        perform(forwarding.turn(event, conditions)[...])
+        perform(forwarding.turn(events, conditions)[...])
     }
 
     private func flows(to address: IPAddress) -> Set<TCPFlow> {

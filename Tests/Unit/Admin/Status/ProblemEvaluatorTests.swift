@@ -160,6 +160,8 @@ import Testing
 
     @Test func sortsProblemsBySeverity() {
         var sources = Self.healthy
+        // Outages are sorted by start time, and both of these are to start in the same evaluation.
+        sources.problemStartTimes = nil
         sources.connected = [NodeID(1)]
         disable([Self.first, Self.second], &sources)
         #expect(sources.currentProblems().all.map(\.severity) == [.outage, .degraded])

@@ -142,9 +142,11 @@ package struct ConnectionForwarding {
         case .probeArrived(let nonce, let address): paths.handleFrame(nonce, for: address)
         case .gatewayDied(let node): for index in forwarded.indices { forwarded[index].handleDeath(of: node) }
         case .conceded(let addresses):
-            for index in addresses.compactMap(index(of:)) { owned[index].didSeeHolder(nil, at: now) }
+            for index in addresses.compactMap(index(of:)) { owned[index].didSeeHolder(nil, at: now, &actions) }
         case .rebuilt(let address, let restored, let remaining):
-            if let index = index(of: address) { forwarded[index].didRebuild(restored, remaining: remaining, &actions) }
+            guard let index = index(of: address) else { return }
+            forwarded[index].didRebuild(restored, remaining: remaining, &actions)
+            owned[index].resetEnded(&actions)
         case .move(let request): handle(request, conditions, &actions)
         case .offered(let batch):
             batches.discard(where: { $0.peer == batch.peer }, &actions)
@@ -215,7 +217,7 @@ package struct ConnectionForwarding {
         case .report(let report):
             guard let index = index(of: report.address) else { return }
             macs[report.address, default: [:]][node] = report.mac
-            if report.role == .holder { owned[index].didSeeHolder(node, at: now) }
+            if report.role == .holder { owned[index].didSeeHolder(node, at: now, &actions) }
             forwarded[index].handle(report, from: node, conditions, &actions)
         case .reply(let reply):
             guard let index = index(of: reply.address) else { return }

@@ -61,6 +61,8 @@ struct OwnedConnections {
     private(set) var grantedUntil = Instant.zero
     /// Whether the grant has expired at some time since the last listing.
     private var hasLapsed = false
+    /// The connections that have ended without a grant, so that no RST or report of it may have left this node.
+    private var endedSilently: Set<TCPFlow> = []
 
     private(set) var endsAt = Instant.distantFuture
     private var timeout: Nanoseconds?
@@ -126,6 +128,16 @@ struct OwnedConnections {
         (hasDroppedRebuildable, nextListing) = (true, .zero)
     }
 
+    private mutating func recordSilentEnd(of ended: [TCPFlow]) {
+        endedSilently.formUnion(ended.prefix(max(Self.maxConnections - endedSilently.count, 0)))
+    }
+
+    /// Call this when a holder can be reached, or when this node has become one.
+    mutating func resetEnded(_ actions: inout [Action]) {
+        if !endedSilently.isEmpty { actions.append(.reset(ConnectionRebuildRecord.all(of: endedSilently))) }
+        endedSilently = []
+    }
+
     // MARK: The address comes and goes
 
     mutating func gain(_ conditions: Conditions, _ actions: inout [Action]) {
@@ -167,7 +179,9 @@ struct OwnedConnections {
         if hasLeft { dropAll(at: now, &actions) }
     }
 
-    mutating func didSeeHolder(_ node: NodeID?, at now: Instant) {
+    mutating func didSeeHolder(_ node: NodeID?, at now: Instant, _ actions: inout [Action]) {
+        // A grant is better evidence, because the holder may have sent this before a pause.
+        if state == .none { resetEnded(&actions) }
         if state != .suspended || successorSeenAt == nil { successorSeenAt = now }
         if let node, needsGrant, node != holder?.node { streams[node]?.nextAt = .zero }
     }
@@ -304,10 +318,10 @@ struct OwnedConnections {
         if now >= grantedUntil { hasLapsed = true }
         if now >= nextListing {
             let ended = list(conditions)
-            // Without a grant, the RST of a connection that this node has aborted has not reached its client.
-            if hasLapsed, !ended.isEmpty { actions.append(.reset(ConnectionRebuildRecord.all(of: ended))) }
+            if hasLapsed { recordSilentEnd(of: ended) }
             hasLapsed = false
         }
+        if now < grantedUntil { resetEnded(&actions) }
         if flows.isEmpty { return clear(entering: .none, at: now, &actions) }
         let lastContact = max(grantedUntil, stateSince)
         let isHeldByOutsider = conditions.cluster.reports.contains {
@@ -316,6 +330,7 @@ struct OwnedConnections {
         // While nobody else holds the address, it may yet return to a suspended owner.
         let waitingSince = state == .owning ? lastContact : successorSeenAt
         let hasTimedOut = waitingSince.map { now - $0 > policy.pauseTolerance + Self.grantTimeout } == true
+        if isHeldByOutsider { resetEnded(&actions) } else if hasTimedOut { recordSilentEnd(of: Array(flows)) }
         if isHeldByOutsider || hasTimedOut { return dropAll(at: now, &actions) }
         deadline = min(nextListing, now + renewalInterval)
         guard state == .owning else {

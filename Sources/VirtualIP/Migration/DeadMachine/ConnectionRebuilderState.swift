@@ -147,8 +147,11 @@ struct ConnectionRebuilderState: ~Copyable {
     mutating func reset(_ records: [ConnectionRebuildRecord]) {
         let ends = records.flatMap(\.ends)
         let held = ends.filter { ownership.held.contains($0.local.ip) }
-        ownership.recordDropped(ends.map(\.flow))
-        host.reportAbandoned(ends.map(\.flow).filter { !ownership.held.contains($0.local.ip) })
+        let others = ends.map(\.flow).filter { !ownership.held.contains($0.local.ip) }
+        ownership.recordDropped(others)
+        host.reportAbandoned(others)
+        // This node may be the next holder itself.
+        resetAbsent(others)
         if held.isEmpty { return }
         resetClients(held)
         Log.info("vip: closed \(held.count) connections that their node did not continue")

@@ -36,6 +36,8 @@ final class SimulatedClient {
     /// Whether an owner captures the segments that its frozen or erased socket does not take.
     var isCaptured = false
     private var hasCapturedRequest = false
+    /// A request that a planned move is known to lose, so that its retransmission does not count.
+    private var discardedRequest: Int?
     /// The moves from which each gateway, by its boot ID, has had a record of this connection. Nil stands for sharing.
     private var recordSources: [UInt64: Set<UInt64?>] = [:]
     private var hasLostMachine = false
@@ -95,6 +97,12 @@ final class SimulatedClient {
         (isCaptured, hasCapturedRequest) = (false, false)
     }
 
+    /// A node cannot relay packets to itself, so a request that was captured in a refused batch has to be sent again.
+    func discardCapture() {
+        if hasCapturedRequest { discardedRequest = position }
+        (isCaptured, hasCapturedRequest) = (false, false)
+    }
+
     // MARK: Sending
 
     private func sendSYN() {
@@ -125,8 +133,13 @@ final class SimulatedClient {
                 return
             }
         }
+        // A holder without connections of its own forwards nothing once it has released the address.
+        if cluster.holders(of: address).isEmpty, target?.forwardingTable.owner(of: self) != nil {
+            discardedRequest = request
+        }
+        cluster.trace("a request of client \(number) is \(hasCapturedRequest ? "captured" : "lost")")
         cluster.schedule(after: Self.retransmissionTimeout) { [self] in
-            if state == .sending, position == request { hasRetransmitted = true }
+            if state == .sending, position == request, discardedRequest != request { hasRetransmitted = true }
             transmit(request)
         }
     }

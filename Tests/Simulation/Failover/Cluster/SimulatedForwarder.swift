@@ -136,7 +136,7 @@ final class SimulatedForwarder {
         case .resume:
             for (socket, image) in exported {
                 image.didContinue(on: machine)
-                socket.client.isCaptured = false
+                socket.client.discardCapture()
                 gateway.workers.adopt([socket])
             }
             exported = []

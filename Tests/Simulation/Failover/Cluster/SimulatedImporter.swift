@@ -194,6 +194,7 @@ final class SimulatedRebuilder {
             tracker.recordDropped(clients.map(\.flow))
             if case let others = clients.filter({ !tracker.held.contains($0.address) }), !others.isEmpty {
                 machine.cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(others) }
+                resetAbandoned(adding: others)
             }
             reset(clients)
         }

@@ -40,7 +40,7 @@ final class SimulatedClient {
     private var discardedRequest: Int?
     /// The moves from which each gateway, by its boot ID, has had a record of this connection. Nil stands for sharing.
     private var recordSources: [UInt64: Set<UInt64?>] = [:]
-    private var hasLostMachine = false
+    private(set) var hasLostMachine = false
     /// Whether the next holder may have no record of the lost connection, and so cannot reset the client.
     private(set) var mayHang = false
     private var executedRequests = 0

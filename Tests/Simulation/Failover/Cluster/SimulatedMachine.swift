@@ -111,6 +111,10 @@ final class SimulatedMachine {
             socket.state = .closed
             socket.client.didLoseMachine()
         }
+        // The resets that a holder has deferred for `pauseTolerance` are lost if the other nodes are down too.
+        for client in cluster.clients where client.hasLostMachine && cluster.gateways.isEmpty {
+            client.didLoseMachine()
+        }
         gate.reboot()
         forwardingTable = SimulatedForwardingTable()
     }

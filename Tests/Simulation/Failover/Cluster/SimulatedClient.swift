@@ -42,7 +42,7 @@ final class SimulatedClient {
     private var recordSources: [UInt64: Set<UInt64?>] = [:]
     private(set) var hasLostMachine = false
     /// Whether the next holder may have no record of the lost connection, and so cannot reset the client.
-    private(set) var mayHang = false
+    var mayHang = false
     private var executedRequests = 0
     /// The machine that the router has chosen for an anycast address.
     private var anycastTarget: Int?

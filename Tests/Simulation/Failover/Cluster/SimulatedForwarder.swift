@@ -12,6 +12,8 @@ final class SimulatedForwarder {
     let thread: SimulatedThread
     private(set) var forwarding: ConnectionForwarding
     private var inbox: [ConnectionForwarding.Event] = []
+    /// The last time at which this node gained an address while it owned connections.
+    private(set) var regainedAt: Instant?
     private var isPerforming = false
     private var isCapturingProbes = false
     private var drain = ConnectionForwarding.Drain()
@@ -45,6 +47,9 @@ final class SimulatedForwarder {
     }
 
     func handle(_ event: ConnectionForwarding.Event) {
+        if case .held(let held) = event, !held.isEmpty, forwarding.status.ownedConnections > 0 {
+            regainedAt = machine.now
+        }
         inbox.append(event)
         wake()
     }

@@ -33,12 +33,15 @@ package final class ConnectionForwarder: Sendable {
     }
 
     private static let mailboxCapacity = 4096
+    private static let maxSetupTime = Nanoseconds.milliseconds(300)
 
     let mailbox: Mailbox<Message>
     let wake: WakeEvent
     let snapshot = Lock(Snapshot())
     let onMoveReport = Lock<@Sendable (UInt64, _ isReady: Bool) -> Void>({ _, _ in })
     private let thread = Lock<Posix.Thread?>(nil)
+    /// Nil once the first addresses are configured.
+    private let startupFilter = Lock<OutgoingTCPResetFilter?>(nil)
     /// The inputs of the previous `turn` call, so that only changes are posted.
     private let lastTurn = Lock((held: [IPAddress](), isCandidate: false, connected: [NodeID]()))
 
@@ -79,6 +82,7 @@ package final class ConnectionForwarder: Sendable {
             ForwarderLoop(self, options, filter, rebuilder, stats: stats).run()
         }
         thread.withLock { $0 = started }
+        if !options.isUpgrade { startupFilter.withLock { $0 = filter } }
     }
 
     /// - Parameter isUpgrade: Whether a new process continues with the kernel's state.
@@ -86,6 +90,13 @@ package final class ConnectionForwarder: Sendable {
         guard let thread = thread.withLock({ $0.take() }) else { return }
         mailbox.post(blocking: .stop(isUpgrade: isUpgrade))
         thread.join()
+    }
+
+    /// A node that has just started can claim an address before this thread has set up its rules, and its kernel must
+    /// not reset the previous holder's clients meanwhile.
+    func configure(_ addresses: [IPAddress]) {
+        if !addresses.isEmpty { try? startupFilter.withLock { $0.take() }?.enable(addresses, for: Self.maxSetupTime) }
+        handle(.configured(addresses))
     }
 
     /// Takes an event of this node, which is never dropped.

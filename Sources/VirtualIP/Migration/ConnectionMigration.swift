@@ -40,7 +40,7 @@ package final class ConnectionMigration: Sendable {
 
     package func serve(addresses: [IPAddress], ports: [UInt16]) {
         importer.serve(addresses: addresses, ports: ports)
-        forwarder?.handle(.configured(addresses))
+        forwarder?.configure(addresses)
     }
 
     /// Passes the held virtual addresses and the Raft status to the code that lets connections survive a machine

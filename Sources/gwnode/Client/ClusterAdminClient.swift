@@ -161,7 +161,9 @@ package struct ClusterAdminClient: Sendable {
             let term = latest.term
             func hasEnded(_ status: StatusDocument) -> Bool {
                 latest = status
-                return status.leader != nil && (status.term > term || attempt > 1 && !status.isInCurrentTerm(target))
+                // The target may have won an election of its own in the term that `before` already shows.
+                let hasNewLeader = status.term > term || status.leader == target
+                return status.leader != nil && (hasNewLeader || attempt > 1 && !status.isInCurrentTerm(target))
             }
             _ = try wait(Self.transferTimeout) { hasEnded($0) || $0.nodes.contains { $0.id == target && !$0.alive } }
             if !hasEnded(latest) { _ = try wait(Self.silentTargetTimeout, until: hasEnded) }

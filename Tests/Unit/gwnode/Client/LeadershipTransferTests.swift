@@ -41,6 +41,13 @@ private final class ScriptedElections: Sendable {
         #expect(cluster.transfers == 1)
     }
 
+    @Test func acceptsAnElectionThatWasAlreadyUnderWay() throws {
+        var before = try election(of: 1, term: 4, termOfTarget: 4)
+        before.leader = nil
+        let cluster = ScriptedElections([try election(of: 2, term: 4, termOfTarget: 4)])
+        #expect(try cluster.client.transferLeadership(from: before, to: 2).leader.id == 2)
+    }
+
     @Test func givesUpOnASilentTarget() throws {
         var status = try SampleStatus.healthy()
         status.nodes[1].alive = false

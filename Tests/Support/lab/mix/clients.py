@@ -23,7 +23,7 @@ from lab.mix.echoes import Exchange, GRPCClient, tcp_stream, websocket
 from lab.mix.http1 import HTTP1Client, Target, tls_context
 from lab.mix.http2 import HTTP2Client
 from lab.mix.messages import PIECE_SECONDS, Body, CorruptionError, Request, ip_version
-from lab.mix.results import IDLE_CLIENTS, MIGRATING, QUICK, STREAMS, Journal, Kind, Outcome
+from lab.mix.results import IDLE_CLIENTS, MIGRATING, QUICK, STREAMS, WARM_UP_SECONDS, Journal, Kind, Outcome
 
 # A client gives up if a byte is this late. It allows for three retransmissions of a SYN.
 TIMEOUT_SECONDS = 10
@@ -39,7 +39,8 @@ class StoppedError(Exception):
 class Attempt:
     """One request or stream."""
 
-    def __init__(self) -> None:
+    def __init__(self, warm_at: float) -> None:
+        self.warm_at = warm_at
         self.began, self.delay, self.received = time.monotonic(), 0.0, 0
         self.timeout = asyncio.timeout(TIMEOUT_SECONDS)
 
@@ -48,7 +49,8 @@ class Attempt:
 
     def note(self, data: bytes, due: float) -> None:
         self.received += len(data)
-        self.delay = max(self.delay, time.monotonic() - due)
+        if due >= self.warm_at:
+            self.delay = max(self.delay, time.monotonic() - due)
 
 
 class Clients:
@@ -57,7 +59,7 @@ class Clients:
         self.dice, self.addresses = random.Random(seed), itertools.cycle(addresses)
         self.names = (f"{os.getpid()}-{number}" for number in itertools.count())
         self.http1_tls, self.http2_tls = tls_context(certificate, "http/1.1"), tls_context(certificate, "h2")
-        self.stopped_at = math.inf
+        self.warm_at, self.stopped_at = time.monotonic() + WARM_UP_SECONDS, math.inf
 
     def stop(self) -> None:
         self.stopped_at = time.monotonic()
@@ -114,7 +116,7 @@ class Clients:
     @contextlib.asynccontextmanager
     async def attempt(self, kind: Kind, describe: Callable[[], str] = str) -> AsyncIterator[Attempt]:
         """Writes the outcome into the journal."""
-        attempt, outcome, reason = Attempt(), Outcome.COMPLETED, ""
+        attempt, outcome, reason = Attempt(self.warm_at), Outcome.COMPLETED, ""
         try:
             with contextlib.suppress(StoppedError):
                 async with attempt.timeout:

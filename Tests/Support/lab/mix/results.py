@@ -38,6 +38,8 @@ STREAMS = {Kind.EVENTS, Kind.GRPC, Kind.WEBSOCKET, Kind.TCP}
 MIGRATING = {Kind.IDLE_HTTP, Kind.IDLE_HTTPS, Kind.VIRTUAL_WEBSOCKET, Kind.VIRTUAL_TCP}
 # The number of clients of each kind that spends most of its time waiting.
 IDLE_CLIENTS = 4
+# Delays do not count at first, because all clients connect at once and keep their own process busy.
+WARM_UP_SECONDS = 1
 
 
 class Outcome(enum.StrEnum):

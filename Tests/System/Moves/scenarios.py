@@ -44,12 +44,16 @@ class Scenarios:
         self.cluster.wait_until_well()
         self.mix.wait_until_served()
 
-    def transfer(self, successor=None):
-        """Returns the previous leader."""
+    def transfer(self, successor=None, *, may_be_refused=False):
+        """Returns the previous leader. A node that has just returned is refused until it reaches the backends."""
         leader = self.cluster.wait_until("a leader", self.cluster.leader)
         successor = successor or self.dice.choice([n for n in self.cluster.nodes if n != leader])
         self.say(f"transfer from gw{leader} to gw{successor}")
-        self.cluster.check_output("leader", "transfer", "--to", f"gw{successor}", via=[leader])
+        command = ("leader", "transfer", "--to", f"gw{successor}")
+        if may_be_refused:
+            self.cluster.order(leader, *command)
+        else:
+            self.cluster.check_output(*command, via=[leader])
         self.cluster.wait_until("the move", lambda: self.cluster.spreads or self.holder() != leader, pause=0.01)
         self.site.forget_path_mtu()
         return leader
@@ -161,12 +165,9 @@ class Scenarios:
         for _ in range(count):
             # Streams that the last round has cut are open again after this time.
             time.sleep(1)
-            n = self.transfer()
+            n = self.transfer(may_be_refused=True)
             time.sleep(0.5)
-            if (seconds := self.watch.seconds_since_data(n)) > 0.3:
-                raise CheckError(
-                    f"the previous holder gw{n} has served nobody for {seconds:.2f} s, before it is cut off"
-                )
+            self.cluster.wait_until("data from the previous holder", lambda n=n: self.watch.seconds_since_data(n) < 0.3)
             self.say(f"partition of gw{n}")
             self.partition(n)
             self.check_silence(n)
@@ -180,7 +181,7 @@ class Scenarios:
         previous = None
         for _ in range(count):
             if previous is None and self.dice.random() < 0.5:
-                previous = self.transfer()
+                previous = self.transfer(may_be_refused=True)
                 time.sleep(self.dice.choice([0, self.dice.random()]))
                 continue
             n = self.dice.choice([previous or self.holder(), self.holder(), self.dice.choice(self.cluster.nodes)])

@@ -295,6 +295,8 @@ struct OwnedConnections {
             } else if state == .handingOver, grantedUntil < now + renewalInterval * 3 {
                 extendGrant(to: now + grantDuration, &actions)
             }
+            // A node that keeps the address after all, as one without a quorum may, accepts connections again.
+            if state == .handingOver, now >= nextListing { list(conditions) }
             deadline = now + renewalInterval
         case .suspended, .owning: serve(conditions, peers: peers, &actions)
         }

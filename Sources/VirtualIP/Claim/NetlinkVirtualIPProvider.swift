@@ -83,8 +83,14 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
         attachment.stop()
         // Keep the nftables gate if a virtual address could not be removed, so that the kernel continues to drop its
         // packets.
-        if let present = try? presentAddresses(), present.isDisjoint(with: configured.subtracting(hostAddresses)) {
-            try? gate?.remove()
+        if let present = try? netlink.addresses(), !hasVirtualAddress(among: present) { try? gate?.remove() }
+    }
+
+    /// An address that a killed process has left counts too, because it may be there before any is configured.
+    private func hasVirtualAddress(among present: [InterfaceAddress]) -> Bool {
+        present.contains {
+            $0.interface == attachment.interface
+                && ($0.isVirtual || configured.contains($0.address) && !hostAddresses.contains($0.address))
         }
     }
 
@@ -169,8 +175,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
         let present = try? netlink.addresses()
         if let present { hostAddresses = present.hostAddresses.intersection(configured) }
         let virtual = usesGate ? configured.subtracting(hostAddresses) : []
-        let isClean =
-            present?.allSatisfy { $0.interface != attachment.interface || !virtual.contains($0.address) } ?? false
+        let isClean = present.map { !hasVirtualAddress(among: $0) } ?? false
         try gate?.setGatedAddresses(virtual, keepingOthers: usesGate && !isClean)
         try gate?.ungate(hostAddresses)
     }

@@ -218,7 +218,18 @@ struct NetlinkAsRoot {
         withExtendedLifetime(successor) {}
     }
 
-    /// An address that is not renewed expires after a few seconds, even if no process is left to remove it.
+    @Test func aLeftoverAddressStaysGatedByAProcessThatDoesNotKnowIt() throws {
+        let veth = try VethPair()
+        veth.provider.configure(addresses: [ipv4], ports: [])
+        try veth.provider.claim(ipv4, until: later)
+        do {
+            let successor = try NetlinkVirtualIPProvider(interface: "near0", fallbackFence: .lease) {}
+            successor.configure(addresses: [], ports: [])
+        }
+        #expect(try VethPair.gatedAddresses() == ["10.9.8.7"])
+        withExtendedLifetime(veth) {}
+    }
+
     @Test(arguments: [ipv4, ipv6]) func aReleaseResetsClientsOnThisMachine(address: IPAddress) throws {
         let veth = try VethPair()
         try VethPair.ip("link", "set", "lo", "up")
@@ -233,6 +244,7 @@ struct NetlinkAsRoot {
         withExtendedLifetime(veth) {}
     }
 
+    /// An address that is not renewed expires after a few seconds, even if no process is left to remove it.
     @Test func anAddressHasALifetime() throws {
         let veth = try VethPair()
         try veth.provider.claim(ipv4, until: later)

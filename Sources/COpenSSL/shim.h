@@ -14,6 +14,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 #include <openssl/x509v3.h>
+#include <string.h>
 
 static inline int gw_set_minimum_version(SSL_CTX *context, int version) {
     return SSL_CTX_set_min_proto_version(context, version);
@@ -69,16 +70,22 @@ static inline void gw_sha256_finish(SHA256_CTX *context, unsigned char *digest) 
 
 static inline EVP_PKEY *gw_generate_exchange_key(void) { return EVP_PKEY_Q_keygen(NULL, NULL, "X25519"); }
 
-/* Writes the SHA-256 digest of the X25519 secret of `own` and a raw public key. Returns 1 on success. */
+/* Writes the SHA-256 digest of the X25519 secret of `own` and a raw public key, followed by both public keys in ascending
+ * order (RFC 7748, section 6.1). Returns 1 on success. */
 static inline int gw_derive_shared_key(EVP_PKEY *own, const unsigned char *peer_key, size_t count, unsigned char *digest) {
-    unsigned char secret[32];
-    size_t length = sizeof secret;
+    unsigned char own_key[32], input[96];
+    size_t length = 32, own_length = 32;
     EVP_PKEY *peer = EVP_PKEY_new_raw_public_key(EVP_PKEY_X25519, NULL, peer_key, count);
     EVP_PKEY_CTX *context = EVP_PKEY_CTX_new(own, NULL);
     int is_derived = peer && context && EVP_PKEY_derive_init(context) == 1 && EVP_PKEY_derive_set_peer(context, peer) == 1
-        && EVP_PKEY_derive(context, secret, &length) == 1
-        && EVP_Digest(secret, length, digest, NULL, EVP_sha256(), NULL) == 1;
-    OPENSSL_cleanse(secret, sizeof secret);
+        && EVP_PKEY_derive(context, input, &length) == 1 && EVP_PKEY_get_raw_public_key(own, own_key, &own_length) == 1;
+    if (is_derived) {
+        int is_own_first = memcmp(own_key, peer_key, 32) < 0;
+        memcpy(input + 32, is_own_first ? own_key : peer_key, 32);
+        memcpy(input + 64, is_own_first ? peer_key : own_key, 32);
+        is_derived = EVP_Digest(input, sizeof input, digest, NULL, EVP_sha256(), NULL) == 1;
+    }
+    OPENSSL_cleanse(input, sizeof input);
     EVP_PKEY_CTX_free(context);
     EVP_PKEY_free(peer);
     return is_derived;

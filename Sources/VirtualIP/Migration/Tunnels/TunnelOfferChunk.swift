@@ -25,6 +25,9 @@ package struct TunnelOfferChunk: Equatable, Sendable {
         writer.write(list: tunnels)
         if !sessions.isEmpty {
             let sealed = publicKey.flatMap { SealedSessionKeys(sessions.values.map(\.keys), for: $0) }
+            if sealed == nil, publicKey != nil {
+                Log.warning("vip: only the nodes' TLS protects the keys of this move, because X25519 has failed")
+            }
             writer.write(list: sessions) { writer, entry in
                 var session = entry.value
                 if sealed != nil { session.keys = MigratedTLSSession.Keys([]) }

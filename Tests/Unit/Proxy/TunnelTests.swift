@@ -56,6 +56,22 @@ import Testing
         #expect((try? late.readMessage(hasBody: false)) == nil)
     }
 
+    @Test func aLostBackendOfAWebSocketIsReset() throws {
+        let backend = try TestBackend { socket, backend in
+            let request = try socket.readMessage(hasBody: false)
+            try socket.send(TunnelTests.switching)
+            do { _ = try socket.readToEnd() } catch TestSocket.TransferError.reset { backend.record(request) }
+        }
+        let gateway = try TestGateway([backend.address])
+        let client = try gateway.connect()
+        try client.send(TunnelTests.upgrade)
+        _ = try client.readMessage(hasBody: false)
+        let runtime = gateway.registry.runtime(BackendKey(upstream: "main", address: backend.address))
+        runtime?.counters.pointee.closeTunnels(startedBefore: .distantFuture, includingWebSockets: true)
+        gateway.pool.closeTunnelsOfLostBackends()
+        #expect(backend.waitForRequests(1))
+    }
+
     @Test func eachDirectionClosesIndependently() throws {
         let backend = try TestBackend { socket, _ in
             _ = try socket.readMessage(hasBody: false)

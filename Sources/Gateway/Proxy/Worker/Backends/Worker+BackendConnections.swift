@@ -119,7 +119,8 @@ extension Worker where E: ~Copyable {
         if unspliced > 0 {
             request.pointee.logEntry?.pointee.bodyBytes += backendConnections[slot].pointee.spliceLength - unspliced
         }
-        closeBackendConnection(slot)
+        // After a FIN, the kernel would still deliver its send queue to a backend that is out of service.
+        closeBackendConnection(slot, exchange.tunnelEndReason == .backendDown ? .reset : .graceful)
     }
 
     /// Saves the connection's TLS session for resumption, at most once per connection.

@@ -84,8 +84,8 @@ extension Worker where E: ~Copyable {
         receiveForTCP(from: slot, request, isBulk: isBulk)
     }
 
-    /// Ends a tunnel, or the attempts to open one, and resets the client's connection. That to a TCP backend is reset
-    /// too.
+    /// Ends a tunnel, or the attempts to open one, and resets the client's connection. That to a TCP backend or to a lost
+    /// one is reset too.
     mutating func abortTunnel(_ request: UnsafeMutablePointer<Request>, _ reason: TunnelEndReason) {
         perform(request.pointee.exchange.abortTunnel(reason), request)
     }

@@ -47,6 +47,10 @@ extension Worker where E: ~Copyable {
                 hasMovableSockets(request) && !client.pointee.isSecure ? .movable : .resettable
             storeScanner.recordActivity()
         }
+        if request.pointee.upstream?.pointee.algorithm == .failover, !backendConnections[backendSlot].pointee.isStream {
+            // What the kernel has queued still reaches a former primary while this node is cut off.
+            Socket.limitUnsentBytes(engine.descriptor(backendSlot))
+        }
         if client.pointee.tunnelMobility != .none {
             // If this process is killed before the guard has the sockets, a FIN would pass for the end of the stream.
             Socket.resetOnClose(engine.descriptor(slot))

@@ -42,6 +42,9 @@ package enum UpgradeMessage: Equatable, Sendable {
 
     /// Tells a replaced process, on its `cutoffChannel`, which tunnels to close.
     case cutoffs([BackendKey: TunnelClosingSchedule.Cutoff])
+    /// Tells it there until when it may relay for the virtual addresses that have left. Only a node that forwards
+    /// sends this, and its guard shows that it has restarted since any version that would not understand.
+    case grants([IPAddress: Instant])
 
     /// The protocol version, which must be incremented whenever a message changes. If the two processes' versions
     /// differ, the upgrade is aborted.
@@ -98,6 +101,12 @@ package enum UpgradeMessage: Equatable, Sendable {
                 writer.write(entry.value.time.nanoseconds)
                 writer.write(entry.value.includesWebSockets)
             }
+        case .grants(let ends):
+            writer.write(UInt8(163))
+            writer.write(list: ends) { writer, entry in
+                writer.write(entry.key)
+                writer.write(entry.value.nanoseconds)
+            }
         }
         return writer.bytes
     }
@@ -138,6 +147,12 @@ package enum UpgradeMessage: Equatable, Sendable {
                 return (backend, cutoff)
             }
             self = .cutoffs(Dictionary(entries) { $1 })
+        case 163:
+            let entries = try reader.readList("grants", limit: GatewayConfiguration.Limit.virtualAddresses) {
+                reader throws(BinaryDecodingError) in
+                (try IPAddress(from: &reader), Instant(nanoseconds: try reader.read()))
+            }
+            self = .grants(Dictionary(entries) { $1 })
         default: throw .invalid(label: "message kind", offset: 1)
         }
         try reader.finish()

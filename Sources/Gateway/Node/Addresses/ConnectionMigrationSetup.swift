@@ -4,6 +4,7 @@ import Posix
 import Proxy
 import Raft
 import State
+import Synchronization
 import VirtualIP
 
 /// Sets up the features that let client connections outlive this process, as far as the node file enables them and the
@@ -66,8 +67,7 @@ struct ConnectionMigrationSetup {
         }
         guard let interface else { return nil }
         let host = MigrationHostAdapter(
-            raft: raft, workers: workers, cluster: view, problems: problems, reportExtension: report,
-            keyring: dataPlane.sessionKeyring,
+            raft: raft, workers: workers, cluster: view, problems: problems, dataPlane: dataPlane,
             moveTimeout: configuration.moveTimeout.map { max($0, PlannedMove.maxBlockTime) })
         let forwarding = ConnectionForwarder.Options(
             interface: interface, timing: RaftTiming(configuration.timing), isUpgrade: isUpgrade, host: host)
@@ -94,10 +94,10 @@ struct ConnectionMigrationSetup {
         let workers: WorkerPool
         let cluster: SharedClusterStateView
         let problems: VirtualIPProblemReporter
-        let reportExtension: LocalNodeReportExtension
-        let keyring: SessionKeyring
+        let dataPlane: DataPlaneState
         let moveTimeout: Nanoseconds?
 
+        var keyring: SessionKeyring { dataPlane.sessionKeyring }
         var view: AddressView? { cluster.current?.addressView }
 
         func publicKey(of node: NodeID) -> [UInt8]? { cluster.current?.lastReports[node]?.reportExtension.sessionKey }
@@ -130,10 +130,14 @@ struct ConnectionMigrationSetup {
             return raft.obstacleToMovingTLS(to: node, cluster) == nil
         }
 
-        func setGrants(_ grants: [IPAddress: Instant]) { workers.setGrants(grants) }
+        func setGrants(_ grants: [IPAddress: Instant]) {
+            workers.setGrants(grants)
+            dataPlane.replacedProcesses.withLock { $0.send(grants: grants) }
+        }
+
         func setBackgroundDeparture(_ departing: DepartingConnections?) { workers.setBackgroundDeparture(departing) }
         func releaseNextBatch() { workers.releaseBatch() }
         func drop(_ selection: ConnectionSelection) { workers.drop(selection, waitingUntil: .now() + Self.dropTimeout) }
-        func report(_ status: ForwardingStatus) { reportExtension.update { $0.forwarding = status } }
+        func report(_ status: ForwardingStatus) { dataPlane.reportExtension.update { $0.forwarding = status } }
     }
 }

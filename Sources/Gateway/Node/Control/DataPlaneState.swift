@@ -43,7 +43,6 @@ package final class DataPlaneState: Sendable {
         var availability = BackendAvailability()
         var failover = FailoverSelector()
         var tunnelClosing = TunnelClosingSchedule()
-        var replacedProcesses = ReplacedProcesses()
         /// The revision of `configuration`, or nil if it is not one that the cluster has agreed on.
         var revision: ConfigurationRevision?
         /// The live request and failure counters of the backends in the newest routing table, in configuration order.
@@ -51,6 +50,8 @@ package final class DataPlaneState: Sendable {
     }
 
     private let state: Lock<Storage>
+    /// Has a lock of its own, because the renewal of a grant cannot wait for a new routing table.
+    let replacedProcesses = Lock(ReplacedProcesses())
 
     /// The I/O engine that the workers use. It is already resolved, so never `auto`.
     let engine: IOEngineKind
@@ -274,13 +275,13 @@ package final class DataPlaneState: Sendable {
     func markTunnelsToClose() -> Bool {
         withState { state in
             let changes = state.tunnelClosing.takeChanges(at: .now())
-            state.replacedProcesses.send(changes, of: state.tunnelClosing)
+            replacedProcesses.withLock { [schedule = state.tunnelClosing] in $0.send(changes, of: schedule) }
             return state.markTunnels(changes)
         }
     }
 
     func addReplacedProcess(_ link: ReplacedProcesses.Link) {
-        withState { $0.replacedProcesses.add(link, $0.tunnelClosing) }
+        withState { state in replacedProcesses.withLock { [schedule = state.tunnelClosing] in $0.add(link, schedule) } }
     }
 }
 

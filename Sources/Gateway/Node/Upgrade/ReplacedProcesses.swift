@@ -4,7 +4,7 @@ import Model
 import Posix
 
 /// The processes that upgrades have replaced and that may still serve tunnels. They take no part in consensus, so the
-/// node's current process tells them which backends are lost.
+/// node's current process tells them which backends are lost, and what its grants are.
 struct ReplacedProcesses {
     typealias Cutoffs = [BackendKey: TunnelClosingSchedule.Cutoff]
 
@@ -25,11 +25,22 @@ struct ReplacedProcesses {
     private static let sendTimeout = Nanoseconds.milliseconds(100)
 
     private var links: [Link] = []
+    private var grants: [IPAddress: Instant] = [:]
 
     var running: [Link] { links.filter { !$0.hasExited } }
 
     mutating func add(_ link: Link, _ schedule: TunnelClosingSchedule) {
         if Self.send(schedule.cutoffs, of: schedule, to: link) { links.append(link) }
+        if !grants.isEmpty { send(grants: grants) }
+    }
+
+    mutating func send(grants: [IPAddress: Instant]) {
+        if grants.isEmpty, self.grants.isEmpty { return }
+        self.grants = grants
+        links.removeAll { link in
+            guard case .channel(let channel) = link else { return false }
+            return !channel.send(UpgradeMessage.grants(grants).encoded(), timeout: Self.sendTimeout)
+        }
     }
 
     mutating func send(_ changes: Cutoffs, of schedule: TunnelClosingSchedule) {

@@ -3,9 +3,10 @@ import Glibc
 import Model
 import Posix
 import Proxy
+import Synchronization
 
 /// Closes the tunnels that stay in the old process of an upgrade when the node's current process reports their backend
-/// as lost. This is the other end of `ReplacedProcesses`.
+/// as lost, and passes its grants on to the workers. This is the other end of `ReplacedProcesses`.
 struct TunnelCutoffReceiver {
     private let node: GatewayNode
     private var channel: DescriptorChannel?
@@ -16,7 +17,7 @@ struct TunnelCutoffReceiver {
     mutating func subscribe(at newProcess: UpgradeSuccessorProcess) {
         let ends = try? DescriptorChannel.pair()
         channel = ends?.near
-        var links = node.dataPlane.withState { $0.replacedProcesses.running }
+        var links = node.dataPlane.replacedProcesses.withLock { $0.running }
         if let ends { links.append(.channel(ends.far)) }
         withExtendedLifetime(links) {
             // A link that is not passed on closes, which its process notices.
@@ -35,11 +36,14 @@ struct TunnelCutoffReceiver {
         closeTunnels { $0.takeCutoffs(ofBackendsRemovedFrom: $1, at: .now()) }
         while let result = channel?.receive(until: deadline) {
             if case .timedOut = result { return true }
-            if case .datagram(let bytes, _) = result, case .cutoffs(let changes)? = try? UpgradeMessage(decoding: bytes)
-            {
-                closeTunnels { schedule, _ in schedule.follow(changes) }
-            } else {
+            let message: UpgradeMessage? =
+                if case .datagram(let bytes, _) = result { try? UpgradeMessage(decoding: bytes) } else { nil }
+            switch message {
+            case .cutoffs(let changes): closeTunnels { schedule, _ in schedule.follow(changes) }
+            case .grants(let ends): node.workers.setGrants(ends)
+            default:
                 channel = nil
+                node.workers.setGrants([:])
             }
         }
         sleep(for: deadline - .now())

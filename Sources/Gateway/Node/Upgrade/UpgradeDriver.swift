@@ -4,6 +4,7 @@ import Model
 import Posix
 import Proxy
 import Raft
+import Synchronization
 import VirtualIP
 
 /// Runs one upgrade on a dedicated thread, executing the actions that `UpgradeStateMachine` decides on.
@@ -75,7 +76,7 @@ final class UpgradeDriver {
     func transferRemainingConnections() {
         let startTime = Instant.now()
         // No rollback needs these links any more, and older processes must notice when the new one drops them.
-        node.dataPlane.withState { $0.replacedProcesses = ReplacedProcesses() }
+        node.dataPlane.replacedProcesses.withLock { $0 = ReplacedProcesses() }
         var isInformed = true
         while !node.workers.haveAllExited {
             transferIdleConnections()
@@ -130,7 +131,7 @@ final class UpgradeDriver {
             newProcessAdoptsTLS = true
             return nil
         case .offer, .listeners, .state, .connections, .tunnels, .tlsConnections, .cutoffChannel,
-            .processWithoutCutoffs, .cutoffs:
+            .processWithoutCutoffs, .cutoffs, .grants:
             return .refused("the new process sent an unexpected message")
         }
     }

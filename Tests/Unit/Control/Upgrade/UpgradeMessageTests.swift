@@ -24,7 +24,7 @@ import VirtualIP
         identity: GuardPIDAndVersion(pid: 4712, version: "1.1"))
 
     private static let messages: [UpgradeMessage] = [
-        .cutoffChannel, .processWithoutCutoffs,
+        .cutoffChannel, .processWithoutCutoffs, .grants([IPAddress("2001:db8::1")!: .zero + .seconds(7)]),
         .cutoffs([
             BackendKey(upstream: "db", address: SocketAddress("10.0.0.1:5432")!): .init(
                 time: .distantFuture, includesWebSockets: true)

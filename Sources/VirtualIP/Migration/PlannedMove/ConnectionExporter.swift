@@ -19,7 +19,7 @@ package struct ConnectionExporter: Sendable {
     }
 
     /// Captures the released connections with TCP_REPAIR. One that cannot be captured is dropped silently. A client on
-    /// this machine is reset, because its own socket is bound to the address that leaves.
+    /// this machine is reset, because the next holder could not reach it.
     ///
     /// - Parameter resetsOpenConnections: Whether the kernel may have further connections. No packet leaves this
     ///   machine any more, so their clients would wait forever unless the next holder reset them.
@@ -31,8 +31,9 @@ package struct ConnectionExporter: Sendable {
         var exported = ExportedConnections(departing.addresses, move: move)
         var summary = PlannedMove.Export()
         let (sockets, tunnels) = (departing.take(), departing.takeTunnels())
+        let local = MachineClients(of: departing.addresses)
         for socket in sockets {
-            if MigratedConnection(describing: socket.descriptor)?.flow.hasLocalClient == true {
+            if (MigratedConnection(describing: socket.descriptor)?.flow).map(local.includes) == true {
                 Socket.abort(socket.descriptor)
                 close(socket.descriptor)
                 continue
@@ -51,7 +52,7 @@ package struct ConnectionExporter: Sendable {
             }
         }
         exported.tunnels = tunnels.compactMap { tunnel in
-            guard tunnel.client.flow.hasLocalClient else { return RepairedTunnel(capturing: tunnel) }
+            guard local.includes(tunnel.client.flow) else { return RepairedTunnel(capturing: tunnel) }
             tunnel.reset()
             return nil
         }
@@ -60,7 +61,7 @@ package struct ConnectionExporter: Sendable {
         let open = resetsOpenConnections ? SocketDiagnostics.knownFlows(to: departing.addresses) : []
         // An earlier RST may have been lost, so its client may still be waiting.
         let closed = departing.resetFlows + (rebuilder?.pendingResets(to: departing.addresses) ?? [])
-        exported.flowsToReset += (open + lostTunnels + closed).filter { !flows.contains($0) && !$0.hasLocalClient }
+        exported.flowsToReset += (open + lostTunnels + closed).filter { !flows.contains($0) && !local.includes($0) }
 
         (exported.hasKeys, exported.recipientKey) = (!exported.sessions.isEmpty, recipient.flatMap(host.publicKey))
         if exported.hasKeys || !exported.tunnels.isEmpty {

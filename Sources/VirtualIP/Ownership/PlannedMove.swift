@@ -22,6 +22,7 @@ package struct PlannedMove: Sendable {
     /// This allows for a probe that times out, and for the longest list of connections. No client waits meanwhile.
     private static let announcementTimeout = Nanoseconds.seconds(3)
     private static let lastAnnouncementTimeout = Nanoseconds.milliseconds(300)
+    private static let maxAnnouncements: UInt64 = 4
     /// How long after the drain timeout the last connections may take to migrate or close.
     private static let maxOwnerOvertime = Nanoseconds.seconds(7)
     private static let lastVoteTimeout = Nanoseconds.seconds(3)
@@ -69,6 +70,7 @@ package struct PlannedMove: Sendable {
     /// The node that is to forward the packets of the connections, unless they have to leave with the addresses.
     private var forwardingNode: NodeID?
     private var isForwardingReady = false
+    private var repeatedAnnouncements: UInt64 = 0
     private var hasAwaitedOwnedConnections = false
     private var migration: Migration?
     /// The time that requests in flight get to finish.
@@ -103,7 +105,8 @@ package struct PlannedMove: Sendable {
         case .clientsReady: hasEvent = hasEvent || awaitedClients != nil
         case .clientsUnknown: if awaitedClients != nil { deadline = .zero }
         case .forwarding(let move, let isReady):
-            guard move == id, phase == .announcingConnections || phase == .announcingLastConnections else { return }
+            let isAnnouncing = phase == .announcingConnections || phase == .announcingLastConnections
+            guard isAnnouncing, move == announcementID else { return }
             (hasEvent, isForwardingReady) = (true, isReady)
         case .exported(let export):
             migration?.export = export
@@ -124,14 +127,14 @@ package struct PlannedMove: Sendable {
         case .starting: return start(conditions)
         case .awaitingRequests: return endRoundOfRequests(conditions)
         case .announcingConnections:
-            guard isComplete, isForwardingReady else { return abortForwarding(conditions) }
+            guard isComplete, isForwardingReady else { return handleFailedAnnouncement(conditions) }
             return block(.newConnections, in: .blockingNewConnections, conditions)
         case .blockingNewConnections:
             if forwardingNode == nil { return releaseConnections(conditions) }
             let deadline = conditions.now + Self.lastAnnouncementTimeout
-            return enter(.announcingLastConnections, until: deadline, .forwarding(.complete(move: id)))
+            return enter(.announcingLastConnections, until: deadline, .forwarding(.complete(move: announcementID)))
         case .announcingLastConnections:
-            return isComplete && isForwardingReady ? commitForwarding(conditions) : abortForwarding(conditions)
+            return isComplete && isForwardingReady ? commitForwarding(conditions) : handleFailedAnnouncement(conditions)
         case .awaitingRelease: return blockAllPackets(areAllReleased: isComplete, conditions)
         case .blockingAllPackets: return isComplete ? export() : [.resumeReleased] + endMigration(conditions)
         case .exporting: return offer(conditions)
@@ -227,10 +230,7 @@ package struct PlannedMove: Sendable {
             migration = Migration(recipient: recipient)
             return awaitRequests(conditions)
         }
-        forwardingNode = recipient
-        return enter(
-            .announcingConnections, until: conditions.now + Self.announcementTimeout,
-            .forwarding(.announce(move: id, addresses, to: recipient)))
+        return announce(to: recipient, conditions)
     }
 
     /// The next holder may have failed or stalled, which is no reason to end the connections of this node. A loan
@@ -243,6 +243,29 @@ package struct PlannedMove: Sendable {
     }
 
     // MARK: Forwarding
+
+    /// A late answer to an earlier announcement must not count for this one.
+    private var announcementID: UInt64 { id &+ repeatedAnnouncements }
+
+    private mutating func announce(to recipient: NodeID, _ conditions: Conditions) -> [Action] {
+        forwardingNode = recipient
+        return enter(
+            .announcingConnections, until: conditions.now + Self.announcementTimeout,
+            .forwarding(.announce(move: announcementID, addresses, to: recipient)))
+    }
+
+    /// The fallback cuts streams, so it is no answer to a next holder that has merely stalled.
+    private mutating func handleFailedAnnouncement(_ conditions: Conditions) -> [Action] {
+        guard let recipient = forwardingNode, conditions.cluster.holds(addresses),
+            !hasEvent || !conditions.cluster.connectedPeers.contains(recipient)
+        else { return abortForwarding(conditions) }
+        if phase == .announcingLastConnections, repeatedAnnouncements + 1 < Self.maxAnnouncements {
+            repeatedAnnouncements += 1
+            return [.blockIngress(.nothing, [])] + announce(to: recipient, conditions)
+        }
+        guard let postponement = postponeLoan(conditions) else { return abortForwarding(conditions) }
+        return endForwarding(hasFailed: true) + postponement
+    }
 
     private mutating func commitForwarding(_ conditions: Conditions) -> [Action] {
         guard let recipient = forwardingNode, isWanted(at: recipient, conditions) else {

@@ -66,6 +66,24 @@ private let (local, peer) = (NodeID(1), NodeID(2))
         #expect(turn() == [.stopRoutedForwarding, .endDeparture, .report(.ended)])
     }
 
+    @Test mutating func aStalledNextHolderGetsAnotherAnnouncement() {
+        let settings = PlannedMove.Settings(
+            migratesConnections: true, forwardsConnections: true, moveTimeout: .seconds(2), drainTimeout: .seconds(10),
+            maxUnblockedWait: .seconds(2), convergenceTime: nil)
+        move = PlannedMove(.leadership(to: peer), id: 7, settings)
+        #expect(turn() == [.forwarding(.announce(move: 7, [address], to: peer))])
+        for id: UInt64 in 7...10 {
+            #expect(turn(after: .forwarding(move: id - 1, isReady: true)) == nil)
+            #expect(turn(after: .forwarding(move: id, isReady: true)) == [.blockIngress(.newConnections, [address])])
+            #expect(turn() == [.forwarding(.complete(move: id))])
+            let repetition: [PlannedMove.Action] = [
+                .blockIngress(.nothing, []), .forwarding(.announce(move: id + 1, [address], to: peer)),
+            ]
+            #expect(timeOut() == (id < 10 ? repetition : [.forwarding(.cancel), .blockIngress(.nothing, [])]))
+        }
+        #expect(turn() == [.announce(migratingTo: peer)])
+    }
+
     @Test mutating func requestsThatStartDuringALongWaitGetTheRestOfTheTimeout() {
         let start = now
         _ = turn()

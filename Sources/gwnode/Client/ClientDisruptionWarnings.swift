@@ -19,8 +19,15 @@ package enum ClientDisruptionWarnings {
         }
     }
 
-    /// Returns a warning if the cluster could not tolerate another failure after this voter is removed.
     package static func removingMember(_ member: StatusDocument.Node, from status: StatusDocument) -> [String] {
+        let owned = member.alive ? ForwardingFormatter.ownedConnections(of: member) : nil
+        let cuts = owned.map {
+            ["\($0); the removal cuts them, and `gwnode node drain \(member.name) --wait` does not"]
+        }
+        return lostFaultTolerance(without: member, status) + (cuts ?? [])
+    }
+
+    private static func lostFaultTolerance(without member: StatusDocument.Node, _ status: StatusDocument) -> [String] {
         let after = ClusterAvailability(status).removing(member.id)
         guard member.member == .voter, !after.voters.isEmpty else { return [] }
         let names = after.voters.map(\.name).joined(separator: ", ")

@@ -244,5 +244,6 @@ struct LeaderTransferCommand: Command {
         if let former = before.nodes.first(where: { $0.id == before.leader }) {
             Terminal.write(client.cutRequestsNotice(of: former))
         }
+        Terminal.write(ForwardingFormatter.cutConnections(from: before, to: after))
     }
 }

@@ -35,7 +35,8 @@ struct NodeDrainCommand: Command {
         let client = try access.makeClient()
         let member = try client.member(node)
         let name = "\(printable(member.name)) (\(member.id))"
-        if waits { try checkWaiting(for: member, client.status()) }
+        let before = try client.status()
+        if waits { try checkWaiting(for: member, before) }
         try client.send(.put("/v1/members/\(member.id)/drain" + (waits ? "?wait=true" : ""), []))
         let last = try follow(member, named: name, client)
         if last.anycast == true {
@@ -51,7 +52,8 @@ struct NodeDrainCommand: Command {
         let leader = last.nodes.first { $0.id == last.leader }
         let leaderName = leader.map { printable($0.name) } ?? "another node"
         Terminal.write("\(name) is drained; \(leaderName) leads, term \(last.term)\n")
-        Terminal.write(client.cutRequestsNotice(of: member))
+        Terminal.write(
+            client.cutRequestsNotice(of: member) + ForwardingFormatter.cutConnections(from: before, to: last))
         if let drained = last.nodes.first(where: { $0.id == member.id }) { warnIfUnsafe(drained, last) }
     }
 

@@ -71,6 +71,22 @@ private final class ScriptedElections: Sendable {
             ])
     }
 
+    @Test func namesTheOwnersThatLoseTheirConnections() throws {
+        var (before, forwarding) = (try SampleStatus.healthy(), ForwardingStatus())
+        var after = try election(of: 2, term: 4, termOfTarget: 4)
+        after.nodes[1].forwarding = .init(forwarding, at: .zero)
+        forwarding.ownedConnections = 3
+        before.nodes[2].forwarding = .init(forwarding, at: .zero)
+        #expect(ForwardingFormatter.cutConnections(from: before, to: after) == "")
+        after.nodes[1].forwarding = nil
+        #expect(
+            ForwardingFormatter.cutConnections(from: before, to: after)
+                == "the move cut 3 connections that gw3 still served, because gw2 does not forward connections\n")
+        #expect(
+            ClientDisruptionWarnings.removingMember(before.nodes[2], from: before).last
+                == "gw3 still serves 3 connections; the removal cuts them, and `gwnode node drain gw3 --wait` does not")
+    }
+
     @Test func triesAgainIfTheTargetHasOnlyLostTheElection() throws {
         let cluster = ScriptedElections([
             try election(of: 3, term: 4, termOfTarget: 4), try election(of: 2, term: 5, termOfTarget: 5),

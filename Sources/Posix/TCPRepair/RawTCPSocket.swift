@@ -10,13 +10,16 @@ public final class RawTCPSocket {
     public let local: IPAddress
     private let descriptor: FileDescriptor
 
-    /// - Parameter receives: If false, the socket is send-only and drops all incoming segments.
-    public init(at local: IPAddress, receives: Bool = true) throws(SystemError) {
+    /// - Parameters:
+    ///   - receives: If false, the socket is send-only and drops all incoming segments.
+    ///   - isTransparent: Whether `local` may be on no interface.
+    public init(at local: IPAddress, receives: Bool = true, isTransparent: Bool = false) throws(SystemError) {
         let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = socket(local.isIPv4 ? AF_INET : AF_INET6, type, Int32(IPPROTO_TCP))
         guard raw >= 0 else { throw SystemError("open a raw socket") }
         descriptor = FileDescriptor(owning: raw)
         self.local = local
+        if isTransparent { try Socket.setTransparent(raw, isIPv4: local.isIPv4) }
         guard SocketAddress(ip: local, port: 0).withSockaddr({ bind(raw, $0, $1) }) == 0 else {
             throw SystemError("bind a raw socket to", "\(local)")
         }

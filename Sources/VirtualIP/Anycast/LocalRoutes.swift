@@ -5,6 +5,11 @@ import Posix
 /// Routes of type `local`, with which the kernel accepts packets for addresses that are on no interface. A routing daemon
 /// does not announce them, so a node that has withdrawn can serve the packets that routers still send to it.
 package enum LocalRoutes {
+    private enum Selector {
+        case transport(UInt8)
+        case injected
+    }
+
     /// The metric tells these routes from those that the kernel adds for an address, and from an operator's.
     private static let metric: UInt32 = 26_487
     private static let policyTable: UInt32 = 26_487
@@ -20,15 +25,17 @@ package enum LocalRoutes {
     }
 
     /// Makes the kernel accept the TCP and ICMP packets for `address` that arrive on `interface`, or on none if that is
-    /// nil. To ARP and to this machine's own clients, the address remains another node's.
+    /// nil, and those that it injects with `passMark`. To ARP and to this machine's own clients, the address remains
+    /// another node's.
     static func accept(packetsTo address: IPAddress, on interface: String?) throws(SystemError) {
         var socket = try NetlinkSocket()
         let flags = interface == nil ? 0 : NLM_F_CREATE | NLM_F_EXCL
         let expected = interface == nil ? [ESRCH, ENOENT, EOPNOTSUPP, EAFNOSUPPORT] : [EEXIST]
-        for transport in [nil, IPPROTO_TCP, address.isIPv4 ? IPPROTO_ICMP : IPPROTO_ICMPV6] {
+        let icmp = address.isIPv4 ? IPPROTO_ICMP : IPPROTO_ICMPV6
+        for selector: Selector? in [nil, .injected, .transport(UInt8(IPPROTO_TCP)), .transport(UInt8(icmp))] {
             let sequence = socket.nextSequence()
             let message =
-                transport.map { ruleRequest(flags, address, interface, transport: UInt8($0), sequence) }
+                selector.map { ruleRequest(flags, address, interface, $0, sequence) }
                 ?? request(
                     Int32(interface == nil ? RTM_DELROUTE : RTM_NEWROUTE), flags, address, sequence, table: policyTable)
             do throws(SystemError) { try socket.change("change the policy route to", address, message) } catch {
@@ -40,10 +47,10 @@ package enum LocalRoutes {
     /// The numbers are those of linux/fib_rules.h, whose header has the layout of `rtmsg`. The rule passes for the
     /// kernel's own, because systemd-networkd deletes others.
     private static func ruleRequest(
-        _ flags: Int32, _ address: IPAddress, _ interface: String?, transport: UInt8, _ sequence: UInt32
+        _ flags: Int32, _ address: IPAddress, _ interface: String?, _ selector: Selector, _ sequence: UInt32
     ) -> [UInt8] {
         let (destination, inputName, priority, table): (UInt16, UInt16, UInt16, UInt16) = (1, 3, 6, 15)
-        let (origin, ipProtocol, actionToTable): (UInt16, UInt16, UInt8) = (21, 22, 1)
+        let (mark, origin, ipProtocol, actionToTable): (UInt16, UInt16, UInt16, UInt8) = (10, 21, 22, 1)
         let type = Int32(interface == nil ? RTM_DELRULE : RTM_NEWRULE)
         var message = NetlinkMessageBuilder(type: type, flags: NLM_F_REQUEST | NLM_F_ACK | flags, sequence)
         var body = rtmsg()
@@ -51,8 +58,12 @@ package enum LocalRoutes {
         body.rtm_type = actionToTable
         message.append(body)
         message.appendAttribute(destination, address.networkBytes)
-        if let interface { message.appendAttribute(inputName, Array(interface.utf8) + [0]) }
-        message.appendAttribute(ipProtocol, [transport])
+        switch selector {
+        case .transport(let number):
+            if let interface { message.appendAttribute(inputName, Array(interface.utf8) + [0]) }
+            message.appendAttribute(ipProtocol, [number])
+        case .injected: message.appendAttribute(mark, withUnsafeBytes(of: NftablesBatch.passMark) { Array($0) })
+        }
         message.appendAttribute(origin, [UInt8(RTPROT_KERNEL)])
         for (attribute, value) in [(priority, rulePriority), (table, policyTable)] {
             message.appendAttribute(attribute, withUnsafeBytes(of: value) { Array($0) })

@@ -10,10 +10,12 @@ final class BatchExporter {
     private static let maxQueuedBytes = 1 << 20
     /// How long the packet socket stays open for another batch.
     private static let captureLifetime = Nanoseconds.milliseconds(500)
+    private static let minMTU = 1280
     private static let pollInterval = Nanoseconds.milliseconds(10)
 
     private let host: any ConnectionForwardingDelegate
     private let exporter: ConnectionExporter
+    private let rebuilder: ConnectionRebuilder
     private let stats: ConnectionMigrationStats
     private let wake: @Sendable () -> Void
     private var drain = ConnectionForwarding.Drain()
@@ -28,11 +30,12 @@ final class BatchExporter {
 
     /// - Parameter wake: Called on a worker's thread when it has released a connection.
     init(
-        _ host: any ConnectionForwardingDelegate, _ exporter: ConnectionExporter, stats: ConnectionMigrationStats,
+        _ host: any ConnectionForwardingDelegate, _ rebuilder: ConnectionRebuilder, stats: ConnectionMigrationStats,
         wake: @escaping @Sendable () -> Void
     ) {
         self.host = host
-        self.exporter = exporter
+        exporter = ConnectionExporter(host, stats: stats, rebuilder: nil)
+        self.rebuilder = rebuilder
         self.stats = stats
         self.wake = wake
     }
@@ -119,7 +122,7 @@ final class BatchExporter {
         var (connections, summary) = exporter.export(
             takeBatch(batch.address), move: batch.id, to: batch.peer, resetsOpenConnections: false)
         stats.addLost(summary.released - summary.captured - summary.closedByClients)
-        host.reportAbandoned(connections.flowsToReset)
+        rebuilder.abandon(connections.flowsToReset)
         (connections.isBatch, connections.flowsToReset) = (true, [])
         frozen = (Set(connections.flows), interface)
         guard connections.count > 0 else {
@@ -170,25 +173,32 @@ final class BatchExporter {
 
     func erase() { if let exported = exported.take() { _ = exporter.perform(.discard, on: exported) } }
 
-    func resume() {
+    func resume(replaysPackets: Bool) {
         guard let exported = exported.take() else { return }
         host.adopt(exported.resumeLocally(isOnlyCopy: true))
         host.adopt(tunnels: exported.resumeTunnelsLocally(isOnlyCopy: true))
-        stopCapturing()
+        let packets = stopCapturing()
+        guard replaysPackets, !packets.isEmpty else { return }
+        let injector = LocalPacketInjector(mark: NftablesBatch.passMark)
+        for packet in packets {
+            for bytes in packet.resegment(toFit: Self.minMTU) {
+                injector.deliver(.init(bytes, packet.destination.isIPv4 ? .ipv4 : .ipv6))
+            }
+        }
     }
 
     func finish(relayingTo holder: EthernetAddress?) {
         guard let (flows, interface) = frozen else { return }
-        stopCapturing()
-        guard let holder else { return host.reportAbandoned(Array(flows)) }
-        for (packet, _) in captures.takePackets() where packet.flow.map(flows.contains) == true {
-            captures.send(packet, on: interface, to: holder)
-        }
+        let packets = stopCapturing()
+        guard let holder else { return rebuilder.abandon(Array(flows)) }
+        for packet in packets { captures.send(packet, on: interface, to: holder) }
     }
 
-    private func stopCapturing() {
-        guard let interface = frozen.take()?.interface else { return }
+    /// Returns the packets that have arrived for the frozen connections.
+    private func stopCapturing() -> [TCPPacket] {
+        guard let (flows, interface) = frozen.take() else { return [] }
         try? captures.capture(on: interface, filter: PacketCaptures.nothing)
         closeCapturesAt = .now() + Self.captureLifetime
+        return captures.takePackets().map(\.segment).filter { $0.flow.map(flows.contains) == true }
     }
 }

@@ -19,6 +19,7 @@ final class ForwarderLoop {
     private var importer: BatchImporter
     private let probes = PacketCaptures()
     private var isCapturingProbes = false
+    private var firewall = FirewallCheck()
     private let handshakes = PacketCaptures(includesOutgoing: true)
     /// The connections that have opened since a move was announced, or nil if they are unknown.
     private var newFlows: Set<TCPFlow>?
@@ -38,9 +39,7 @@ final class ForwarderLoop {
         (host, isUpgrade) = (options.host, options.isUpgrade)
         forwarding = ConnectionForwarding(timing: options.timing, isUpgrade: isUpgrade, seed: .random(in: 0 ... .max))
         kernel = ForwardingKernel(mainInterface: options.interface, through: filter)
-        exporter = BatchExporter(host, ConnectionExporter(host, stats: stats, rebuilder: nil), stats: stats) {
-            forwarder.wake.signal()
-        }
+        exporter = BatchExporter(host, rebuilder, stats: stats) { forwarder.wake.signal() }
         importer = BatchImporter(host, stats: stats, tracking: ConnectionTracking(through: filter))
     }
 
@@ -60,6 +59,7 @@ final class ForwarderLoop {
                 guard let nonce = PathProbe.nonce(of: bytes, to: packet.destination) else { continue }
                 messages.append(.event(.probeArrived(nonce: nonce, for: packet.destination)))
             }
+            if firewall.dropsPackets(under: grants, on: kernel.links, of: forwarding.owns) { turn([.inputFiltered]) }
             handle(messages)
             messages = []
             kernel.checkIfDue(flows: forwarding.forwardedFlows)
@@ -71,9 +71,9 @@ final class ForwarderLoop {
 
     private func stop(isUpgrade: Bool) {
         exporter.setDrain(ConnectionForwarding.Drain())
-        exporter.resume()
+        exporter.resume(replaysPackets: false)
         host.setGrants([:])
-        if !isUpgrade { kernel.remove() }
+        kernel.stop(isUpgrade: isUpgrade)
     }
 
     private func handle(_ messages: [ConnectionForwarder.Message]) {
@@ -101,6 +101,7 @@ final class ForwarderLoop {
             if kernel.addresses != addresses { kernel.configure(addresses, isUpgrade: isUpgrade) }
             isUpgrade = isUpgrade && addresses.isEmpty
         case .event(.move(let request)):
+            if case .announce = request { kernel.refreshHostAddresses() }
             captureHandshakes(for: request)
             turn([.move(request)])
         case .event(let event):
@@ -193,6 +194,8 @@ final class ForwarderLoop {
         case .drop(let selection): drop(selection)
         case .rebuild(let flows, let node): rebuilder.rebuild(flows, of: node)
         case .reset(let records): rebuilder.reset(records)
+        case .share(let records):
+            host.send(.shared(ConnectionRebuildRecordBatch(records).encoded()), to: host.view?.connectedPeers ?? [])
         case .reportMove(let move, let obstacle):
             lastFallback = obstacle?.description ?? kernelObstacle
             forwarder.onMoveReport.withLock { $0 }(move, lastFallback == nil)
@@ -203,7 +206,7 @@ final class ForwarderLoop {
             let (flows, timeout) = exporter.export(batch, on: kernel.links[batch.address]?.index ?? 0)
             return .exported(flows, timeout: timeout)
         case .erase: exporter.erase()
-        case .resume: exporter.resume()
+        case .resume(_, let replaysPackets): exporter.resume(replaysPackets: replaysPackets)
         case .finishExport(_, let holder): exporter.finish(relayingTo: holder)
         case .restore(let batch): return .restored(batch, importer.restore(batch))
         case .adopt(let batch): importer.adopt(batch)
@@ -225,15 +228,14 @@ final class ForwarderLoop {
         let dropped = before.filter { selection.includes($0, isRebuildable: !remaining.contains($0)) }
         if dropped.isEmpty { return }
         Log.info("vip: dropped \(dropped.count) connections that another node has rebuilt, or that it does not forward")
-        host.reportAbandoned(dropped)
-        rebuilder.resetAbsent(dropped)
+        rebuilder.abandon(dropped)
     }
 
     private var kernelObstacle: String? { kernel.failure.map { "its kernel has refused a change: \($0)" } }
 
     private func reportStatus() {
         var current = forwarding.status
-        (current.obstacle, current.lastFallback) = (kernelObstacle, lastFallback)
+        (current.obstacle, current.lastFallback) = (current.obstacle ?? kernelObstacle, lastFallback)
         guard current != status else { return }
         if let obstacle = current.obstacle, obstacle != status?.obstacle {
             Log.warning("vip: this node cannot forward connections, because \(obstacle)")

@@ -39,6 +39,8 @@ package struct NftablesBatch {
         case withdrawn4, withdrawn6
         /// The virtual addresses whose connections this machine serves under a grant, each until its element expires.
         case granted4, granted6
+        /// The virtual addresses whose packets may be forwarded to their owners. Each element expires by itself.
+        case forwarded4, forwarded6
         /// Copies of `virtual6` and `alive6` for the target address of a neighbour solicitation. `nft` 1.0.6 has no
         /// name for that field, and loads a saved rule only if it looks a raw field up in a set of that raw type.
         case virtualTarget6, aliveTarget6
@@ -53,6 +55,7 @@ package struct NftablesBatch {
         package static func held(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .held4 : .held6 }
         package static func muted(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .muted4 : .muted6 }
         static func granted(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .granted4 : .granted6 }
+        static func forwarded(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .forwarded4 : .forwarded6 }
         static func withdrawn(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .withdrawn4 : .withdrawn6 }
 
         /// Whether the elements stand for a lease, so that only a transaction with a deadline may add them.
@@ -60,8 +63,10 @@ package struct NftablesBatch {
 
         fileprivate var keyBytes: UInt32 {
             switch self {
-            case .virtual4, .alive4, .held4, .muted4, .withdrawn4, .granted4: 4
-            case .virtual6, .alive6, .held6, .muted6, .withdrawn6, .granted6, .virtualTarget6, .aliveTarget6: 16
+            case .virtual4, .alive4, .held4, .muted4, .withdrawn4, .granted4, .forwarded4: 4
+            case .virtual6, .alive6, .held6, .muted6, .withdrawn6, .granted6, .forwarded6, .virtualTarget6,
+                .aliveTarget6:
+                16
             }
         }
 
@@ -69,7 +74,7 @@ package struct NftablesBatch {
             switch self {
             case .virtual4, .virtual6, .virtualTarget6: false
             case .alive4, .alive6, .held4, .held6, .muted4, .muted6, .withdrawn4, .withdrawn6, .granted4, .granted6,
-                .aliveTarget6:
+                .forwarded4, .forwarded6, .aliveTarget6:
                 true
             }
         }
@@ -78,8 +83,10 @@ package struct NftablesBatch {
         /// and ipv6_addr.
         fileprivate var keyType: [NftablesAttribute] {
             switch self {
-            case .virtual4, .alive4, .held4, .muted4, .withdrawn4, .granted4: [.number(NFTA_SET_KEY_TYPE, 7)]
-            case .virtual6, .alive6, .held6, .muted6, .withdrawn6, .granted6: [.number(NFTA_SET_KEY_TYPE, 8)]
+            case .virtual4, .alive4, .held4, .muted4, .withdrawn4, .granted4, .forwarded4:
+                [.number(NFTA_SET_KEY_TYPE, 7)]
+            case .virtual6, .alive6, .held6, .muted6, .withdrawn6, .granted6, .forwarded6:
+                [.number(NFTA_SET_KEY_TYPE, 8)]
             case .virtualTarget6, .aliveTarget6: .keyType(ofNetworkHeaderField: NftablesBatch.solicitationTarget)
             }
         }
@@ -90,8 +97,7 @@ package struct NftablesBatch {
             case .virtual6: [self, .virtualTarget6]
             case .alive6: [self, .aliveTarget6]
             case .virtual4, .alive4, .held4, .held6, .muted4, .muted6, .withdrawn4, .withdrawn6, .granted4, .granted6,
-                .virtualTarget6,
-                .aliveTarget6:
+                .forwarded4, .forwarded6, .virtualTarget6, .aliveTarget6:
                 [self]
             }
         }

@@ -24,6 +24,13 @@ struct NetlinkMessageBuilder {
         pad()
     }
 
+    mutating func appendAttribute(_ type: UInt16, nesting attributes: [(UInt16, [UInt8])]) {
+        var nested = self
+        nested.bytes = []
+        for (type, value) in attributes { nested.appendAttribute(type, value) }
+        appendAttribute(type, nested.bytes)
+    }
+
     func finished() -> [UInt8] {
         var message = bytes
         withUnsafeBytes(of: UInt32(message.count)) { message.replaceSubrange(0..<4, with: $0) }

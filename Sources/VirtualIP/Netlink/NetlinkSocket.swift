@@ -141,13 +141,13 @@ package struct NetlinkSocket: ~Copyable {
     }
 
     borrowing func change(
-        _ operation: String, _ address: IPAddress, _ message: [UInt8]
+        _ operation: String, _ subject: some CustomStringConvertible, _ message: [UInt8]
     ) throws(SystemError) {
         try send(message, operation)
         while true {
             for event in try receive(operation) {
                 guard case .acknowledgement(sequence, let code) = event else { continue }
-                if code != 0 { throw SystemError(operation, address.description, code: code) }
+                if code != 0 { throw SystemError(operation, subject.description, code: code) }
                 return
             }
         }

@@ -20,7 +20,7 @@ let forwardingMutants = [
     Mutant(
         name: "an owner resumes a batch that it has committed", source: "at most one copy of a session",
         file: "BatchMigration.swift", original: "actions += [.erase(batch),",
-        mutated: "actions += [MUTANT ? .resume(batch) : .erase(batch),"),
+        mutated: "actions += [MUTANT ? .resume(batch, replaysPackets: true) : .erase(batch),"),
     Mutant(
         name: "the holder adopts a batch without its commit", source: "at most one copy of a session",
         file: "BatchMigration.swift", original: "actions += [.discard(batch), .reset(",
@@ -29,6 +29,10 @@ let forwardingMutants = [
         name: "the packets of a frozen batch are lost", source: "no request waits for a retransmission",
         file: "ConnectionForwarding.swift", original: "relayingTo: macs[batch.address]?[node]",
         mutated: "relayingTo: MUTANT ? nil : macs[batch.address]?[node]"),
+    Mutant(
+        name: "the packets of a refused batch are lost", source: "no request waits for a retransmission",
+        file: "BatchMigration.swift", original: "replaysPackets: mayReceive(",
+        mutated: "replaysPackets: !MUTANT && mayReceive("),
     Mutant(
         name: "a new holder resets the clients of a paused one", source: "pauseTolerance",
         file: "ForwardedConnections.swift", original: "|| peers.values.contains(where: \\.isAwaited)\n",

@@ -161,7 +161,10 @@ SYSTEM = [
         arguments=["--count 8 --seed 49", "--spread --count 3 --seed 4 --only drain --only kill"],
         cores=0.5,
     ),
-    mixed("mix", arguments=["--transfers 5 --returns 1 --pauses 3 --seed 49 --timing cautious"]),
+    mixed(
+        "mix",
+        arguments=["--transfers 5 --returns 1 --flushes 1 --filtered-owners 1 --pauses 3 --seed 49 --timing cautious"],
+    ),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
     namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
     in_process(
@@ -333,7 +336,7 @@ NIGHTLY = [
     replace(
         CLIENTS, name="all-clients", requires=[*CLIENTS.requires, Requirement("php", "setup-clients")], allowed_skips=[]
     ),
-    mixed("mix-transfers", arguments=["--transfers 100 --returns 20"]),
+    mixed("mix-transfers", arguments=["--transfers 100 --returns 20 --flushes 10"]),
     mixed("mix-maintenance", arguments=["--restarts 2 --drains 2 --waiting-drains 2"]),
     mixed("mix-pauses", arguments=["--pauses 50"] * 2),
     mixed("mix-random", arguments=[*["--random-events 100"] * 3, "--cut-offs 10"]),

@@ -28,6 +28,8 @@ SCENARIOS = {
     "calm": (Scenarios.calm, "seconds without an event"),
     "transfers": (Scenarios.transfers, "leadership transfers, some back to back"),
     "returns": (Scenarios.returns, "transfers that are reversed within a second"),
+    "flushes": (Scenarios.flushes, "transfers, after which the holder's firewall is flushed"),
+    "filtered-owners": (Scenarios.filtered_owners, "transfers from a node whose firewall accepts only local addresses"),
     "restarts": (Scenarios.restarts, "rolling restarts of all nodes"),
     "drains": (Scenarios.drains, "times `node drain`, after which the machine is switched off"),
     "waiting-drains": (Scenarios.waiting_drains, "times the same with --wait"),

@@ -7,6 +7,7 @@ import time
 from events import Event, cause
 from lab.checks import CheckError
 from lab.mix.results import MIGRATING, QUICK, STREAMS, Outcome, time_of_day
+from lab.network import on
 
 # The default `moveTimeout` of a drain or stop.
 MOVE_TIMEOUT_SECONDS = 10
@@ -18,6 +19,14 @@ PAUSE_SLACK_SECONDS = 0.1
 PAUSE_EFFECT_SECONDS = 3
 # An owner that is cut off has lost its grant after this time, and is then observed for as long again.
 GRANT_SECONDS = 1.5
+# The example of nft(8) for a host that accepts only its own addresses.
+LOCAL_ONLY_FIREWALL = """table inet local-only {
+    chain prerouting {
+        type filter hook prerouting priority 0
+        fib daddr . iif type != { local, broadcast, multicast } drop
+    }
+}
+"""
 
 
 class Paused(enum.StrEnum):
@@ -91,6 +100,31 @@ class Scenarios:
             self.transfer(first)
             time.sleep(1)
         return self.is_excused_in_move
+
+    def flushes(self, count):
+        """A firewall reload removes the tables of a holder that forwards."""
+        for _ in range(count):
+            self.transfer()
+            n = self.holder()
+            self.cluster.wait_until("the tc filter", lambda n=n: on(f"gw{n}", "tc filter show dev eth0 egress"))
+            for _ in range(3):
+                on(f"gw{n}", "nft flush ruleset")
+                time.sleep(0.4)
+        return self.is_excused_in_move
+
+    def filtered_owners(self, count):
+        """The previous holder's firewall drops its clients' packets. They must not hang, and `status` must say why."""
+        for _ in range(count):
+            n = self.cluster.wait_until("a leader", self.cluster.leader)
+            on(f"gw{n}", "nft -f -", LOCAL_ONLY_FIREWALL)
+            self.transfer()
+            reason = f"gw{n} does not forward connections, because its firewall drops"
+            self.cluster.wait_until(reason, lambda reason=reason: reason in self.cluster.execute("status").stdout)
+            self.mix.wait_until_served()
+            on(f"gw{n}", "nft delete table inet local-only")
+            cause(Event.STOP, n, self.cluster)()
+            self.settle()
+        return lambda _: True
 
     def restarts(self, count):
         """Each round restarts all nodes. It takes the holder whenever it can, so that most restarts move addresses."""

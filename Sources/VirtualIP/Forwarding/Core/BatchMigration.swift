@@ -60,7 +60,7 @@ struct BatchMigration {
         guard let batch = outgoing?.batch, outgoing?.phase == .offered, batch.id == id, batch.peer == node else {
             return
         }
-        guard isAccepted else { return abort(at: now, &actions) }
+        guard isAccepted else { return outgoing = (batch, .offered, now) }
         (outgoing, failures) = ((batch, .committed, now + Self.adoptionTimeout), 0)
         actions += [.erase(batch), .send(.batchCommitted(id), to: node)]
     }
@@ -69,13 +69,6 @@ struct BatchMigration {
     mutating func handleAdopted(_ id: UInt64, by node: NodeID) -> Batch? {
         guard outgoing?.phase == .committed, outgoing?.batch.id == id, outgoing?.batch.peer == node else { return nil }
         return outgoing.take()?.batch
-    }
-
-    /// Takes frozen connections back, so that the workers have all connections again.
-    mutating func abort(at now: Instant, _ actions: inout [Action]) {
-        guard let batch = outgoing?.batch, outgoing?.phase == .offered else { return }
-        (outgoing, failures, retryAt) = (nil, failures + 1, now + Self.retryDelay)
-        actions += [.send(.batchAborted(batch.id), to: batch.peer), .resume(batch)]
     }
 
     // MARK: The holder
@@ -99,8 +92,12 @@ struct BatchMigration {
 
     // MARK: Timeouts
 
-    /// - Parameter isWanted: Whether the batch's peer is still the holder that this node owns its address under.
-    mutating func turn(at now: Instant, isWanted: (Batch) -> Bool, _ actions: inout [Action]) {
+    /// - Parameters:
+    ///   - isWanted: Whether the batch's peer is still the holder that this node owns its address under.
+    ///   - mayReceive: Whether this node's connections to the address may receive packets now.
+    mutating func turn(
+        at now: Instant, isWanted: (Batch) -> Bool, mayReceive: (IPAddress) -> Bool, _ actions: inout [Action]
+    ) {
         // If the commit was lost, the connections exist nowhere, and the owner's own report may be lost too.
         for (batch, flows, deadline) in incoming where now >= deadline {
             actions += [.discard(batch), .reset(ConnectionRebuildRecord.all(of: flows))]
@@ -109,7 +106,11 @@ struct BatchMigration {
         guard let (batch, phase, deadline) = outgoing else { return }
         switch phase {
         case .exporting: break
-        case .offered: if now >= deadline || !isWanted(batch) { abort(at: now, &actions) }
+        case .offered:
+            guard now >= deadline || !isWanted(batch) else { return }
+            (outgoing, failures, retryAt) = (nil, failures + 1, now + Self.retryDelay)
+            actions.append(.send(.batchAborted(batch.id), to: batch.peer))
+            actions.append(.resume(batch, replaysPackets: mayReceive(batch.address)))
         case .committed:
             guard now >= deadline else { return }
             outgoing = nil

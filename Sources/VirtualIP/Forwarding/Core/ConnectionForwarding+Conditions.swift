@@ -26,7 +26,7 @@ extension ConnectionForwarding {
         let cluster: AddressView
         var policy: Policy
         /// The Ethernet address of the interface of each virtual address, unless it has no carrier.
-        let links: [IPAddress: EthernetAddress]
+        var links: [IPAddress: EthernetAddress]
         /// Whether the peer's packets do not cross the address's link, so that they cannot be forwarded.
         let isFromThisMachine: (TCPFlow) -> Bool
         /// Lists the kernel's unfinished connections to an address.
@@ -59,6 +59,8 @@ extension ConnectionForwarding {
         case campaigning(lastTerm: Term)
         case message(ForwardingMessage, from: NodeID)
         case probeArrived(nonce: UInt32, for: IPAddress)
+        /// This machine's firewall drops the packets of connections whose address has left.
+        case inputFiltered
         /// A guard has reported that its gateway has exited.
         case gatewayDied(NodeID)
         /// Another node has shared records of connections to these addresses.
@@ -100,6 +102,7 @@ extension ConnectionForwarding {
         case localClient(SocketAddress)
         case tooManyConnections
         case addressLost
+        case firewall
 
         package var description: String {
             switch self {
@@ -108,6 +111,9 @@ extension ConnectionForwarding {
                 "the client \(peer) is on this machine or the next holder, or behind another interface"
             case .tooManyConnections: "there are more than \(OwnedConnections.maxConnections)"
             case .addressLost: "the address has already left"
+            case .firewall:
+                "its firewall drops packets for a virtual address that has left, as a rule with `fib daddr type` does; "
+                    + "accept established connections before that rule, and restart the node"
             }
         }
     }
@@ -139,14 +145,16 @@ extension ConnectionForwarding {
         /// Rebuilds the connections of an owner that has failed, or resets their clients.
         case rebuild(Set<TCPFlow>, of: NodeID)
         case reset([ConnectionRebuildRecord])
+        /// Sends these records to all peers, as those of this holder's connections.
+        case share([ConnectionRebuildRecord])
         /// Without an obstacle, the move may take its next step.
         case reportMove(UInt64, MoveObstacle?)
         /// Freezes released connections and offers them. It must be followed by `Event.exported`.
         case export(Batch)
         /// Erases the frozen connections.
         case erase(Batch)
-        /// Continues the frozen connections here.
-        case resume(Batch)
+        /// Continues the frozen connections here. They may get their captured packets only while the gate is open.
+        case resume(Batch, replaysPackets: Bool)
         /// Relays the packets that have arrived for the erased connections. Without a target, the holder has not
         /// confirmed the commit, and is asked to reset the connections that it lacks.
         case finishExport(Batch, relayingTo: EthernetAddress?)

@@ -17,6 +17,8 @@ package struct ConnectionForwarding {
     package static let maxOwnership = OwnedConnections.maxOwnership
     /// After this thread has stalled, its peers' messages get this long to arrive before their silence counts.
     private static let stallGrace = Nanoseconds.milliseconds(50)
+    /// The slots of the records in `Action.share`, which no worker uses. They are reused in turn.
+    private static let sharedSlots: Range<UInt32> = 0xfff0_0000..<0xfff0_2000
 
     private let grantDuration: Nanoseconds
     private var isUpgrade: Bool
@@ -31,6 +33,8 @@ package struct ConnectionForwarding {
     private var macs: [IPAddress: [NodeID: EthernetAddress]] = [:]
     private var move: Move?
     private var isStopping = false
+    private var isInputFiltered = false
+    private var nextSharedSlot = sharedSlots.lowerBound
     private var graceEnd = Instant.zero
     private var rules: [Rules] = []
     private var drain = Drain()
@@ -71,6 +75,8 @@ package struct ConnectionForwarding {
         Dictionary(uniqueKeysWithValues: owned.filter(\.hasLeft).map { ($0.address, $0.grantedUntil) })
     }
 
+    func owns(_ flow: TCPFlow) -> Bool { owned.contains { $0.flows.contains(flow) } }
+
     /// The contents of the kernel's sets, from which a damaged table is repaired.
     var forwardedFlows: [IPAddress: [NodeID: Set<TCPFlow>]] {
         Dictionary(uniqueKeysWithValues: forwarded.map { ($0.address, $0.flows) })
@@ -81,7 +87,8 @@ package struct ConnectionForwarding {
         // A node counts as an owner from the handover on, so that no report shows it without both.
         let away = owned.filter(\.isAway)
         status.ownedConnections = away.reduce(0) { $0 + $1.flows.count }
-        status.endsAt = away.map(\.endsAt).filter { $0 != .distantFuture }.max()
+        status.endsAt = away.filter { !$0.flows.isEmpty }.map(\.endsAt).filter { $0 != .distantFuture }.max()
+        status.obstacle = isInputFiltered ? MoveObstacle.firewall.description : nil
         status.blockedPeers = paths.blocked
         return status
     }
@@ -93,9 +100,11 @@ package struct ConnectionForwarding {
     package mutating func turn(_ events: [Event], _ conditions: Conditions) -> [Action] {
         var (actions, conditions): ([Action], Conditions) = ([], conditions)
         if isStopping { conditions.policy.ownerTimeout = conditions.policy.stopTimeout }
+        if isInputFiltered { conditions.links = [:] }
         if conditions.now > deadline + Self.stallGrace { graceEnd = conditions.now + Self.stallGrace }
         conditions.graceEnd = graceEnd
         for event in events { handle(event, conditions, &actions) }
+        if isInputFiltered { paths.forget() }
         paths.turn(conditions, isInUse: owned.contains { $0.state == .owning }, &actions)
         let peers = paths.open
         for index in owned.indices {
@@ -119,7 +128,7 @@ package struct ConnectionForwarding {
             case .changeFlows: 3
             case .setRules: 4
             case .grant, .captureProbes, .sendProbes, .finishExport: 5
-            case .send, .rebuild, .reset, .reportMove, .export, .restore: 6
+            case .send, .share, .rebuild, .reset, .reportMove, .export, .restore: 6
             }
         }
         return actions.enumerated().sorted { (rank($0.element), $0.offset) < (rank($1.element), $1.offset) }
@@ -140,6 +149,7 @@ package struct ConnectionForwarding {
             }
         case .message(let message, let node): handle(message, from: node, conditions, &actions)
         case .probeArrived(let nonce, let address): paths.handleFrame(nonce, for: address)
+        case .inputFiltered: isInputFiltered = true
         case .gatewayDied(let node): for index in forwarded.indices { forwarded[index].handleDeath(of: node) }
         case .conceded(let addresses):
             for index in addresses.compactMap(index(of:)) { owned[index].didSeeHolder(nil, at: now, &actions) }
@@ -147,6 +157,7 @@ package struct ConnectionForwarding {
             guard let index = index(of: address) else { return }
             forwarded[index].didRebuild(restored, remaining: remaining, &actions)
             owned[index].resetEnded(&actions)
+            if forwarded[index].isHeld { share(remaining.map(\.flow), &actions) }
         case .move(let request): handle(request, conditions, &actions)
         case .offered(let batch):
             batches.discard(where: { $0.peer == batch.peer }, &actions)
@@ -156,7 +167,9 @@ package struct ConnectionForwarding {
             } else {
                 batches.didRestore(batch, nil, at: now, &actions)
             }
-        case .restored(let batch, let flows): batches.didRestore(batch, flows, at: now, &actions)
+        case .restored(let batch, let flows):
+            share(flows ?? [], &actions)
+            batches.didRestore(batch, flows, at: now, &actions)
         case .exported(let flows, let timeout):
             exportedFlows = flows
             batches.didExport(timeout: flows.isEmpty ? nil : timeout, at: now)
@@ -202,8 +215,20 @@ package struct ConnectionForwarding {
             } else {
                 owned[index].gain(conditions, &actions)
                 forwarded[index].gain(conditions, &actions)
+                share(owned[index].retainedFlows, &actions)
             }
         }
+    }
+
+    /// Tells the peers of connections that are on no owner's list any more, and that the workers share later or never.
+    /// Their clients could otherwise wait forever if this node failed.
+    private mutating func share(_ flows: some Collection<TCPFlow>, _ actions: inout [Action]) {
+        let records = flows.prefix(Self.sharedSlots.count).map { flow in
+            nextSharedSlot =
+                Self.sharedSlots.contains(nextSharedSlot + 1) ? nextSharedSlot + 1 : Self.sharedSlots.lowerBound
+            return ConnectionRebuildRecord(slot: nextSharedSlot, local: flow.local, peer: flow.peer, idleState: nil)
+        }
+        actions += records.chunks(of: ConnectionRebuildRecordBatch.maxRecords).map { .share(Array($0)) }
     }
 
     private mutating func handle(
@@ -245,7 +270,9 @@ package struct ConnectionForwarding {
     private mutating func handle(_ request: MoveRequest, _ conditions: Conditions, _ actions: inout [Action]) {
         switch request {
         case .announce(let id, let addresses, let recipient):
-            guard paths.open.contains(recipient) else { return actions.append(.reportMove(id, .noPath(recipient))) }
+            guard paths.open.contains(recipient) else {
+                return actions.append(.reportMove(id, isInputFiltered ? .firewall : .noPath(recipient)))
+            }
             paths.probeNow(recipient)
             move = Move(id: id, addresses: addresses, recipient: recipient)
             for index in addresses.compactMap(index(of:)) {
@@ -284,7 +311,10 @@ package struct ConnectionForwarding {
     private mutating func turnBatches(at now: Instant, _ actions: inout [Action]) {
         let isDropping = actions.contains { if case .drop = $0 { true } else { false } }
         let holders = Dictionary(uniqueKeysWithValues: owned.map { ($0.address, $0.holder?.node) })
-        batches.turn(at: now, isWanted: { !isDropping && holders[$0.address] == $0.peer }, &actions)
+        let receiving = owned.filter { !isDropping && ($0.state == .holding || $0.isGranted(at: now)) }.map(\.address)
+        batches.turn(
+            at: now, isWanted: { !isDropping && holders[$0.address] == $0.peer }, mayReceive: receiving.contains,
+            &actions)
     }
 
     private mutating func changedRules(at now: Instant) -> [Action] {

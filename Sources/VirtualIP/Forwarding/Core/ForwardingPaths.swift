@@ -52,6 +52,8 @@ struct ForwardingPaths {
         return path.probe == nil && path.nextAt != .zero && (path.result != .open || path.unanswered == 0)
     }
 
+    mutating func forget() { paths = [:] }
+
     mutating func probeNow(_ node: NodeID) { if paths[node]?.probe == nil { paths[node]?.nextAt = .zero } }
 
     mutating func handleHello(from node: NodeID) {

@@ -324,7 +324,9 @@ struct OwnedConnections {
             hasLapsed = false
         }
         if now < grantedUntil { resetEnded(&actions) }
-        if flows.isEmpty { return clear(entering: .none, at: now, &actions) }
+        // Until the clients have learnt of the next holder, the grant lets this node forward earlier owners' packets.
+        let isHandingOver = now < min(grantedUntil, stateSince + renewalInterval)
+        if flows.isEmpty, !isHandingOver { return clear(entering: .none, at: now, &actions) }
         let lastContact = max(grantedUntil, stateSince)
         let isHeldByOutsider = conditions.cluster.reports.contains {
             !peers.contains($0.key) && $0.value.at > lastContact && $0.value.heldAddresses.contains(address)

@@ -8,8 +8,10 @@ import Raft
 struct ForwardingKernel {
     typealias Rules = ConnectionForwarding.Rules
 
-    /// A holder whose table a firewall reload has removed resets every forwarded connection that sends something.
+    /// A holder whose table a firewall reload has removed loses the packets of forwarded connections.
     private static let activeCheckInterval = Nanoseconds.milliseconds(10)
+    /// tc needs the same kernel lock as the claim of an address, so its filter is added after the move.
+    private static let resetFilterDelay = Nanoseconds.milliseconds(100)
 
     private let mainInterface: String
     private let filter: OutgoingTCPResetFilter
@@ -23,6 +25,7 @@ struct ForwardingKernel {
     private var routed: Set<IPAddress> = []
     /// The reason why the kernel's state may be wrong until the next check.
     private(set) var failure: SystemError?
+    private var hasWarnedOfResetFilter = false
     private var nextLinkCheck = Instant.zero
     private(set) var nextCheck = Instant.distantFuture
 
@@ -59,7 +62,9 @@ struct ForwardingKernel {
                 let hasNewAddress = links.contains { $0.value == link && previous[$0.key] != link }
                 if isDamaged != false || hasNewAddress { try install(on: link, replacing: isDamaged == true, flows()) }
                 if isDamaged == true, !hadFailed { Log.warning("vip: restored the forwarding rules of \(link.name)") }
-                if isFullCheck { try tables[link.name]?.renewSuppression() }
+                guard isFullCheck else { continue }
+                try tables[link.name]?.renewLifetimes()
+                try updateResetFilter(on: link)
             }
             for address in routed where isFullCheck { try route(address) }
         } catch { failure = error }
@@ -71,6 +76,12 @@ struct ForwardingKernel {
         if flow.hasLocalClient || hostAddresses.contains(where: { $0.address == flow.peer.ip }) { return true }
         let networks = hostAddresses.lazy.filter { $0.isNeighbour(flow.peer.ip) }
         return !networks.isEmpty && !networks.contains { $0.interface == links[flow.local.ip]?.index }
+    }
+
+    /// A container's network may be newer than the last check.
+    mutating func refreshHostAddresses() {
+        guard var netlink = try? NetlinkSocket(), let present = try? netlink.addresses() else { return }
+        hostAddresses = present.filter { !$0.isVirtual }
     }
 
     mutating func checkCarriers() {
@@ -111,6 +122,8 @@ struct ForwardingKernel {
         on link: ForwardingTable.Link, replacing: Bool, _ flows: [IPAddress: [NodeID: Set<TCPFlow>]]
     ) throws(SystemError) {
         var table = try ForwardingTable(link, replacing: replacing, through: filter)
+        if tables[link.name] == nil { TrafficControlResetFilter.remove(from: link) }
+        table.filteredAddresses = tables[link.name]?.filteredAddresses ?? []
         tables[link.name] = table
         let rules = rules.filter { links[$0.address] == link }
         // Clients must not be reset while the sets are filled.
@@ -125,6 +138,23 @@ struct ForwardingKernel {
         }
         try table.setRules(rules)
         tables[link.name] = table
+    }
+
+    private mutating func updateResetFilter(on link: ForwardingTable.Link) throws(SystemError) {
+        let rules = rules.filter { links[$0.address] == link }
+        let forwarded = rules.filter { !$0.owners.isEmpty }.map(\.address)
+        if forwarded != tables[link.name]?.filteredAddresses {
+            TrafficControlResetFilter.remove(from: link)
+            tables[link.name]?.filteredAddresses = forwarded
+            try tables[link.name]?.setRules(rules)
+        }
+        if forwarded.isEmpty { return }
+        do throws(SystemError) { try TrafficControlResetFilter.add(for: forwarded, on: link) } catch {
+            if !hasWarnedOfResetFilter {
+                Log.warning("vip: `nft flush ruleset` can reset forwarded connections: \(error)")
+            }
+            hasWarnedOfResetFilter = true
+        }
     }
 
     private func route(_ address: IPAddress) throws(SystemError) {
@@ -153,6 +183,10 @@ struct ForwardingKernel {
 
     mutating func setRules(_ rules: [Rules]) {
         let (owned, wasRouted) = (Set(rules.filter(\.isOwner).map(\.address)), routed)
+        if rules.map(\.owners.isEmpty) != self.rules.map(\.owners.isEmpty) {
+            nextLinkCheck = min(nextLinkCheck, .now() + Self.resetFilterDelay)
+            nextCheck = min(nextCheck, nextLinkCheck)
+        }
         (self.rules, routed) = (rules, owned)
         change { kernel throws(SystemError) in
             for address in owned.subtracting(wasRouted) { try kernel.route(address) }
@@ -164,7 +198,10 @@ struct ForwardingKernel {
         for address in wasRouted.subtracting(owned) { try? LocalRoutes.accept(packetsTo: address, on: nil) }
     }
 
-    func remove() {
+    /// The new process of an upgrade continues with the tables and routes, but may be an older version.
+    func stop(isUpgrade: Bool) {
+        for table in tables.values { TrafficControlResetFilter.remove(from: table.link) }
+        if isUpgrade { return }
         for address in routed { try? LocalRoutes.accept(packetsTo: address, on: nil) }
         for table in tables.values { table.remove() }
     }

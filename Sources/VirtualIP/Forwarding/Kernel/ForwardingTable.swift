@@ -22,10 +22,14 @@ struct ForwardingTable {
 
     /// A transaction of this size takes about a millisecond, for which the guard's lease renewals wait.
     private static let elementsPerTransaction = 256
-    /// Resets stay suppressed for this long after the last check, so that a killed process leaves nothing in force.
-    private static let suppressionMilliseconds: UInt64 = 5000
+    /// Resets are suppressed and packets forwarded for this long after the last check, so that a killed process leaves
+    /// nothing in force, nor one that an older version has replaced.
+    private static let lifetimeMilliseconds: UInt64 = 5000
+    private static let renewedSets: [NftablesBatch.AddressSet] = [.muted4, .muted6, .forwarded4, .forwarded6]
 
     let link: Link
+    /// The addresses for which `TrafficControlResetFilter` may exist, whose resets `setRules` must therefore mark.
+    var filteredAddresses: [IPAddress] = []
     private let name: String
     private let filter: OutgoingTCPResetFilter
     private var rules: [Rules] = []
@@ -47,7 +51,7 @@ struct ForwardingTable {
                 batch.deleteTable()
                 batch.addTable()
             }
-            for set: NftablesBatch.AddressSet in [.muted4, .muted6, .granted4, .granted6] { batch.add(set) }
+            for set in Self.renewedSets + [.granted4, .granted6] { batch.add(set) }
             for chain in missing { add(chain, to: &batch) }
         }
     }
@@ -86,15 +90,18 @@ struct ForwardingTable {
         }
     }
 
-    func renewSuppression() throws(SystemError) {
-        if rules.contains(where: \.suppressesResets) { try commit("suppress resets", addSuppression) }
+    func renewLifetimes() throws(SystemError) {
+        guard rules.contains(where: { $0.suppressesResets || !$0.owners.isEmpty }) else { return }
+        try commit("renew the forwarding rules", addLifetimes)
     }
 
-    private func addSuppression(to batch: inout NftablesBatch) {
-        batch.clear(.muted4)
-        batch.clear(.muted6)
-        for rule in rules where rule.suppressesResets {
-            batch.add(rule.address, to: .muted(rule.address), timeoutMilliseconds: Self.suppressionMilliseconds)
+    private func addLifetimes(to batch: inout NftablesBatch) {
+        for set in Self.renewedSets { batch.clear(set) }
+        for rule in rules {
+            let sets: [NftablesBatch.AddressSet] =
+                (rule.suppressesResets ? [.muted(rule.address)] : [])
+                + (rule.owners.isEmpty ? [] : [.forwarded(rule.address)])
+            for set in sets { batch.add(rule.address, to: set, timeoutMilliseconds: Self.lifetimeMilliseconds) }
         }
     }
 
@@ -155,7 +162,7 @@ struct ForwardingTable {
         }
         var count = 0
         try commit("change the forwarding rules") { batch in
-            addSuppression(to: &batch)
+            addLifetimes(to: &batch)
             for chain in Chain.allCases {
                 batch.chain = chain.rawValue
                 batch.clearRules()
@@ -184,21 +191,26 @@ struct ForwardingTable {
             return fromPeers.map { $0 + isGranted } + [match.isTo + match.isSYN + .accept, match.isTo + isGranted]
         case .outgoing:
             let muted = [NftablesAttribute].lookup(NftablesBatch.AddressSet.muted(rule.address).rawValue)
-            return (rule.suppressesResets ? [match.isBareReset + match.isFrom + match.source + muted + .drop] : [])
+            let permit: [NftablesAttribute] =
+                .hasMark(NftablesBatch.passMark, inverted: true) + .setMark(TrafficControlResetFilter.permitMark)
+            let isReset = match.isBareReset + match.isFrom
+            return (rule.suppressesResets ? [isReset + match.source + muted + .drop] : [])
+                + (filteredAddresses.contains(rule.address) ? [isReset + permit] : [])
                 + (rule.isOwner ? [match.isFrom + match.source + granted + mark] : [])
         case .owners:
             // The mark is of no concern to the machine's own rules.
             let unmark: [NftablesAttribute] = .hasMark(NftablesBatch.passMark) + .setMark(0)
             // No frame is forwarded twice. A SYN that an owner's guard relays back has been forwarded already.
             var rules = rule.isOwner ? fromPeers.map { $0 + unmark + .accept } : []
+            let isCurrent = match.destination + .lookup(NftablesBatch.AddressSet.forwarded(rule.address).rawValue)
             for (owner, set) in zip(rule.owners, sets) {
-                let isListed: [NftablesAttribute] = match.isTo + match.flow + .lookup(set)
+                let isListed: [NftablesAttribute] = isCurrent + match.isTo + match.flow + .lookup(set)
                 let readdress: [NftablesAttribute] =
                     .setLinkHeader(owner.mac.bytes, offset: 0) + .setLinkHeader(link.mac.bytes, offset: 6)
                 rules.append(PacketMatch.isFrom(owner.mac) + match.isSYN + isListed + .drop)
                 rules.append(isListed + readdress + .forward(to: link.index))
                 // Every owner gets the errors that path MTU discovery needs, and ignores those of others' connections.
-                rules.append(match.isTo + match.isICMPError + readdress + .duplicate(to: link.index))
+                rules.append(isCurrent + match.isTo + match.isICMPError + readdress + .duplicate(to: link.index))
             }
             return rules + (rule.isOwner ? [match.isTo + unmark] : [])
         }

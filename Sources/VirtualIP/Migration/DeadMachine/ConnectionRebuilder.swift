@@ -69,6 +69,13 @@ package final class ConnectionRebuilder: Sendable {
     /// Resets the peers of those `flows` that no longer exist here, or leaves that to the holder of their addresses.
     func resetAbsent(_ flows: [ConnectionRebuildRecord.Flow]) { mailbox.post(.dropped(flows)) }
 
+    /// Asks the holder of their addresses to reset the peers of `flows`, whether that is another node or this one.
+    func abandon(_ flows: [ConnectionRebuildRecord.Flow]) {
+        if flows.isEmpty { return }
+        host.reportAbandoned(flows)
+        resetAbsent(flows)
+    }
+
     /// Resets the peers of connections that this `node` could not import, as soon as it holds their addresses.
     func resetOnArrival(_ flows: [ConnectionRebuildRecord.Flow], at node: NodeID, move: UInt64) {
         mailbox.post(.handedOver(ConnectionRebuildRecord.all(of: flows), node, move: move))

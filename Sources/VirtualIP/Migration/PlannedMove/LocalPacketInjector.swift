@@ -9,9 +9,10 @@ struct LocalPacketInjector: ~Copyable, Sendable {
     private let ipv4, ipv6: Int32
 
     /// Opens the raw sockets. Without CAP_NET_RAW that fails silently, and nothing is delivered.
-    init() {
+    init(mark: UInt32? = nil) {
         ipv4 = Self.open(AF_INET)
         ipv6 = Self.open(AF_INET6)
+        if let mark { for raw in [ipv4, ipv6] { try? Socket.set(raw, SOL_SOCKET, SO_MARK, Int32(mark)) } }
     }
 
     deinit {

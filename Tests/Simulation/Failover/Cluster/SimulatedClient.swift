@@ -36,8 +36,6 @@ final class SimulatedClient {
     /// Whether an owner captures the segments that its frozen or erased socket does not take.
     var isCaptured = false
     private var hasCapturedRequest = false
-    /// A request that a planned move is known to lose, so that its retransmission does not count.
-    private var discardedRequest: Int?
     /// The moves from which each gateway, by its boot ID, has had a record of this connection. Nil stands for sharing.
     private var recordSources: [UInt64: Set<UInt64?>] = [:]
     private(set) var hasLostMachine = false
@@ -97,9 +95,8 @@ final class SimulatedClient {
         (isCaptured, hasCapturedRequest) = (false, false)
     }
 
-    /// A node cannot relay packets to itself, so a request that was captured in a refused batch has to be sent again.
-    func discardCapture() {
-        if hasCapturedRequest { discardedRequest = position }
+    func endCapture(replayingTo machine: SimulatedMachine?) {
+        if hasCapturedRequest, state == .sending, let socket = machine?.socket(of: self) { _ = deliver(to: socket) }
         (isCaptured, hasCapturedRequest) = (false, false)
     }
 
@@ -126,22 +123,21 @@ final class SimulatedClient {
             let socket = machine.socket(of: self)
             if socket == nil, machine.sendsResets(from: address) { return end(.reset) }
             hasCapturedRequest = isCaptured
-            // A stale socket ignores the segment.
-            if let socket, socket.position == position, !socket.hasRequest, !socket.dropsIncoming {
-                (state, socket.hasRequest) = (.waiting, true)
-                machine.gateway?.workers.didReceiveRequest(on: socket)
-                return
-            }
-        }
-        // A holder without connections of its own forwards nothing once it has released the address.
-        if cluster.holders(of: address).isEmpty, target?.forwardingTable.owner(of: self) != nil {
-            discardedRequest = request
+            if let socket, deliver(to: socket) { return }
         }
         cluster.trace("a request of client \(number) is \(hasCapturedRequest ? "captured" : "lost")")
         cluster.schedule(after: Self.retransmissionTimeout) { [self] in
-            if state == .sending, position == request, discardedRequest != request { hasRetransmitted = true }
+            if state == .sending, position == request { hasRetransmitted = true }
             transmit(request)
         }
+    }
+
+    /// A stale socket ignores the segment.
+    private func deliver(to socket: SimulatedSocket) -> Bool {
+        guard socket.position == position, !socket.hasRequest, !socket.dropsIncoming else { return false }
+        (state, socket.hasRequest) = (.waiting, true)
+        socket.machine.gateway?.workers.didReceiveRequest(on: socket)
+        return true
     }
 
     func close() {

@@ -12,8 +12,6 @@ final class SimulatedForwarder {
     let thread: SimulatedThread
     private(set) var forwarding: ConnectionForwarding
     private var inbox: [ConnectionForwarding.Event] = []
-    /// The last time at which this node gained an address while it owned connections.
-    private(set) var regainedAt: Instant?
     private var isPerforming = false
     private var isCapturingProbes = false
     private var drain = ConnectionForwarding.Drain()
@@ -47,9 +45,6 @@ final class SimulatedForwarder {
     }
 
     func handle(_ event: ConnectionForwarding.Event) {
-        if case .held(let held) = event, !held.isEmpty, forwarding.status.ownedConnections > 0 {
-            regainedAt = machine.now
-        }
         inbox.append(event)
         wake()
     }
@@ -134,22 +129,24 @@ final class SimulatedForwarder {
             machine.trace("gives up node \(node)")
             gateway.rebuilder.rebuild(flows, of: node)
         case .reset(let records): gateway.rebuilder.reset(lost: records)
+        case .share(let records):
+            cluster.network.broadcastBulk(from: machine) { $0.rebuilder.handleShared(records, by: id) }
         case .reportMove(let move, let obstacle): gateway.mover.post(.forwarding(move: move, isReady: obstacle == nil))
         case .export(let batch): export(batch)
         case .erase:
             for (socket, _) in exported { socket.state = .closed }
-        case .resume:
+        case .resume(_, let replaysPackets):
             for (socket, image) in exported {
                 image.didContinue(on: machine)
-                socket.client.discardCapture()
                 gateway.workers.adopt([socket])
+                socket.client.endCapture(replayingTo: replaysPackets ? machine : nil)
             }
             exported = []
         case .finishExport(_, let holder):
             let clients = exported.map(\.socket.client)
             exported = []
             for client in clients { client.endCapture(isRelayed: holder != nil) }
-            if holder == nil { cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(clients) } }
+            if holder == nil { abandon(clients) }
             wake()
         case .restore(let batch): restore(batch)
         case .adopt(let batch):
@@ -179,11 +176,15 @@ final class SimulatedForwarder {
             thread.post { [self] in
                 machine.trace("drops the clients \(clients.map(\.number))")
                 setDrain(drain)
-                cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(clients) }
-                gateway.rebuilder.didDrop(clients)
+                abandon(clients)
                 next()
             }
         }
+    }
+
+    private func abandon(_ clients: [SimulatedClient]) {
+        cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(clients) }
+        gateway.rebuilder.didDrop(clients)
     }
 
     private func export(_ batch: ConnectionForwarding.Batch) {

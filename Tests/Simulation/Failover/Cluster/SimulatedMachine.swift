@@ -106,10 +106,6 @@ final class SimulatedMachine {
 
     func powerOff() {
         trace("loses power")
-        // The peers forget an owner's list when it becomes the holder, and get its records only with the next scans.
-        if gateway?.forwarder?.regainedAt.map({ now - $0 < .milliseconds(200) }) == true {
-            for socket in sockets { socket.client.mayHang = true }
-        }
         stopThreads()
         for socket in sockets {
             socket.state = .closed

@@ -228,8 +228,6 @@ package final class MoveScenario {
     }
 
     private func loseHolder() {
-        // A holder that cannot hear its predecessor defers the resets, which would be lost with its machine.
-        if plan.forwards, plan.obstacle == .lostOffer { cluster.run(for: SimulatedForwarder.pauseTolerance) }
         guard plan.layout != .anycast, let holder = cluster.holders(of: cluster.addresses.last!).first else { return }
         let records = idleClients.filter { $0.isOpen && holder.socket(of: $0)?.state == .served }
         idleClients = mayEndIdleClients ? records : idleClients

@@ -18,6 +18,14 @@ let forwardingMutants = [
         mutated: "if state == .suspended { nextListing = .zero }; "
             + "if MUTANT { extendGrant(to: conditions.now + grantDuration, &actions) }"),
     Mutant(
+        name: "a holder rebuilds the connections of an owner that it has not heard", source: "one node per connection",
+        file: "ConnectionRebuildRecordTable.swift", original: "$0.node != node && receivedAt",
+        mutated: "!MUTANT && $0.node != node && receivedAt"),
+    Mutant(
+        name: "an owner that was given up continues under the next holder", source: "a rebuild is final",
+        file: "OwnedConnections.swift", original: ">= maxSilence - maxSilence / 16",
+        mutated: ">= (MUTANT ? maxSilence * 2 : maxSilence - maxSilence / 16)"),
+    Mutant(
         name: "an owner resumes a batch that it has committed", source: "at most one copy of a session",
         file: "BatchMigration.swift", original: "actions += [.erase(batch),",
         mutated: "actions += [MUTANT ? .resume(batch, replaysPackets: true) : .erase(batch),"),

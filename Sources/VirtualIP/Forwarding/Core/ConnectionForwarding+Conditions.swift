@@ -198,6 +198,8 @@ extension ConnectionForwarding {
         package var accountedFor: Set<NodeID> = []
         /// The connections that some node still serves.
         package var served: [Set<TCPFlow>] = []
+        /// The last peer that has said that it holds the address. It may have granted the nodes whose records are older.
+        package var lastHolder: (node: NodeID, heardAt: Instant)?
         /// Whether a silent node may return, so that nothing may be reset yet.
         package var awaitsOwner = false
         /// Whether every such node has just been heard, so that it can continue its connections itself.

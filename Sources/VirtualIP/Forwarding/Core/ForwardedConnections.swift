@@ -63,6 +63,7 @@ struct ForwardedConnections {
     private var peers: [NodeID: Peer] = [:]
     private let createdAt: Instant
     private var heldSince: Instant?
+    private var lastHolder: (node: NodeID, heardAt: Instant)?
     /// The term after that of the last leader before this node's campaign. Failed elections do not count.
     private var termAfterLastLeader: Term?
     private var suppressesResetsUntil = Instant.zero
@@ -95,7 +96,7 @@ struct ForwardedConnections {
     func plan(_ policy: ConnectionForwarding.Policy, at now: Instant) -> ConnectionForwarding.TakeoverPlan {
         ConnectionForwarding.TakeoverPlan(
             accountedFor: Set(peers.filter(\.value.isAccountedFor).keys),
-            served: peers.values.filter(\.isForwarded).map(\.flows),
+            served: peers.values.filter(\.isForwarded).map(\.flows), lastHolder: lastHolder,
             awaitsOwner: policy.pauseTolerance > .zero && peers.values.contains(where: \.mayReturn),
             hasOwnerReturned: peers.values.contains(where: \.mayReturn)
                 && peers.values.allSatisfy {
@@ -155,6 +156,7 @@ struct ForwardedConnections {
         _ report: ConnectionReport, from node: NodeID, _ conditions: Conditions, _ actions: inout [Action]
     ) {
         guard let mac = conditions.links[address] else { return }
+        if report.role == .holder { lastHolder = (node, conditions.now) }
         let verdict = store(report, from: node, conditions, &actions)
         let refused = isHeld || report.role == .holder ? peers[node]?.refused ?? [] : []
         let reply = ConnectionReportReply(

@@ -266,10 +266,18 @@ struct OwnedConnections {
             if state == .suspended {
                 if leaderTerm == .zero || leaderTerm > successorTerm ?? .zero { dropRebuildable(&actions) }
                 (hasDroppedRebuildable, state) = (false, .owning)
+            } else if mayBeGivenUp(conditions) {
+                dropRebuildable(&actions)
             }
             holder = (node, reply.mac)
             extendGrant(to: end, &actions)
         }
+    }
+
+    /// Whether a holder may have rebuilt the connections by now. Its successor would not know, and its clock may be faster.
+    private func mayBeGivenUp(_ conditions: Conditions) -> Bool {
+        let maxSilence = ConnectionForwarding.maxSilence(conditions.policy, grantDuration)
+        return conditions.now - max(grantedUntil, stateSince) + grantDuration >= maxSilence - maxSilence / 16
     }
 
     private mutating func extendGrant(to end: Instant, _ actions: inout [Action]) {
@@ -344,8 +352,7 @@ struct OwnedConnections {
             }
             return
         }
-        // By now, a holder may have given this node up and rebuilt its connections.
-        if now - lastContact >= ConnectionForwarding.maxSilence(policy, grantDuration) - grantDuration {
+        if mayBeGivenUp(conditions) {
             dropRebuildable(&actions)
         } else if now < grantedUntil {
             hasDroppedRebuildable = false

@@ -109,33 +109,44 @@ package struct ConnectionRebuildRecordTable: Sendable {
     ///
     /// - Parameter isWanted: Selects records by the node that has shared them, which is nil for those of a move. The
     ///   others stay in the table.
+    /// - Parameter mayBeServed: Selects, by their node and arrival, the shared records that suffice only for a reset.
     package mutating func takeRecords(
-        for addresses: Set<IPAddress>, at now: Instant, where isWanted: (NodeID?, TCPFlow) -> Bool = { _, _ in true }
+        for addresses: Set<IPAddress>, at now: Instant, where isWanted: (NodeID?, TCPFlow) -> Bool = { _, _ in true },
+        mayBeServed: (NodeID, IPAddress, Instant) -> Bool = { _, _, _ in false }
     ) -> TakenRecords {
-        var latest: [ConnectionRebuildRecord.Flow: (entry: Entry, rank: (Int, Instant))] = [:]
+        var latest: [ConnectionRebuildRecord.Flow: (entry: Entry, rank: (Int, Instant), node: NodeID?)] = [:]
         for (key, entry) in entries where addresses.contains(entry.record.local.ip) {
             guard isWanted(key.move == nil ? key.node : nil, entry.record.flow) else { continue }
             entries[key] = nil
             guard entry.isCurrent, entry.receivedAt + Self.lifetime > now else { continue }
             let rank = (key.move == nil ? 1 : 0, entry.receivedAt)
             if let other = latest[entry.record.flow], other.rank >= rank { continue }
-            latest[entry.record.flow] = (entry, rank)
+            latest[entry.record.flow] = (entry, rank, key.move == nil ? key.node : nil)
         }
         recountIdle()
         var taken = TakenRecords()
-        for (entry, _) in latest.values {
-            if entry.isOrphaned { taken.orphaned.append(entry.record) } else { taken.records.append(entry.record) }
+        for (entry, _, node) in latest.values {
+            if entry.isOrphaned {
+                taken.orphaned.append(entry.record)
+            } else if let node, mayBeServed(node, entry.record.local.ip, entry.receivedAt) {
+                taken.records += ConnectionRebuildRecord.all(of: entry.record.ends.map(\.flow))
+            } else {
+                taken.records.append(entry.record)
+            }
         }
         return taken
     }
 
-    /// Takes the records of newly gained addresses, except those of connections that some node still serves.
+    /// Takes the records of newly gained addresses, except those of connections that some node still serves. An
+    /// earlier holder whose list has not arrived may serve its own under a later one's grant, so they are not rebuilt.
     package mutating func takeRecords(
         for addresses: Set<IPAddress>, following plans: [IPAddress: ConnectionForwarding.TakeoverPlan], at now: Instant
     ) -> TakenRecords {
         takeRecords(for: addresses, at: now) { node, flow in
             guard let plan = plans[flow.local.ip] else { return true }
             return node.map(plan.accountedFor.contains) != true && !plan.served.contains { $0.contains(flow) }
+        } mayBeServed: { node, address, receivedAt in
+            plans[address]?.lastHolder.map { $0.node != node && receivedAt < $0.heardAt } == true
         }
     }
 

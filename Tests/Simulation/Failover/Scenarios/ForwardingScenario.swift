@@ -124,8 +124,9 @@ package final class ForwardingScenario {
         let victim = cluster.choose(
             owners + [cluster.leader?.machine].compactMap(\.self) + [cluster.choose(cluster.machines)])
         let duration = cluster.draw(milliseconds(20...cluster.choose([300, 1000, 3000])))
-        switch cluster.draw() % 8 {
+        switch cluster.draw() % 9 {
         case 0: transfer()
+        case 8: transferPastSilentOwner(for: duration)
         case 1:
             batchFaultDuration = duration
             transfer()
@@ -134,6 +135,19 @@ package final class ForwardingScenario {
         default: strike(victim, for: duration)
         }
         cluster.run(for: cluster.draw(milliseconds(0...cluster.choose([100, 1200]))))
+    }
+
+    /// One node misses the previous holder's reports, and the address moves on at once or when that one is given up.
+    private func transferPastSilentOwner(for duration: Nanoseconds) {
+        guard let owner = cluster.leader?.machine else { return }
+        let (deaf, isLate) = (cluster.choose(cluster.machines.filter { $0 !== owner }), cluster.chance(500))
+        if !isLate { cutMoveMessages(from: owner, to: deaf, for: duration) }
+        transfer()
+        if isLate, let holder = cluster.leader?.machine {
+            cutMoveMessages(from: owner, to: holder, for: duration + SimulatedForwarder.pauseTolerance)
+            cluster.run(for: cluster.draw(milliseconds(930...1010)))
+        }
+        transfer()
     }
 
     private func strike(_ victim: SimulatedMachine, for duration: Nanoseconds) {

@@ -76,12 +76,15 @@ package final class ForwardingScenario {
     private func transfer() {
         for _ in 0...cluster.draw() % 3 {
             guard let leader = cluster.leader else { return }
-            let target = cluster.choose(cluster.machines.filter { $0 !== leader.machine })
-            leader.propose(.transferLeadership(to: target.id))
-            cluster.count("transfers")
-            cluster.run(for: .seconds(1)) { [cluster] in cluster.leader?.machine === target }
+            transfer(to: cluster.choose(cluster.machines.filter { $0 !== leader.machine }))
             cluster.run(for: cluster.draw(microseconds(0...cluster.choose([2000, 200_000]))))
         }
+    }
+
+    private func transfer(to target: SimulatedMachine) {
+        cluster.leader?.propose(.transferLeadership(to: target.id))
+        cluster.count("transfers")
+        cluster.run(for: .seconds(1)) { [cluster] in cluster.leader?.machine === target }
     }
 
     private func pause(for duration: Nanoseconds) {
@@ -137,17 +140,19 @@ package final class ForwardingScenario {
         cluster.run(for: cluster.draw(milliseconds(0...cluster.choose([100, 1200]))))
     }
 
-    /// One node misses the previous holder's reports, and the address moves on at once or when that one is given up.
+    /// The address visits both other nodes. The second misses the owner's list, or the first gives the owner up just before.
     private func transferPastSilentOwner(for duration: Nanoseconds) {
-        guard let owner = cluster.leader?.machine else { return }
-        let (deaf, isLate) = (cluster.choose(cluster.machines.filter { $0 !== owner }), cluster.chance(500))
-        if !isLate { cutMoveMessages(from: owner, to: deaf, for: duration) }
-        transfer()
-        if isLate, let holder = cluster.leader?.machine {
-            cutMoveMessages(from: owner, to: holder, for: duration + SimulatedForwarder.pauseTolerance)
-            cluster.run(for: cluster.draw(milliseconds(930...1010)))
+        guard let owner = cluster.leader?.machine, cluster.machines.count > 2 else { return transfer() }
+        let others = cluster.machines.filter { $0 !== owner }
+        let isGivenUp = cluster.chance(500)
+        if !isGivenUp { cutMoveMessages(from: owner, to: others[1], for: duration) }
+        transfer(to: others[0])
+        cluster.run(for: cluster.draw(microseconds(0...2000)))
+        if isGivenUp {
+            cutMoveMessages(from: owner, to: others[0], for: duration + SimulatedForwarder.pauseTolerance)
+            cluster.run(for: cluster.draw(milliseconds(930...1030)))
         }
-        transfer()
+        transfer(to: others[1])
     }
 
     private func strike(_ victim: SimulatedMachine, for duration: Nanoseconds) {

@@ -230,11 +230,10 @@ package struct NftablesLeaseGate: ~Copyable {
 
     package mutating func close(_ address: IPAddress) throws(SystemError) {
         guard openUntil.removeValue(forKey: address) != nil else { return }
-        do throws(SystemError) {
-            try table.commit("close the gate") { $0.delete(address, from: .alive(address)) }
-        } catch {
-            // ENOENT means that the nftables set element has already expired, so there is nothing to delete.
-            if error.code != ENOENT { throw error }
+        try table.commit("close the gate") { batch in
+            // The element may have expired, and a transaction that fails holds the kernel's lock for tens of milliseconds.
+            batch.add(address, to: .alive(address), timeoutMilliseconds: Self.blockMilliseconds)
+            batch.delete(address, from: .alive(address))
         }
     }
 

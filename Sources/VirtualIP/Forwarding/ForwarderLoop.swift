@@ -24,7 +24,7 @@ final class ForwarderLoop {
     /// The connections that have opened since a move was announced, or nil if they are unknown.
     private var newFlows: Set<TCPFlow>?
     /// The kernel walks all its sockets for a listing, so one serves all addresses in a turn.
-    private var listing = (flows: [IPAddress: [TCPFlow]](), isFresh: false)
+    private var listing = (flows: [IPAddress: [TCPFlow]](), halfOpen: Set<TCPFlow>(), isFresh: false)
     private var grants: [IPAddress: Instant] = [:]
     private var lastFallback: String?
     private var status: ForwardingStatus?
@@ -141,7 +141,8 @@ final class ForwarderLoop {
         let conditions = ConnectionForwarding.Conditions(
             now: .now(), cluster: cluster, policy: policy, links: kernel.workingLinks,
             isFromThisMachine: kernel.isOffLink, listConnections: list,
-            listNewConnections: { [self] address in newFlows?.filter { $0.local.ip == address } ?? list(address) })
+            listNewConnections: { [self] address in newFlows?.filter { $0.local.ip == address } ?? list(address) },
+            isHalfOpen: { [self] in listing.halfOpen.contains($0) })
         let actions = forwarder.snapshot.withLock { snapshot in
             // While the snapshot refers to the sets of connections, each change would copy them.
             snapshot.plans = [:]
@@ -166,8 +167,8 @@ final class ForwarderLoop {
     /// If the kernel cannot say, the last listing stands, because an empty one would end the forwarding.
     private func refreshListing() {
         do throws(SystemError) {
-            let flows = try SocketDiagnostics().unfinishedFlows(to: Set(kernel.addresses))
-            listing = (Dictionary(grouping: flows, by: \.local.ip), true)
+            let (flows, halfOpen) = try SocketDiagnostics().unfinishedFlows(to: Set(kernel.addresses))
+            listing = (Dictionary(grouping: flows, by: \.local.ip), halfOpen, true)
         } catch { Log.warning("vip: cannot list open connections: \(error)") }
     }
 

@@ -42,6 +42,10 @@ let forwardingMutants = [
         file: "BatchMigration.swift", original: "replaysPackets: mayReceive(",
         mutated: "replaysPackets: !MUTANT && mayReceive("),
     Mutant(
+        name: "a batch that arrives during a move is listed late", source: "no request waits for a retransmission",
+        file: "ConnectionForwarding.swift", original: "owned[index].add(flows)",
+        mutated: "if !MUTANT { owned[index].add(flows) }"),
+    Mutant(
         name: "a new holder resets the clients of a paused one", source: "pauseTolerance",
         file: "ForwardedConnections.swift", original: "|| peers.values.contains(where: \\.isAwaited)\n",
         mutated: "|| !MUTANT && peers.values.contains(where: \\.isAwaited)\n"),

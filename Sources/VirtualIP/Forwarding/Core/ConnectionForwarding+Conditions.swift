@@ -33,13 +33,15 @@ extension ConnectionForwarding {
         let listConnections: (IPAddress) -> Set<TCPFlow>
         /// Lists those whose handshake has started since `MoveRequest.announce`, which is much quicker.
         let listNewConnections: (IPAddress) -> Set<TCPFlow>
+        /// Whether a connection of the last listing is still in its handshake.
+        let isHalfOpen: (TCPFlow) -> Bool
         /// No peer counts as silent before this time.
         var graceEnd = Instant.zero
 
         package init(
             now: Instant, cluster: AddressView, policy: Policy, links: [IPAddress: EthernetAddress],
             isFromThisMachine: @escaping (TCPFlow) -> Bool, listConnections: @escaping (IPAddress) -> Set<TCPFlow>,
-            listNewConnections: @escaping (IPAddress) -> Set<TCPFlow>
+            listNewConnections: @escaping (IPAddress) -> Set<TCPFlow>, isHalfOpen: @escaping (TCPFlow) -> Bool
         ) {
             self.now = now
             self.cluster = cluster
@@ -48,6 +50,7 @@ extension ConnectionForwarding {
             self.isFromThisMachine = isFromThisMachine
             self.listConnections = listConnections
             self.listNewConnections = listNewConnections
+            self.isHalfOpen = isHalfOpen
         }
     }
 

@@ -157,7 +157,9 @@ package struct ConnectionForwarding {
             guard let index = index(of: address) else { return }
             forwarded[index].didRebuild(restored, remaining: remaining, &actions)
             owned[index].resetEnded(&actions)
-            if forwarded[index].isHeld { share(remaining.map(\.flow), &actions) }
+            // Those that a predecessor has shared in this way would otherwise pass from holder to holder forever.
+            let deferred = remaining.filter { !Self.sharedSlots.contains($0.slot) }
+            if forwarded[index].isHeld { share(deferred.map(\.flow), &actions) }
         case .move(let request): handle(request, conditions, &actions)
         case .offered(let batch):
             batches.discard(where: { $0.peer == batch.peer }, &actions)
@@ -258,6 +260,7 @@ package struct ConnectionForwarding {
             else { return }
             actions += [.adopt(batch), .send(.batchAdopted(id), to: node)]
             forwarded[index].didImport(flows, from: node, &actions)
+            owned[index].add(flows)
         case .batchAdopted(let id):
             guard let batch = batches.handleAdopted(id, by: node) else { return }
             actions.append(.finishExport(batch, relayingTo: macs[batch.address]?[node]))
@@ -277,7 +280,7 @@ package struct ConnectionForwarding {
             move = Move(id: id, addresses: addresses, recipient: recipient)
             for index in addresses.compactMap(index(of:)) {
                 owned[index].stay(at: conditions.now, &actions)
-                owned[index].leave(isFinal: false, conditions)
+                owned[index].leave(isFinal: false, forwarded: forwarded[index].served, conditions)
             }
         case .complete(let id):
             guard let addresses = move?.addresses, move?.id == id else { return }

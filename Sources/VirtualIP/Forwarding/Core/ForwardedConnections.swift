@@ -87,6 +87,8 @@ struct ForwardedConnections {
 
     var flows: [NodeID: Set<TCPFlow>] { peers.mapValues(\.flows) }
 
+    var served: [Set<TCPFlow>] { peers.values.filter(\.isForwarded).map(\.flows) }
+
     func isForwarding(to node: NodeID) -> Bool { isHeld && peers[node]?.isForwarded == true }
 
     func suppressesResets(at now: Instant) -> Bool {
@@ -96,7 +98,7 @@ struct ForwardedConnections {
     func plan(_ policy: ConnectionForwarding.Policy, at now: Instant) -> ConnectionForwarding.TakeoverPlan {
         ConnectionForwarding.TakeoverPlan(
             accountedFor: Set(peers.filter(\.value.isAccountedFor).keys),
-            served: peers.values.filter(\.isForwarded).map(\.flows), lastHolder: lastHolder,
+            served: served, lastHolder: lastHolder,
             awaitsOwner: policy.pauseTolerance > .zero && peers.values.contains(where: \.mayReturn),
             hasOwnerReturned: peers.values.contains(where: \.mayReturn)
                 && peers.values.allSatisfy {
@@ -197,7 +199,12 @@ struct ForwardedConnections {
         (peers[node]!.unconfirmed, peers[node]!.isAfterRestart) = ([], false)
         switch role {
         case .none: (peers[node]!.isForwarded, peers[node]!.isAwaited) = (false, false)
-        case .holder: (peers[node]!.isForwarded, peers[node]!.isAccountedFor) = (false, false)
+        case .holder:
+            (peers[node]!.isForwarded, peers[node]!.isAccountedFor) = (false, false)
+            // The peer has held the address so briefly that its report is late. Its list will follow.
+            if let heldSince, conditions.now < heldSince + conditions.policy.pauseTolerance {
+                peers[node]!.isAwaited = true
+            }
         case .suspended, .owner:
             guard isHeld ? pendingRebuilds == 0 : role == .owner else { return }
             if isHeld, !peers[node]!.isForwarded || isAfterRestart {
@@ -208,10 +215,11 @@ struct ForwardedConnections {
         }
     }
 
-    /// A rebuild is final, and so is a connection that this node or another owner serves.
+    /// A rebuild is final, and so is a connection that this node or another owner serves. A half-open socket here stems
+    /// from the relay of a SYN that the owner has answered first.
     private mutating func refuseServed(of node: NodeID, _ conditions: Conditions, _ actions: inout [Action]) {
         let others = peers.filter { $0.key != node && $0.value.isForwarded }.map(\.value.flows)
-        let served = others + [rebuilt, conditions.listConnections(address)]
+        let served = others + [rebuilt, conditions.listConnections(address).filter { !conditions.isHalfOpen($0) }]
         let conflicts = peers[node]!.flows.filter { flow in
             conditions.isFromThisMachine(flow) || served.contains { $0.contains(flow) }
         }
@@ -275,7 +283,7 @@ struct ForwardedConnections {
 
     private mutating func resetRemaining(_ actions: inout [Action]) {
         if remaining.isEmpty { return }
-        let served = peers.values.filter(\.isForwarded).map(\.flows)
+        let served = served
         let lost = remaining.filter { record in !served.contains { $0.contains(record.flow) } }
         remaining = []
         if !lost.isEmpty { actions.append(.reset(lost)) }

@@ -44,7 +44,7 @@ struct OwnedConnections {
     private var stateSince = Instant.zero
     private var tenure: UInt64
     private(set) var flows: Set<TCPFlow> = []
-    /// The connections that a holder has refused. The kernel may keep listing one that no worker could drop.
+    /// The connections that continue elsewhere. The kernel may keep listing one that no worker could drop.
     private var refused: Set<TCPFlow> = []
     private var flowsAtGain: Set<TCPFlow> = []
     private var streams: [NodeID: Stream] = [:]
@@ -188,20 +188,27 @@ struct OwnedConnections {
 
     // MARK: Planned moves
 
-    mutating func leave(isFinal: Bool, _ conditions: Conditions) {
+    /// - Parameter forwarded: The other owners' connections. This kernel has a half-open socket for one of them if both
+    ///   nodes got its SYN, and the next holder must not forward its packets here.
+    mutating func leave(isFinal: Bool, forwarded: [Set<TCPFlow>] = [], _ conditions: Conditions) {
         guard state == .holding && !isFinal || state == .leaving(isFinal: false) else { return }
         enter(.leaving(isFinal: isFinal), at: conditions.now)
         if isFinal {
-            let room = max(Self.maxConnections - flows.count, 0)
-            change(
-                added: Array(conditions.listNewConnections(address).filter { !flows.contains($0) }.prefix(room)),
-                removed: [])
+            add(conditions.listNewConnections(address))
         } else {
+            for others in forwarded { refused.formUnion(others) }
             list(conditions)
         }
         // A listing during the handover would take processor time from it.
         nextListing = conditions.now + .milliseconds(50)
         for node in streams.keys { streams[node]?.nextAt = .zero }
+    }
+
+    /// Adds the connections that have arrived since the move was announced.
+    mutating func add(_ new: some Sequence<TCPFlow>) {
+        guard case .leaving = state else { return }
+        let room = max(Self.maxConnections - flows.count, 0)
+        change(added: Array(new.filter { !flows.contains($0) && !refused.contains($0) }.prefix(room)), removed: [])
     }
 
     mutating func stay(at now: Instant, _ actions: inout [Action]) {

@@ -128,7 +128,7 @@ package struct ConnectionRebuildRecordTable: Sendable {
         for (entry, _, node) in latest.values {
             if entry.isOrphaned {
                 taken.orphaned.append(entry.record)
-            } else if let node, mayBeServed(node, entry.record.local.ip, entry.receivedAt) {
+            } else if let node, entry.isRebuildable, mayBeServed(node, entry.record.local.ip, entry.receivedAt) {
                 taken.records += ConnectionRebuildRecord.all(of: entry.record.ends.map(\.flow))
             } else {
                 taken.records.append(entry.record)

@@ -8,7 +8,7 @@ import Posix
 extension SocketDiagnostics {
     /// The fate of a connection for which the kernel may still have a stale socket.
     package enum ConnectionFate {
-        /// The connection continued elsewhere and is being restored here, so any closing socket for it is outdated.
+        /// The connection continued elsewhere and is being restored here, so any closing or half-open socket for it is outdated.
         case resuming
         /// The connection has ended, and its client is being probed in order to reset it.
         case hasEnded
@@ -58,6 +58,8 @@ extension SocketDiagnostics {
         // A closing socket that a process still has open may belong to a half-closed tunnel.
         if fate == .hasEnded, info.message.idiag_inode != 0 { return false }
         if closedStates.contains(info.message.idiag_state) { return true }
+        // Both nodes can get a SYN that arrives during a move, but only one gets the rest of the handshake.
+        if fate == .resuming, isHalfOpen(info.message) { return true }
         guard closingStates.contains(info.message.idiag_state) else { return false }
         return switch fate {
         case .resuming: true

@@ -59,16 +59,20 @@ package struct SocketDiagnostics: ~Copyable {
 
     /// Returns the connections to `addresses` for which this machine still expects packets. That includes handshakes and
     /// half-closed connections, but not those that no process has and that have no data left for an unresponsive peer.
-    borrowing func unfinishedFlows(to addresses: Set<IPAddress>) throws(SystemError) -> [TCPFlow] {
+    borrowing func unfinishedFlows(to addresses: Set<IPAddress>) throws(SystemError) -> (
+        all: [TCPFlow], halfOpen: Set<TCPFlow>
+    ) {
         let (synSent, finWait2): (UInt8, UInt8) = (2, 5)
-        var flows: [TCPFlow] = []
+        var (flows, halfOpen): ([TCPFlow], Set<TCPFlow>) = ([], [])
         try forEach(to: addresses, states: Self.activeStates | 1 << synSent | 1 << finWait2) { message in
             // The kernel's queue counts a FIN as one byte.
             let isUnanswered = message.idiag_retrans > 3 && message.idiag_wqueue <= 1
             let isFinished = message.idiag_inode == 0 && (message.idiag_state == finWait2 || isUnanswered)
-            if !isFinished, let flow = TCPFlow(message) { flows.append(flow) }
+            guard !isFinished, let flow = TCPFlow(message) else { return }
+            flows.append(flow)
+            if Self.isHalfOpen(message) { halfOpen.insert(flow) }
         }
-        return flows
+        return (flows, halfOpen)
     }
 
     /// Destroys the connections to `address`, and returns how many of them some process still had.
@@ -139,7 +143,7 @@ package struct SocketDiagnostics: ~Copyable {
     }
 
     /// Returns whether the socket is in SYN-RECEIVED, where the client has not acknowledged the SYN-ACK yet.
-    private static func isHalfOpen(_ message: inet_diag_msg) -> Bool { [3, 12].contains(message.idiag_state) }
+    static func isHalfOpen(_ message: inet_diag_msg) -> Bool { [3, 12].contains(message.idiag_state) }
 }
 
 extension IPAddress {

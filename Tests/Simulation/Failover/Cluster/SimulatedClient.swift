@@ -229,6 +229,7 @@ final class SimulatedSocket {
     let client: SimulatedClient
     var state: State
     var position: Int
+    let hasHandshake: Bool
     var hasRequest = false
     var isClosedByClient = false
     var dropsIncoming = false
@@ -244,6 +245,7 @@ final class SimulatedSocket {
         self.machine = machine
         self.state = state
         self.position = position
+        hasHandshake = state == .served
         machine.add(self)
     }
 

@@ -71,7 +71,7 @@ final class SimulatedForwarder {
             now: machine.now, cluster: view, policy: policy,
             links: Dictionary(uniqueKeysWithValues: cluster.addresses.map { ($0, mac) }),
             isFromThisMachine: { _ in false },
-            listConnections: flows, listNewConnections: flows)
+            listConnections: flows, listNewConnections: acceptedFlows, isHalfOpen: { _ in false })
         perform(forwarding.turn(events, conditions)[...])
     }
 
@@ -80,6 +80,11 @@ final class SimulatedForwarder {
             socket.client.address == address && !restored.values.joined().contains { $0.socket === socket }
         }
         return Set(sockets.map(\.client.flow))
+    }
+
+    /// Only a handshake shows a connection to the capture.
+    private func acceptedFlows(to address: IPAddress) -> Set<TCPFlow> {
+        Set(machine.sockets.filter { $0.client.address == address && $0.hasHandshake }.map(\.client.flow))
     }
 
     private func perform(_ actions: ArraySlice<ConnectionForwarding.Action>) {

@@ -52,6 +52,22 @@ struct LeftoversAsRoot {
         withExtendedLifetime(client) {}
     }
 
+    /// TCP_DEFER_ACCEPT ignores the client's ACK, as if it had gone to another node.
+    @Test(arguments: [SocketDiagnostics.ConnectionFate.resuming, .hasEnded])
+    func halfOpenSocketMakesRoomForAMigratedConnection(fate: SocketDiagnostics.ConnectionFate) throws {
+        try Self.ip("link", "set", "lo", "up")
+        let listener = try Socket.listen(on: #require(SocketAddress("127.0.0.1:0")))
+        try Socket.set(listener.raw, Int32(IPPROTO_TCP), TCP_DEFER_ACCEPT, 100)
+        let address = try #require(Socket.localAddress(of: listener.raw))
+        let client = try Socket.startConnecting(to: address)
+        let flow = ConnectionRebuildRecord.Flow(local: address, peer: try #require(Socket.localAddress(of: client.raw)))
+        try #require(becomesTrue { (try? Self.states(of: flow))?.contains("SYN-RECV") == true })
+        try SocketDiagnostics().destroyStaleSocket(flow, fate)
+        #expect(try Self.states(of: flow).contains("SYN-RECV") == (fate == .hasEnded))
+        _ = consume client
+        _ = consume listener
+    }
+
     /// A node that comes back reports connections as lost which continue here, and a tunnel among them is half-closed.
     @Test func sparesHalfClosedSocketThatIsStillOpen() throws {
         try Self.ip("link", "set", "lo", "up")

@@ -1,0 +1,120 @@
+import Posix
+import Raft
+import Testing
+import VirtualIP
+
+private let address = IPAddress("10.0.0.100")!
+
+/// The simulator covers faults and timing. It has no half-open sockets and no firewalls.
+@Suite struct ConnectionForwardingTests {
+    private let ids = [NodeID(1), NodeID(2)]
+    private var nodes = [UInt64(1), 2].map { ConnectionForwarding(timing: .lan, isUpgrade: false, seed: $0 << 40) }
+    private var sockets: [Set<TCPFlow>] = [[], []]
+    /// The connections that each node's kernel would forward to the other.
+    private var forwarded: [Set<TCPFlow>] = [[], []]
+    private var halfOpen: Set<TCPFlow> = []
+    private var now = Instant.zero + .seconds(1)
+    private var drops: [ConnectionSelection] = []
+    private var obstacles: [ConnectionForwarding.MoveObstacle?] = []
+
+    init() {
+        for index in 0...1 { handle(.configured([address]), on: index) }
+        gain(on: 0)
+    }
+
+    private static func flow(_ port: UInt16) -> TCPFlow {
+        TCPFlow(local: SocketAddress(ip: address, port: 443), peer: SocketAddress(ip: IPAddress(v4: 1), port: port))
+    }
+
+    private func conditions(of index: Int) -> ConnectionForwarding.Conditions {
+        let recovered = RecoveredRaftState(initialMembership: Membership(voters: ids))
+        let raft = Raft(RaftSettings(id: ids[index], timing: .lan, seed: 1), recovered: recovered, at: .zero).status
+        let view = AddressView(
+            raft: raft, loans: VirtualIPLoanTable(), isDrained: false, connectedPeers: [ids[1 - index]],
+            heldAddresses: [], isAnycast: false, ingressBlock: .nothing, fence: .kernel, reports: [:])
+        let policy = ConnectionForwarding.Policy(
+            pauseTolerance: .seconds(1), ownerTimeout: .seconds(60), stopTimeout: .seconds(10), isStale: false)
+        return ConnectionForwarding.Conditions(
+            now: now, cluster: view, policy: policy, links: [address: EthernetAddress([UInt8(index)])],
+            isFromThisMachine: { _ in false }, listConnections: { [sockets] _ in sockets[index] },
+            listNewConnections: { _ in [] }, isHalfOpen: halfOpen.contains)
+    }
+
+    /// Delivers all messages and probes that follow from the event.
+    private mutating func handle(_ event: ConnectionForwarding.Event, on index: Int) {
+        var pending = [(event, index)]
+        while !pending.isEmpty {
+            let (event, index) = pending.removeFirst()
+            for action in nodes[index].turn([event], conditions(of: index)) {
+                switch action {
+                case .send(let message, _): pending.append((.message(message, from: ids[index]), 1 - index))
+                case .sendProbes(let nonce, _): pending.append((.probeArrived(nonce: nonce, for: address), 1 - index))
+                case .changeFlows(_, _, let added, let removed):
+                    forwarded[index] = forwarded[index].subtracting(removed).union(added)
+                case .reportMove(_, let obstacle): obstacles.append(obstacle)
+                case .drop(let selection): drops.append(selection)
+                default: break
+                }
+            }
+        }
+    }
+
+    private mutating func move(from index: Int) {
+        handle(.move(.announce(move: 7, [address], to: ids[1 - index])), on: index)
+        handle(.move(.complete(move: 7)), on: index)
+    }
+
+    private mutating func gain(on index: Int) {
+        handle(.held([address]), on: index)
+        handle(.rebuilt(address, restored: [], remaining: []), on: index)
+    }
+
+    private mutating func pass(milliseconds: Int) {
+        for _ in 0..<milliseconds / 20 {
+            now = now + .milliseconds(20)
+            for index in 0...1 { handle(.move(.cancel), on: index) }
+        }
+    }
+
+    @Test mutating func relayedSYNDoesNotDisplaceTheConnectionOfAReturningOwner() {
+        (sockets, halfOpen) = ([[Self.flow(1), Self.flow(2)], [Self.flow(1), Self.flow(2)]], [Self.flow(1)])
+        gain(on: 1)
+        handle(.held([]), on: 0)
+        #expect(forwarded[1] == [Self.flow(1)])
+        #expect(drops.contains(.flows(address, [Self.flow(2)])))
+    }
+
+    @Test mutating func ownerSurvivesABriefTenureThatItReportsLate() {
+        sockets[0] = [Self.flow(1)]
+        move(from: 0)
+        handle(.held([]), on: 0)
+        gain(on: 1)
+        pass(milliseconds: 2000)
+        handle(.held([]), on: 1)
+        gain(on: 1)
+        gain(on: 0)
+        handle(.held([]), on: 0)
+        #expect(forwarded[1] == [Self.flow(1)])
+        #expect(!drops.contains(.all([address])))
+    }
+
+    @Test mutating func holderDoesNotListItsHalfOpenCopyOfAnOwnersConnection() {
+        sockets[0] = [Self.flow(1)]
+        move(from: 0)
+        handle(.held([]), on: 0)
+        handle(.held([address]), on: 1)
+        sockets[1] = [Self.flow(1), Self.flow(2)]
+        move(from: 1)
+        #expect(obstacles == [nil, nil, nil, nil])
+        #expect(forwarded == [[Self.flow(2)], [Self.flow(1)]])
+    }
+
+    @Test mutating func nodeWhoseFirewallDropsForwardedPacketsKeepsNoConnections() {
+        #expect(nodes[0].keptAddresses == [address])
+        handle(.inputFiltered, on: 0)
+        move(from: 0)
+        #expect(obstacles == [.firewall])
+        #expect(nodes[0].keptAddresses == [])
+        #expect(nodes[0].status.obstacle?.contains("fib daddr type") == true)
+    }
+}

@@ -79,6 +79,8 @@ struct ClientConnection {
     var isTunnelEnding = false
     /// Whether the tunnel receives nothing from the client until its virtual address has a grant again.
     var isAwaitingGrant = false
+    /// Whether the socket sends an RST instead of a FIN if this process is killed.
+    var resetsOnKill = false
     var tunnelMobility = TunnelMobility.none
     /// Whether the connection is a WebSocket from another process, which is relayed here like a TCP connection.
     var isContinuedWebSocket = false

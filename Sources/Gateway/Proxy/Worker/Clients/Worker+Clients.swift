@@ -70,7 +70,7 @@ extension Worker where E: ~Copyable {
     mutating func closeClientGracefully(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         assertInvariant(client.pointee.request == .none, "the request must end before its connection")
         storeScanner.withdraw(slot, client)
-        if client.pointee.tunnelMobility != .none { Socket.finishOnClose(engine.descriptor(slot)) }
+        if client.pointee.resetsOnKill { Socket.finishOnClose(engine.descriptor(slot)) }
         let isDone =
             client.pointee.isStream || client.pointee.session.isRequestRead && !engine.mayHaveInput(slot)
         if isDone || client.pointee.session.clientEnded {

@@ -52,13 +52,19 @@ extension Worker where E: ~Copyable {
             Socket.limitUnsentBytes(engine.descriptor(backendSlot))
         }
         if client.pointee.tunnelMobility != .none {
-            // If this process is killed before the guard has the sockets, a FIN would pass for the end of the stream.
-            Socket.resetOnClose(engine.descriptor(slot))
+            // The guard gets the sockets only with a later scan.
+            resetOnKill(slot)
             Socket.resetOnClose(engine.descriptor(backendSlot))
         }
         client.pointee.isTunnelEnding =
             migration.isDeparting && migration.departure?.endsStreams == true && isMovingAway(slot)
             && !followsDeparture(request)
+    }
+
+    /// The kernel would close a killed process's socket with a FIN, which passes for the end of the stream.
+    func resetOnKill(_ slot: ConnectionSlot) {
+        if !clients[slot].pointee.resetsOnKill { Socket.resetOnClose(engine.descriptor(slot)) }
+        clients[slot].pointee.resetsOnKill = true
     }
 
     func origin(of request: UnsafeMutablePointer<Request>) -> TunnelOrigin {

@@ -59,7 +59,9 @@ final class ForwarderLoop {
                 guard let nonce = PathProbe.nonce(of: bytes, to: packet.destination) else { continue }
                 messages.append(.event(.probeArrived(nonce: nonce, for: packet.destination)))
             }
-            if firewall.dropsPackets(under: grants, on: kernel.links, of: forwarding.owns) { turn([.inputFiltered]) }
+            if firewall.dropsPackets(under: grants, on: kernel.links, of: forwarding.ownedFlows) {
+                turn([.inputFiltered])
+            }
             handle(messages)
             messages = []
             kernel.checkIfDue(flows: forwarding.forwardedFlows)

@@ -163,7 +163,10 @@ SYSTEM = [
     ),
     mixed(
         "mix",
-        arguments=["--transfers 5 --returns 1 --flushes 1 --filtered-owners 1 --pauses 3 --seed 49 --timing cautious"],
+        arguments=[
+            "--transfers 5 --returns 1 --pauses 3 --seed 49 --timing cautious",
+            "--flushes 1 --bans 1 --killed-owners 1 --filtered-owners 1 --seed 49 --timing cautious",
+        ],
     ),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
     namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),

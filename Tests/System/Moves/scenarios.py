@@ -6,7 +6,7 @@ import time
 
 from events import Event, cause
 from lab.checks import CheckError
-from lab.mix.results import MIGRATING, QUICK, STREAMS, Outcome, time_of_day
+from lab.mix.results import MIGRATING, QUICK, STREAMS, Kind, Outcome, time_of_day
 from lab.network import on
 
 # The default `moveTimeout` of a drain or stop.
@@ -111,6 +111,29 @@ class Scenarios:
                 on(f"gw{n}", "nft flush ruleset")
                 time.sleep(0.4)
         return self.is_excused_in_move
+
+    def bans(self, count):
+        """The previous holder's firewall drops packets only after others have passed, as for a banned client."""
+        for _ in range(count):
+            n = self.transfer()
+            time.sleep(1)
+            on(f"gw{n}", "nft -f -", LOCAL_ONLY_FIREWALL)
+            time.sleep(2)
+            status = self.cluster.execute("status").stdout
+            on(f"gw{n}", "nft delete table inet local-only")
+            if "does not forward" in status:
+                raise CheckError(status)
+            self.settle()
+        return self.is_excused_in_move
+
+    def killed_owners(self, count):
+        """A FIN would pass for the end of a TCP tunnel's stream."""
+        for _ in range(count):
+            n = self.transfer()
+            time.sleep(1)
+            cause(Event.KILL, n, self.cluster)()
+            self.settle()
+        return lambda entry: entry.kind is not Kind.TCP or "reset" in entry.reason.lower()
 
     def filtered_owners(self, count):
         """The previous holder's firewall drops its clients' packets. They must not hang, and `status` must say why."""

@@ -75,7 +75,7 @@ package struct ConnectionForwarding {
         Dictionary(uniqueKeysWithValues: owned.filter(\.hasLeft).map { ($0.address, $0.grantedUntil) })
     }
 
-    func owns(_ flow: TCPFlow) -> Bool { owned.contains { $0.flows.contains(flow) } }
+    func ownedFlows(to address: IPAddress) -> Set<TCPFlow> { index(of: address).map { owned[$0].flows } ?? [] }
 
     /// The contents of the kernel's sets, from which a damaged table is repaired.
     var forwardedFlows: [IPAddress: [NodeID: Set<TCPFlow>]] {

@@ -236,7 +236,10 @@ struct OwnedConnections {
         // The check of all connections would prolong the time for which new ones are blocked.
         guard !isFinal, isStored(by: node) else { return nil }
         if flows.count >= Self.maxConnections { return .tooManyConnections }
-        return flows.first(where: conditions.isFromThisMachine).map { .localClient($0.peer) }
+        // The kernel lists both ends of a local connection, and the client's port is usually the higher one.
+        return flows.lazy.filter(conditions.isFromThisMachine).map(\.peer).max { $0.port < $1.port }.map {
+            .localClient($0)
+        }
     }
 
     mutating func didMigrate(_ migrated: [TCPFlow], at now: Instant) {

@@ -70,6 +70,8 @@ extension ConnectionForwarding {
         case conceded(Set<IPAddress>)
         /// The rebuilder has dealt with an address that this node has gained. It has not reset the `remaining`.
         case rebuilt(IPAddress, restored: Set<TCPFlow>, remaining: [ConnectionRebuildRecord])
+        /// The rebuilder is resetting connections that a node has dropped. That has no effect while an owner is awaited.
+        case resetting([TCPFlow])
         case move(MoveRequest)
         /// Another node has offered a batch of its connections.
         case offered(Batch)

@@ -17,8 +17,7 @@ package struct ConnectionForwarding {
     package static let maxOwnership = OwnedConnections.maxOwnership
     /// After this thread has stalled, its peers' messages get this long to arrive before their silence counts.
     private static let stallGrace = Nanoseconds.milliseconds(50)
-    /// The slots of the records in `Action.share`, which no worker uses. They are reused in turn.
-    private static let sharedSlots: Range<UInt32> = 0xfff0_0000..<0xfff0_2000
+    private static let sharedSlots = ConnectionRebuildRecord.placeholderSlots
 
     private let grantDuration: Nanoseconds
     private var isUpgrade: Bool
@@ -158,8 +157,11 @@ package struct ConnectionForwarding {
             forwarded[index].didRebuild(restored, remaining: remaining, &actions)
             owned[index].resetEnded(&actions)
             // Those that a predecessor has shared in this way would otherwise pass from holder to holder forever.
-            let deferred = remaining.filter { !Self.sharedSlots.contains($0.slot) }
+            let deferred = remaining.filter { !$0.isPlaceholder }
             if forwarded[index].isHeld { share(deferred.map(\.flow), &actions) }
+        case .resetting(let flows):
+            let awaiting = Set(forwarded.filter(\.awaitsOwner).map(\.address))
+            share(flows.filter { awaiting.contains($0.local.ip) }, &actions)
         case .move(let request): handle(request, conditions, &actions)
         case .offered(let batch):
             batches.discard(where: { $0.peer == batch.peer }, &actions)
@@ -249,6 +251,7 @@ package struct ConnectionForwarding {
         case .reply(let reply):
             guard let index = index(of: reply.address) else { return }
             macs[reply.address, default: [:]][node] = reply.mac
+            if case .granted = reply.verdict { forwarded[index].didSeeHolder(node, at: now) }
             let previous = owned[index].holder?.node
             owned[index].handle(reply, from: node, conditions, &actions)
             if owned[index].holder?.node != previous { batches.resetFailures() }

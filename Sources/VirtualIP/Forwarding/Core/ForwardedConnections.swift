@@ -87,6 +87,8 @@ struct ForwardedConnections {
 
     var flows: [NodeID: Set<TCPFlow>] { peers.mapValues(\.flows) }
 
+    var awaitsOwner: Bool { peers.values.contains(where: \.isAwaited) }
+
     var served: [Set<TCPFlow>] { peers.values.filter(\.isForwarded).map(\.flows) }
 
     func isForwarding(to node: NodeID) -> Bool { isHeld && peers[node]?.isForwarded == true }
@@ -154,11 +156,13 @@ struct ForwardedConnections {
 
     // MARK: Reports
 
+    mutating func didSeeHolder(_ node: NodeID, at now: Instant) { lastHolder = (node, now) }
+
     mutating func handle(
         _ report: ConnectionReport, from node: NodeID, _ conditions: Conditions, _ actions: inout [Action]
     ) {
         guard let mac = conditions.links[address] else { return }
-        if report.role == .holder { lastHolder = (node, conditions.now) }
+        if report.role == .holder { didSeeHolder(node, at: conditions.now) }
         let verdict = store(report, from: node, conditions, &actions)
         let refused = isHeld || report.role == .holder ? peers[node]?.refused ?? [] : []
         let reply = ConnectionReportReply(

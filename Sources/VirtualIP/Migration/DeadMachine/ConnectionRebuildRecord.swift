@@ -45,6 +45,11 @@ package struct ConnectionRebuildRecord: Hashable, Sendable {
     /// The records with which to reset the peers: this one, and for a tunnel that of the connection to its backend.
     var ends: [ConnectionRebuildRecord] { [self] + Self.all(of: tunnel.map { [$0.backendFlow] } ?? []) }
 
+    /// The slots of the records without state that a holder shares ahead of its workers, which use none of them.
+    static let placeholderSlots: Range<UInt32> = 0xfff0_0000..<0xfff0_2000
+
+    var isPlaceholder: Bool { Self.placeholderSlots.contains(slot) }
+
     /// The local and peer socket addresses (the 4-tuple) that identify a TCP connection.
     package struct Flow: Hashable, Sendable {
         package var local: SocketAddress

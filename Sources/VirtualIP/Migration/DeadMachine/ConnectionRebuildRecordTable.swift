@@ -105,7 +105,7 @@ package struct ConnectionRebuildRecordTable: Sendable {
 
     /// Removes the stored state of the connections to the virtual `addresses`, and returns the latest unexpired record
     /// of each so that it can be rebuilt or reset. A shared record outranks one of a move, which a stalled node may have
-    /// stored long after it was made.
+    /// stored long after it was made. A placeholder counts only if there is nothing else.
     ///
     /// - Parameter isWanted: Selects records by the node that has shared them, which is nil for those of a move. The
     ///   others stay in the table.
@@ -119,7 +119,7 @@ package struct ConnectionRebuildRecordTable: Sendable {
             guard isWanted(key.move == nil ? key.node : nil, entry.record.flow) else { continue }
             entries[key] = nil
             guard entry.isCurrent, entry.receivedAt + Self.lifetime > now else { continue }
-            let rank = (key.move == nil ? 1 : 0, entry.receivedAt)
+            let rank = (entry.record.isPlaceholder ? -1 : key.move == nil ? 1 : 0, entry.receivedAt)
             if let other = latest[entry.record.flow], other.rank >= rank { continue }
             latest[entry.record.flow] = (entry, rank, key.move == nil ? key.node : nil)
         }

@@ -78,6 +78,7 @@ struct ConnectionRebuilderState: ~Copyable {
         let absent = Set(flows).subtracting(SocketDiagnostics.knownFlows(to: Set(flows.map(\.local.ip))))
         if absent.isEmpty { return }
         resetClients(ConnectionRebuildRecord.all(of: absent))
+        forwarder?.handle(.resetting(Array(absent)))
         Log.info("vip: closed \(absent.count) connections that a node had dropped")
     }
 

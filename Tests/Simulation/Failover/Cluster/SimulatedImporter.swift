@@ -144,7 +144,9 @@ final class SimulatedRebuilder {
     private func resetAbandoned(adding clients: [SimulatedClient]) {
         let flows = tracker.takeAbandoned(adding: clients.map(\.flow), at: machine.now)
         let reported = flows.map(client).sorted { $0.number < $1.number }
-        reset(reported.filter { machine.socket(of: $0) == nil })
+        let absent = reported.filter { machine.socket(of: $0) == nil }
+        reset(absent)
+        if !absent.isEmpty { gateway.forwarder?.handle(.resetting(absent.map(\.flow))) }
     }
 
     /// Reports the connections that this node's own move has closed.

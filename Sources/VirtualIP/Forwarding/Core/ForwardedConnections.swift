@@ -63,6 +63,7 @@ struct ForwardedConnections {
     private var peers: [NodeID: Peer] = [:]
     private let createdAt: Instant
     private var heldSince: Instant?
+    private var holderTenures: [NodeID: UInt64] = [:]
     private var lastHolder: (node: NodeID, heardAt: Instant)?
     /// The term after that of the last leader before this node's campaign. Failed elections do not count.
     private var termAfterLastLeader: Term?
@@ -162,7 +163,12 @@ struct ForwardedConnections {
         _ report: ConnectionReport, from node: NodeID, _ conditions: Conditions, _ actions: inout [Action]
     ) {
         guard let mac = conditions.links[address] else { return }
-        if report.role == .holder { didSeeHolder(node, at: conditions.now) }
+        // A node that returns from a pause still calls itself the holder, in a tenure that another one has followed.
+        if report.role == .holder,
+            holderTenures.updateValue(report.tenure, forKey: node) != report.tenure || lastHolder?.node == node
+        {
+            didSeeHolder(node, at: conditions.now)
+        }
         let verdict = store(report, from: node, conditions, &actions)
         let refused = isHeld || report.role == .holder ? peers[node]?.refused ?? [] : []
         let reply = ConnectionReportReply(

@@ -44,7 +44,8 @@ import VirtualIP
     }
 
     private func open(_ gateway: TestGateway) throws -> TestSocket {
-        let client = try gateway.connect(receiveBuffer: 64 << 10)
+        // The buffer holds several loopback segments. Otherwise its window may reopen only with a backed-off probe.
+        let client = try gateway.connect(receiveBuffer: 192 << 10)
         try client.send(Self.upgrade)
         #expect(try client.readMessage().status == 101)
         return client

@@ -211,8 +211,9 @@ struct ForwardedConnections {
         case .none: (peers[node]!.isForwarded, peers[node]!.isAwaited) = (false, false)
         case .holder:
             (peers[node]!.isForwarded, peers[node]!.isAccountedFor) = (false, false)
-            // The peer has held the address so briefly that its report is late. Its list will follow.
-            if let heldSince, conditions.now < heldSince + conditions.policy.pauseTolerance {
+            // The peer has held the address so briefly that its report is late. Its list will follow. Later on, the
+            // report is that of this node's successor, which must not time out before this node notices its loss.
+            if let heldSince, conditions.now < heldSince + conditions.policy.pauseTolerance / 2 {
                 peers[node]!.isAwaited = true
             }
         case .suspended, .owner:

@@ -19,6 +19,8 @@ PAUSE_SLACK_SECONDS = 0.1
 PAUSE_EFFECT_SECONDS = 3
 # An owner that is cut off has lost its grant after this time, and is then observed for as long again.
 GRANT_SECONDS = 1.5
+# A ban outlasts the time in which an owner would blame its firewall.
+BAN_SECONDS = 2
 # The example of nft(8) for a host that accepts only its own addresses.
 LOCAL_ONLY_FIREWALL = """table inet local-only {
     chain prerouting {
@@ -109,16 +111,23 @@ class Scenarios:
             self.cluster.wait_until("the tc filter", lambda n=n: on(f"gw{n}", "tc filter show dev eth0 egress"))
             for _ in range(3):
                 on(f"gw{n}", "nft flush ruleset")
-                time.sleep(0.4)
+                self.cluster.wait_until("the repair", lambda n=n: "fwd to" in on(f"gw{n}", "nft list ruleset"))
+                self.mix.wait_until_served()
         return self.is_excused_in_move
+
+    def transfer_to_owner(self):
+        """Returns the previous holder, once it reports its connections and all clients have been served again."""
+        n = self.transfer()
+        self.cluster.wait_until("an owner", lambda: f"gw{n} still serves" in self.cluster.execute("status").stdout)
+        self.mix.wait_until_served()
+        return n
 
     def bans(self, count):
         """The previous holder's firewall drops packets only after others have passed, as for a banned client."""
         for _ in range(count):
-            n = self.transfer()
-            time.sleep(1)
+            n = self.transfer_to_owner()
             on(f"gw{n}", "nft -f -", LOCAL_ONLY_FIREWALL)
-            time.sleep(2)
+            time.sleep(BAN_SECONDS)
             status = self.cluster.execute("status").stdout
             on(f"gw{n}", "nft delete table inet local-only")
             if "does not forward" in status:
@@ -129,8 +138,7 @@ class Scenarios:
     def killed_owners(self, count):
         """A FIN would pass for the end of a TCP tunnel's stream."""
         for _ in range(count):
-            n = self.transfer()
-            time.sleep(1)
+            n = self.transfer_to_owner()
             cause(Event.KILL, n, self.cluster)()
             self.settle()
         return lambda entry: entry.kind is not Kind.TCP or "reset" in entry.reason.lower()

@@ -1,7 +1,6 @@
 """Machines that are network namespaces. The machine None is the script's own, on which clients and backends run."""
 
 import ctypes
-import fcntl
 import os
 import shutil
 import signal
@@ -21,8 +20,20 @@ CLIENT, VIP = "10.78.0.254", "10.78.0.100"
 CLIENT6 = "fd78::fe"
 SWITCH = "switch0"
 CLONE_NEWNET = 0x40000000
-SIOCBRADDIF, SIOCBRDELIF = 0x89A2, 0x89A3
+RTM_SETLINK, NLM_F_REQUEST, NLM_F_ACK = 19, 1, 4
+IFLA_PROTINFO, NLA_F_NESTED, IFLA_BRPORT_STATE = 12, 0x8000, 1
+BR_STATE_DISABLED, BR_STATE_FORWARDING = 0, 3
 Value = TypeVar("Value")
+
+
+def set_port_states(control: socket.socket, ports: Sequence[int], state: int) -> None:
+    """Removing a port from the bridge instead would hold the kernel's routing lock, which all machines here share."""
+    attribute = struct.pack("HHHHB3x", 12, IFLA_PROTINFO | NLA_F_NESTED, 5, IFLA_BRPORT_STATE, state)
+    for port in ports:
+        body = struct.pack("BxHiII", socket.AF_BRIDGE, 0, port, 0, 0) + attribute
+        control.send(struct.pack("IHHII", 16 + len(body), RTM_SETLINK, NLM_F_REQUEST | NLM_F_ACK, 0, 0) + body)
+        if error := -struct.unpack_from("i", control.recv(4096), 16)[0]:
+            raise OSError(error, os.strerror(error))
 
 
 def unshare(*, unprivileged: bool = False) -> list[str]:
@@ -157,15 +168,13 @@ class Network:
         Unlike the other faults, this one waits. It starts no program meanwhile, which would prolong the pause.
         """
         frozen = [] if only_switch else [pid for node in nodes for pid in pids(f"gw{node}")]
-        ports = [struct.pack("16si20x", SWITCH.encode(), socket.if_nametoindex(f"to-gw{node}")) for node in nodes]
-        with socket.socket() as control:
+        ports = [socket.if_nametoindex(f"to-gw{node}") for node in nodes]
+        with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as control:
             began = time.monotonic()
             send_signal(signal.SIGSTOP, frozen)
-            for port in ports:
-                fcntl.ioctl(control, SIOCBRDELIF, port)
+            set_port_states(control, ports, BR_STATE_DISABLED)
             time.sleep(max(began + seconds - time.monotonic(), 0))
-            for port in ports:
-                fcntl.ioctl(control, SIOCBRADDIF, port)
+            set_port_states(control, ports, BR_STATE_FORWARDING)
             send_signal(signal.SIGCONT, frozen)
             return time.monotonic() - began
 

@@ -59,13 +59,15 @@ struct BatchImporter {
         return flows
     }
 
-    mutating func adopt(_ batch: ConnectionForwarding.Batch) {
+    /// Returns the connections that it has left out.
+    mutating func adopt(_ batch: ConnectionForwarding.Batch, onlyTLS: Bool) -> [TCPFlow] {
         let offered = restored.removeValue(forKey: batch.peer) ?? []
-        let (connections, tunnels) = RestoredConnection.resume(offered)
+        let (connections, tunnels) = RestoredConnection.resume(offered.filter { !onlyTLS || $0.hasTLS })
         host.adopt(connections)
         host.adopt(tunnels: tunnels)
         stats.addMovedHere(connections.count + tunnels.count)
         stats.addLost(offered.count - connections.count - tunnels.count)
+        return onlyTLS ? offered.filter { !$0.hasTLS }.flatMap(\.flows) : []
     }
 
     mutating func discard(_ batch: ConnectionForwarding.Batch) { restored[batch.peer] = nil }

@@ -212,7 +212,7 @@ final class ForwarderLoop {
         case .resume(_, let replaysPackets): exporter.resume(replaysPackets: replaysPackets)
         case .finishExport(_, let holder): exporter.finish(relayingTo: holder)
         case .restore(let batch): return .restored(batch, importer.restore(batch))
-        case .adopt(let batch): importer.adopt(batch)
+        case .adopt(let batch, let onlyTLS): rebuilder.abandon(importer.adopt(batch, onlyTLS: onlyTLS))
         case .discard(let batch): importer.discard(batch)
         }
         return nil

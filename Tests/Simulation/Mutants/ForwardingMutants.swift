@@ -32,7 +32,7 @@ let forwardingMutants = [
     Mutant(
         name: "the holder adopts a batch without its commit", source: "at most one copy of a session",
         file: "BatchMigration.swift", original: "actions += [.discard(batch), .reset(",
-        mutated: "actions += [MUTANT ? .adopt(batch) : .discard(batch), .reset("),
+        mutated: "actions += [MUTANT ? .adopt(batch, onlyTLS: false) : .discard(batch), .reset("),
     Mutant(
         name: "the packets of a frozen batch are lost", source: "no request waits for a retransmission",
         file: "ConnectionForwarding.swift", original: "relayingTo: macs[batch.address]?[node]",
@@ -43,8 +43,12 @@ let forwardingMutants = [
         mutated: "replaysPackets: !MUTANT && mayReceive("),
     Mutant(
         name: "a batch that arrives during a move is listed late", source: "no request waits for a retransmission",
-        file: "ConnectionForwarding.swift", original: "owned[index].add(flows)",
-        mutated: "if !MUTANT { owned[index].add(flows) }"),
+        file: "ConnectionForwarding.swift", original: "owned[index].add(commit.flows)",
+        mutated: "if !MUTANT { owned[index].add(commit.flows) }"),
+    Mutant(
+        name: "a pause discards the batch that awaits its commit", source: "pauseTolerance",
+        file: "ConnectionForwarding.swift", original: "owned.filter { $0.state != .none }",
+        mutated: "owned.filter { MUTANT ? $0.state == .holding : $0.state != .none }"),
     Mutant(
         name: "a new holder resets the clients of a paused one", source: "pauseTolerance",
         file: "ForwardedConnections.swift", original: "|| peers.values.contains(where: \\.isAwaited)\n",

@@ -4,15 +4,24 @@ import Raft
 /// Migrates connections from their owner to the holder in small batches, one at a time for each owner.
 ///
 /// The holder already has the address, so its copies wait for a commit, which the owner sends after it has erased its
-/// own. Until then the owner's are the only ones that can continue. If the commit is lost, neither does.
+/// own. Until then the owner's are the only ones that can continue. If the commit is lost, neither does, so the owner
+/// repeats it, and the holder waits for it even if a pause costs it the address.
 struct BatchMigration {
     typealias Action = ConnectionForwarding.Action
     typealias Batch = ConnectionForwarding.Batch
 
     private enum Phase { case exporting, offered, committed }
 
-    private static let adoptionTimeout = Nanoseconds.seconds(1)
+    struct Import {
+        var batch: Batch
+        var flows: [TCPFlow]
+        var deadline: Instant
+        /// Whether another node may have held the address since the offer, and rebuilt connections from the owner's records.
+        var wasAddressLost = false
+    }
+
     private static let commitTimeout = Nanoseconds.seconds(1)
+    private static let commitInterval = Nanoseconds.milliseconds(40)
     /// After a failure, the workers serve the connections for this long before they release them again.
     private static let retryDelay = Nanoseconds.milliseconds(200)
     /// After this many failures in a row, connections close after their response instead.
@@ -22,7 +31,8 @@ struct BatchMigration {
     private var outgoing: (batch: Batch, phase: Phase, deadline: Instant)?
     private var failures = 0
     private var retryAt = Instant.zero
-    private var incoming: [(batch: Batch, flows: [TCPFlow], deadline: Instant)] = []
+    private var repeatCommitAt = Instant.distantFuture
+    private var incoming: [Import] = []
 
     init(firstID: UInt64) { nextID = firstID }
 
@@ -33,8 +43,10 @@ struct BatchMigration {
     func isImporting(_ addresses: Set<IPAddress>) -> Bool { incoming.contains { addresses.contains($0.batch.address) } }
 
     func deadline(at now: Instant) -> Instant {
-        (incoming.map(\.deadline) + [outgoing?.deadline, now < retryAt ? retryAt : nil].compactMap(\.self)).min()
-            ?? .distantFuture
+        let own = [
+            outgoing?.deadline, outgoing?.phase == .committed ? repeatCommitAt : nil, now < retryAt ? retryAt : nil,
+        ]
+        return (incoming.map(\.deadline) + own.compactMap(\.self)).min() ?? .distantFuture
     }
 
     // MARK: The owner
@@ -61,7 +73,8 @@ struct BatchMigration {
             return
         }
         guard isAccepted else { return outgoing = (batch, .offered, now) }
-        (outgoing, failures) = ((batch, .committed, now + Self.adoptionTimeout), 0)
+        (outgoing, failures) = ((batch, .committed, now + Self.commitTimeout), 0)
+        repeatCommitAt = now + Self.commitInterval
         actions += [.erase(batch), .send(.batchCommitted(id), to: node)]
     }
 
@@ -74,15 +87,19 @@ struct BatchMigration {
     // MARK: The holder
 
     mutating func didRestore(_ batch: Batch, _ flows: [TCPFlow]?, at now: Instant, _ actions: inout [Action]) {
-        if let flows { incoming.append((batch, flows, now + Self.commitTimeout)) }
+        if let flows { incoming.append(Import(batch: batch, flows: flows, deadline: now + Self.commitTimeout)) }
         actions.append(.send(.batchReply(batch.id, isAccepted: flows != nil), to: batch.peer))
     }
 
+    mutating func setHeld(_ addresses: Set<IPAddress>) {
+        for index in incoming.indices where !addresses.contains(incoming[index].batch.address) {
+            incoming[index].wasAddressLost = true
+        }
+    }
+
     /// Returns the connections that this node serves from now on.
-    mutating func handleCommit(_ id: UInt64, from node: NodeID) -> (batch: Batch, flows: [TCPFlow])? {
-        guard let index = incoming.firstIndex(where: { $0.batch.id == id && $0.batch.peer == node }) else { return nil }
-        let (batch, flows, _) = incoming.remove(at: index)
-        return (batch, flows)
+    mutating func handleCommit(_ id: UInt64, from node: NodeID) -> Import? {
+        incoming.firstIndex { $0.batch.id == id && $0.batch.peer == node }.map { incoming.remove(at: $0) }
     }
 
     mutating func discard(where isObsolete: (Batch) -> Bool, _ actions: inout [Action]) {
@@ -99,8 +116,9 @@ struct BatchMigration {
         at now: Instant, isWanted: (Batch) -> Bool, mayReceive: (IPAddress) -> Bool, _ actions: inout [Action]
     ) {
         // If the commit was lost, the connections exist nowhere, and the owner's own report may be lost too.
-        for (batch, flows, deadline) in incoming where now >= deadline {
-            actions += [.discard(batch), .reset(ConnectionRebuildRecord.all(of: flows))]
+        for expired in incoming where now >= expired.deadline {
+            let batch = expired.batch
+            actions += [.discard(batch), .reset(ConnectionRebuildRecord.all(of: expired.flows))]
         }
         incoming.removeAll { now >= $0.deadline }
         guard let (batch, phase, deadline) = outgoing else { return }
@@ -111,10 +129,13 @@ struct BatchMigration {
             (outgoing, failures, retryAt) = (nil, failures + 1, now + Self.retryDelay)
             actions.append(.send(.batchAborted(batch.id), to: batch.peer))
             actions.append(.resume(batch, replaysPackets: mayReceive(batch.address)))
-        case .committed:
-            guard now >= deadline else { return }
+        case .committed where now >= deadline:
             outgoing = nil
             actions.append(.finishExport(batch, relayingTo: nil))
+        case .committed:
+            guard now >= repeatCommitAt else { return }
+            repeatCommitAt = now + Self.commitInterval
+            actions.append(.send(.batchCommitted(batch.id), to: batch.peer))
         }
     }
 }

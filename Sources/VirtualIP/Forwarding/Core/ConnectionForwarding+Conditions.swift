@@ -165,7 +165,8 @@ extension ConnectionForwarding {
         case finishExport(Batch, relayingTo: EthernetAddress?)
         /// Restores an offered batch without letting it send or receive. It must be followed by `Event.restored`.
         case restore(Batch)
-        case adopt(Batch)
+        /// Serves a restored batch. With `onlyTLS`, it abandons the connections that another node could have rebuilt.
+        case adopt(Batch, onlyTLS: Bool)
         case discard(Batch)
     }
 

@@ -107,7 +107,8 @@ package struct ConnectionForwarding {
         paths.turn(conditions, isInUse: owned.contains { $0.state == .owning }, &actions)
         let peers = paths.open
         for index in owned.indices {
-            owned[index].turn(conditions, peers: peers, &actions)
+            let awaitsCommit = batches.isImporting([owned[index].address])
+            owned[index].turn(conditions, peers: peers, awaitsCommit: awaitsCommit, &actions)
             forwarded[index].turn(conditions, &actions)
         }
         turnBatches(at: conditions.now, &actions)
@@ -211,7 +212,7 @@ package struct ConnectionForwarding {
 
     private mutating func setHeld(_ addresses: Set<IPAddress>, _ conditions: Conditions, _ actions: inout [Action]) {
         held = addresses
-        batches.discard(where: { !addresses.contains($0.address) }, &actions)
+        batches.setHeld(addresses)
         for index in owned.indices where forwarded[index].isHeld != addresses.contains(owned[index].address) {
             if forwarded[index].isHeld {
                 owned[index].lose(conditions, &actions)
@@ -259,11 +260,11 @@ package struct ConnectionForwarding {
             batches.handleReply(id, isAccepted: isAccepted, from: node, at: now, &actions)
         case .batchAborted(let id): batches.discard(where: { $0.id == id && $0.peer == node }, &actions)
         case .batchCommitted(let id):
-            guard let (batch, flows) = batches.handleCommit(id, from: node), let index = index(of: batch.address)
+            guard let commit = batches.handleCommit(id, from: node), let index = index(of: commit.batch.address)
             else { return }
-            actions += [.adopt(batch), .send(.batchAdopted(id), to: node)]
-            forwarded[index].didImport(flows, from: node, &actions)
-            owned[index].add(flows)
+            actions += [.adopt(commit.batch, onlyTLS: commit.wasAddressLost), .send(.batchAdopted(id), to: node)]
+            forwarded[index].didImport(commit.flows, from: node, &actions)
+            owned[index].add(commit.flows)
         case .batchAdopted(let id):
             guard let batch = batches.handleAdopted(id, by: node) else { return }
             actions.append(.finishExport(batch, relayingTo: macs[batch.address]?[node]))
@@ -315,6 +316,8 @@ package struct ConnectionForwarding {
     // MARK: The kernel and the workers
 
     private mutating func turnBatches(at now: Instant, _ actions: inout [Action]) {
+        let served = owned.filter { $0.state != .none }.map(\.address)
+        batches.discard(where: { !served.contains($0.address) }, &actions)
         let isDropping = actions.contains { if case .drop = $0 { true } else { false } }
         let holders = Dictionary(uniqueKeysWithValues: owned.map { ($0.address, $0.holder?.node) })
         let receiving = owned.filter { !isDropping && ($0.state == .holding || $0.isGranted(at: now)) }.map(\.address)

@@ -204,9 +204,9 @@ struct OwnedConnections {
         for node in streams.keys { streams[node]?.nextAt = .zero }
     }
 
-    /// Adds the connections that have arrived since the move was announced.
+    /// Adds the connections that have arrived since the move was announced, or since the address left.
     mutating func add(_ new: some Sequence<TCPFlow>) {
-        guard case .leaving = state else { return }
+        guard needsGrant else { return }
         let room = max(Self.maxConnections - flows.count, 0)
         change(added: Array(new.filter { !flows.contains($0) && !refused.contains($0) }.prefix(room)), removed: [])
     }
@@ -298,8 +298,10 @@ struct OwnedConnections {
 
     // MARK: Turns
 
-    /// - Parameter peers: The nodes whose forwarded frames reach this one.
-    mutating func turn(_ conditions: Conditions, peers: [NodeID], _ actions: inout [Action]) {
+    /// - Parameters:
+    ///   - peers: The nodes whose forwarded frames reach this one.
+    ///   - awaitsCommit: Whether a batch of connections may yet be added.
+    mutating func turn(_ conditions: Conditions, peers: [NodeID], awaitsCommit: Bool, _ actions: inout [Action]) {
         let now = conditions.now
         deadline = .distantFuture
         canResume = conditions.policy.pauseTolerance > .zero && !peers.isEmpty
@@ -316,7 +318,7 @@ struct OwnedConnections {
             // A node that keeps the address after all, as one without a quorum may, accepts connections again.
             if state == .handingOver, now >= nextListing { list(conditions) }
             deadline = now + renewalInterval
-        case .suspended, .owning: serve(conditions, peers: peers, &actions)
+        case .suspended, .owning: serve(conditions, peers: peers, awaitsCommit: awaitsCommit, &actions)
         }
         report(to: peers.filter(conditions.cluster.connectedPeers.contains), conditions, &actions)
     }
@@ -333,7 +335,9 @@ struct OwnedConnections {
         }
     }
 
-    private mutating func serve(_ conditions: Conditions, peers: [NodeID], _ actions: inout [Action]) {
+    private mutating func serve(
+        _ conditions: Conditions, peers: [NodeID], awaitsCommit: Bool, _ actions: inout [Action]
+    ) {
         let (now, policy) = (conditions.now, conditions.policy)
         if now >= grantedUntil { hasLapsed = true }
         if now >= nextListing {
@@ -344,7 +348,7 @@ struct OwnedConnections {
         if now < grantedUntil { resetEnded(&actions) }
         // Until the clients have learnt of the next holder, the grant lets this node forward earlier owners' packets.
         let isHandingOver = now < min(grantedUntil, stateSince + renewalInterval)
-        if flows.isEmpty, !isHandingOver { return clear(entering: .none, at: now, &actions) }
+        if flows.isEmpty, !isHandingOver, !awaitsCommit { return clear(entering: .none, at: now, &actions) }
         let lastContact = max(grantedUntil, stateSince)
         let isHeldByOutsider = conditions.cluster.reports.contains {
             !peers.contains($0.key) && $0.value.at > lastContact && $0.value.heldAddresses.contains(address)

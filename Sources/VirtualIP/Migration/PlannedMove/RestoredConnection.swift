@@ -15,6 +15,13 @@ package enum RestoredConnection: ImportedConnection {
         }
     }
 
+    var hasTLS: Bool {
+        switch self {
+        case .socket(_, let session): session != nil
+        case .tunnel(let tunnel): tunnel.tls != nil
+        }
+    }
+
     /// Sessions arrive apart from their sockets, which may belong to an earlier batch.
     package func continuing(_ sessions: TunnelOfferChunk.Sessions) -> RestoredConnection {
         guard case .socket(let socket, _) = self else { return self }

@@ -154,8 +154,13 @@ final class SimulatedForwarder {
             if holder == nil { abandon(clients) }
             wake()
         case .restore(let batch): restore(batch)
-        case .adopt(let batch):
+        case .adopt(let batch, let onlyTLS):
             for (socket, image) in restored.removeValue(forKey: batch.peer) ?? [] {
+                if onlyTLS, socket.client.kind == .plain {
+                    socket.state = .closed
+                    abandon([socket.client])
+                    continue
+                }
                 cluster.count("connections migrated in batches")
                 image.didContinue(on: machine)
                 gateway.workers.adopt([socket])

@@ -39,8 +39,7 @@ package final class ForwardingScenario {
             cluster.run(for: cluster.draw(milliseconds(250...350)))
             switch severity {
             case .moves: transfer()
-            case .pauses:
-                if cluster.chance(300) { transfer() } else { pause(for: cluster.draw(milliseconds(50...700))) }
+            case .pauses: pauseOrTransfer()
             case .faults: for _ in 0...cluster.draw() % 3 { injectFault() }
             }
             awaitQuiet()
@@ -87,6 +86,30 @@ package final class ForwardingScenario {
         cluster.run(for: .seconds(1)) { [cluster] in cluster.leader?.machine === target }
     }
 
+    private func pauseOrTransfer() {
+        let duration = cluster.draw(milliseconds(50...700))
+        switch cluster.draw() % 4 {
+        case 0: return transfer()
+        case 1: pauseDuringBatch(for: duration)
+        default: pause(for: duration)
+        }
+        cluster.run(for: duration)
+    }
+
+    /// A slow request ends long after the move, and the pause begins while its connection migrates.
+    private func pauseDuringBatch(for duration: Nanoseconds) {
+        guard let leader = cluster.leader?.machine else { return }
+        transfer(to: cluster.choose(cluster.machines.filter { $0 !== leader }))
+        cluster.run(for: .milliseconds(400))
+        var isOffered = false
+        cluster.observers.didOfferBatch = { _, _ in isOffered = true }
+        cluster.run(for: .seconds(4)) { isOffered }
+        cluster.observers.didOfferBatch = didOfferBatch
+        cluster.run(for: cluster.draw(microseconds(0...600)))
+        if isOffered { cluster.count("pauses during batches") }
+        pause(for: duration)
+    }
+
     private func pause(for duration: Nanoseconds) {
         let victim = cluster.choose(cluster.machines)
         let others = cluster.machines.filter { $0 !== victim }
@@ -97,7 +120,6 @@ package final class ForwardingScenario {
             disconnect([cluster.chance(600) ? cluster.leader?.machine ?? victim : victim], for: duration, stalls: true)
         }
         cluster.count("pauses")
-        if severity == .pauses { cluster.run(for: duration) }
     }
 
     private func disconnect(_ machines: [SimulatedMachine], for duration: Nanoseconds, stalls: Bool) {

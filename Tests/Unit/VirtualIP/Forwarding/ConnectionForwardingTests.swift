@@ -16,6 +16,8 @@ private let address = IPAddress("10.0.0.100")!
     private var now = Instant.zero + .seconds(1)
     private var drops: [ConnectionSelection] = []
     private var obstacles: [ConnectionForwarding.MoveObstacle?] = []
+    private var losesCommits = false
+    private var adoptions: [Bool] = []
 
     init() {
         for index in 0...1 { handle(.configured([address]), on: index) }
@@ -47,6 +49,14 @@ private let address = IPAddress("10.0.0.100")!
             let (event, index) = pending.removeFirst()
             for action in nodes[index].turn([event], conditions(of: index)) {
                 switch action {
+                case .send(.batchCommitted, _) where losesCommits: break
+                case .export(let batch):
+                    let offered = ConnectionForwarding.Batch(id: batch.id, address: address, peer: ids[index])
+                    pending += [
+                        (.exported([Self.flow(1)], timeout: .seconds(1)), index), (.offered(offered), 1 - index),
+                    ]
+                case .restore(let batch): pending.append((.restored(batch, [Self.flow(1)]), index))
+                case .adopt(_, let onlyTLS): adoptions.append(onlyTLS)
                 case .send(let message, _): pending.append((.message(message, from: ids[index]), 1 - index))
                 case .sendProbes(let nonce, _): pending.append((.probeArrived(nonce: nonce, for: address), 1 - index))
                 case .changeFlows(_, _, let added, let removed):
@@ -107,6 +117,21 @@ private let address = IPAddress("10.0.0.100")!
         move(from: 1)
         #expect(obstacles == [nil, nil, nil, nil])
         #expect(forwarded == [[Self.flow(2)], [Self.flow(1)]])
+    }
+
+    @Test(arguments: [false, true]) mutating func lostCommitIsRepeated(afterLossOfAddress: Bool) {
+        sockets[0] = [Self.flow(1), Self.flow(2)]
+        move(from: 0)
+        handle(.held([]), on: 0)
+        gain(on: 1)
+        losesCommits = true
+        handle(.released(address), on: 0)
+        if afterLossOfAddress { handle(.held([]), on: 1) }
+        pass(milliseconds: 700)
+        #expect(adoptions == [])
+        losesCommits = false
+        pass(milliseconds: 200)
+        #expect(adoptions == [afterLossOfAddress])
     }
 
     @Test mutating func nodeWhoseFirewallDropsForwardedPacketsKeepsNoConnections() {

@@ -125,10 +125,12 @@ public final class TCPRepairSocket {
 
     /// Leaves repair mode so that the connection continues on this machine. If there is unacknowledged data, a window
     /// probe immediately asks the peer what it has received. Call this at most once.
-    public func resume() throws(SystemError) -> FileDescriptor {
+    ///
+    /// - Parameter filter: Takes the place of the filter that drops all packets, so that none passes in between.
+    public func resume(filter: [sock_filter]? = nil) throws(SystemError) -> FileDescriptor {
         guard let socket = descriptor.take() else { preconditionFailure("resumed twice") }
         let raw = socket.raw
-        try Self.acceptIncomingPackets(raw)
+        if let filter { try Socket.attachFilter(raw, filter) } else { try Self.acceptIncomingPackets(raw) }
         let mode = image.unacknowledged.isEmpty ? TCP_REPAIR_OFF_NO_WP : TCP_REPAIR_OFF
         try Self.endRepair(raw, mode)
         Socket.setNoDelay(raw)

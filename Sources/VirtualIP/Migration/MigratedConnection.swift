@@ -1,3 +1,4 @@
+import CLinux
 import Posix
 
 /// A socket that has been detached from its I/O engine. The receiver must close it.
@@ -48,8 +49,8 @@ package struct MigratedConnection: Sendable {
         self.init(socket, local: connection.local, peer: connection.peer)
     }
 
-    init(resuming repaired: TCPRepairSocket) throws(SystemError) {
-        let socket = DetachedSocket(descriptor: try repaired.resume().take(), unread: [])
+    init(resuming repaired: TCPRepairSocket, filter: [sock_filter]? = nil) throws(SystemError) {
+        let socket = DetachedSocket(descriptor: try repaired.resume(filter: filter).take(), unread: [])
         self.init(socket, local: repaired.image.local, peer: repaired.image.peer)
     }
 }

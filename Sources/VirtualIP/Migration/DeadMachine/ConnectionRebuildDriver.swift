@@ -142,16 +142,15 @@ struct ConnectionRebuildDriver: ~Copyable {
         _ image: TCPConnectionImage, _ unacknowledged: Int, _ resetter: inout ConnectionResetter
     ) {
         do throws(SystemError) {
-            let connection = try MigratedConnection(resuming: TCPRepairSocket.restored(image))
+            let filter =
+                defersResets && unacknowledged > 0
+                ? RetransmittedRequestCheck.filter(startingAt: image.receiveSequence) : nil
+            let connection = try MigratedConnection(resuming: TCPRepairSocket.restored(image), filter: filter)
             restored.insert(image.flow)
             if unacknowledged == 0 {
                 ready.append(connection)
                 outcome.restored += 1
             } else {
-                if defersResets {
-                    let filter = RetransmittedRequestCheck.filter(startingAt: image.receiveSequence)
-                    try? Socket.attachFilter(connection.socket.descriptor, filter)
-                }
                 awaitingData.append(
                     PendingRetransmission(
                         connection: connection, record: ConnectionRebuildRecord(image, slot: 0),

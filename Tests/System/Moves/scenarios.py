@@ -17,6 +17,8 @@ PAUSE_SECONDS = (0.05, 0.7)
 PAUSE_SLACK_SECONDS = 0.1
 # A pause has no effect later than this: the default `pauseTolerance` and the probes that follow it.
 PAUSE_EFFECT_SECONDS = 3
+# An owner drops these if the address has changed hands twice in a pause, because another node may have rebuilt them.
+REBUILDABLE = {Kind.IDLE_HTTP, Kind.VIRTUAL_TCP}
 # An owner that is cut off has lost its grant after this time, and is then observed for as long again.
 GRANT_SECONDS = 1.5
 # A ban outlasts the time in which an owner would blame its firewall.
@@ -201,8 +203,9 @@ class Scenarios:
         return self.site.pause(nodes, seconds, only_switch=paused is Paused.SWITCH)
 
     def pauses(self, count):
-        prolonged = []
+        prolonged, repeated = [], []
         for paused in itertools.islice(itertools.cycle(Paused), count):
+            term, began = self.term(), time.monotonic()
             while (took := self.pause(paused, self.dice.uniform(*PAUSE_SECONDS))) > PAUSE_SECONDS[
                 1
             ] + PAUSE_SLACK_SECONDS:
@@ -213,9 +216,17 @@ class Scenarios:
                 time.sleep(PAUSE_EFFECT_SECONDS)
                 self.settle()
             self.settle()
+            # A lender and its successor are two holders in turn, even within one term.
+            if self.term() > term + 1 or self.cluster.spreads:
+                repeated.append((began, time.monotonic() + PAUSE_EFFECT_SECONDS))
             # TCP's backoff would add up pauses that follow each other closely.
             time.sleep(took + self.dice.uniform(0.2, 0.6))
-        return lambda entry: any(began < entry.at < ended for began, ended in prolonged)
+        return lambda entry: any(
+            began < entry.at < ended for began, ended in prolonged + (repeated if entry.kind in REBUILDABLE else [])
+        )
+
+    def term(self):
+        return max(self.cluster.status(n).get("term", 0) for n in self.cluster.nodes)
 
     def partition(self, n):
         """The machine loses the other nodes, but still reaches clients and backends."""

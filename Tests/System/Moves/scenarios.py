@@ -107,6 +107,9 @@ class Scenarios:
 
     def flushes(self, count):
         """A firewall reload removes the tables of a holder that forwards."""
+        # Added during a move, the qdisc would drop packets for a moment.
+        if "clsact" not in on(f"gw{self.holder()}", "tc qdisc show dev eth0"):
+            raise CheckError("the holder has no clsact qdisc before the move")
         for _ in range(count):
             self.transfer()
             n = self.holder()

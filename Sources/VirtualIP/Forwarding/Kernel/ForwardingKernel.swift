@@ -123,6 +123,8 @@ struct ForwardingKernel {
     ) throws(SystemError) {
         var table = try ForwardingTable(link, replacing: replacing, through: filter)
         if tables[link.name] == nil { TrafficControlResetFilter.remove(from: link) }
+        // A failure is reported once the filter is needed.
+        try? TrafficControlResetFilter.addQdisc(to: link)
         table.filteredAddresses = tables[link.name]?.filteredAddresses ?? []
         tables[link.name] = table
         let rules = rules.filter { links[$0.address] == link }

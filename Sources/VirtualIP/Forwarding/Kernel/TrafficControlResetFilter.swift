@@ -15,11 +15,17 @@ enum TrafficControlResetFilter {
     private static let (drop, nextFilter): (UInt32, UInt32) = (2, .max)
     private static let (priority, handle): (UInt32, UInt32) = (7, 26_487)
 
-    /// Adds the filter unless it exists. The qdisc is never removed, because other programs may use it too.
-    static func add(for addresses: [IPAddress], on link: ForwardingTable.Link) throws(SystemError) {
+    /// The interface drops outgoing packets while the kernel adds the qdisc, so call this before it has clients. The qdisc
+    /// is never removed, because other programs may use it too.
+    static func addQdisc(to link: ForwardingTable.Link) throws(SystemError) {
         // An `ingress` qdisc has the same handle and no egress hook. The kernel then refuses the request.
         try change(
             RTM_NEWQDISC, NLM_F_CREATE, "clsact", message(link, handle: clsactHandle, parent: clsactParent), link)
+    }
+
+    /// Adds the filter unless it exists.
+    static func add(for addresses: [IPAddress], on link: ForwardingTable.Link) throws(SystemError) {
+        try addQdisc(to: link)
         let program = program(addresses)
         let options: [(UInt16, [UInt8])] = [
             (4, withUnsafeBytes(of: UInt16(program.count)) { Array($0) }), (5, program.withUnsafeBytes { Array($0) }),

@@ -22,18 +22,18 @@ package struct Route: Hashable, Sendable {
     /// Whether the case of ASCII letters matters in `paths` and in the regular expressions for the path.
     package var isCaseSensitive = true
     package var priority = 0
-    package var match: RouteMatchConditions
+    @Indirect package var match: RouteMatchConditions
     /// The names of the listeners that the route applies to. An empty list means all listeners.
     package var listeners: [String]
     /// Whether this catch-all route also competes with the routes of specific hosts. If false, it only gets requests
     /// that no route for their host matches.
     package var everyHost: Bool
-    package var action: RouteAction
+    @Indirect package var action: RouteAction
     /// The cookie by which a split assigns clients to upstreams, or nil to use their addresses.
     package var splitCookie: String?
     /// The route's overrides of its upstreams' timeouts and retries.
-    package var policy: RouteUpstreamOverrides
-    package var behavior: RouteBehavior
+    @Indirect package var policy: RouteUpstreamOverrides
+    @Indirect package var behavior: RouteBehavior
     /// Whether the route is served even on a listener that redirects all other requests with `redirectTo`.
     package var precedesRedirects = false
     /// The part that defines the route, or nil for the main file.

@@ -27,6 +27,17 @@ import Testing
         #expect(counts == [DescriptorChannel.maxDescriptors, 1, 4])
     }
 
+    @Test func rollbackNeedsNoQuorum() throws {
+        var last: UpgradeMessage?
+        _ = handoff(of: try DescriptorChannel.pair().near, listeners: 1).send(continuing: false, isRollback: true) {
+            message, _ in
+            last = message
+            return true
+        }
+        let expected = UpgradeResumeState(continuation: nil, hadQuorum: false, hasNoticeSocket: true, guardWatch: nil)
+        #expect(last == .state(expected))
+    }
+
     @Test func keepsItsDescriptorsAfterAFailedSendUntilItIsReleased() throws {
         func open() throws -> (UpgradeHandoffState?, DescriptorChannel) {
             let ends = try DescriptorChannel.pair()

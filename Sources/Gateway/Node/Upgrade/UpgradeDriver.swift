@@ -31,6 +31,7 @@ final class UpgradeDriver {
     private var pendingSockets: [DetachedSocket] = []
     private var pendingTLSSockets: [DetachedSocket] = []
     private var pendingTunnels: [MigratedTunnel] = []
+    private var candidate = UpgradeStateMachine.Candidate.new
     private var newProcessAdoptsTLS = false
     private var cutoffs: TunnelCutoffReceiver
     private var outcome: UpgradeStateMachine.Outcome?
@@ -142,7 +143,9 @@ final class UpgradeDriver {
         case .requestPause: requestLongLease()
         case .suspend: suspend()
         case .sendState(let continuing):
-            guard let newProcess, let suspended, suspended.send(continuing: continuing, through: newProcess.send) else {
+            guard let newProcess, let suspended,
+                suspended.send(continuing: continuing, isRollback: candidate == .previous, through: newProcess.send)
+            else {
                 return events.append(.exited)
             }
         case .handOverClients: leaveToNewProcess()
@@ -155,7 +158,7 @@ final class UpgradeDriver {
     }
 
     private func start(_ candidate: UpgradeStateMachine.Candidate) {
-        newProcessAdoptsTLS = false
+        (newProcessAdoptsTLS, self.candidate) = (false, candidate)
         if candidate == .previous {
             Log.error("upgrade: the new process failed; starting the previous version again")
         }

@@ -39,14 +39,19 @@ package final class UpgradeHandoffState {
 
     /// Sends the listeners, the node's state and its descriptors to the new process of an upgrade. The in-memory Raft
     /// state is included only if `continuing` is set. Returns false if a send fails.
-    package func send(continuing: Bool, through send: (UpgradeMessage, [Int32]) -> Bool) -> Bool {
+    ///
+    /// - Parameter isRollback: The previous version need not find a quorum. If that was lost, the node would stop.
+    package func send(continuing: Bool, isRollback: Bool = false, through send: (UpgradeMessage, [Int32]) -> Bool)
+        -> Bool
+    {
         for (address, descriptors) in listeners {
             for batch in descriptors.chunks(of: DescriptorChannel.maxDescriptors) {
                 guard send(.listeners(address), Array(batch)) else { return false }
             }
         }
         let state = UpgradeResumeState(
-            continuation: continuing ? continuation : nil, hadQuorum: hadQuorum, hasNoticeSocket: notices != nil,
+            continuation: continuing ? continuation : nil, hadQuorum: hadQuorum && !isRollback,
+            hasNoticeSocket: notices != nil,
             guardWatch: guardState?.snapshot)
         return send(.state(state), sockets + optionalDescriptors)
     }

@@ -24,6 +24,13 @@ groups:
         annotations:
           summary: "The cluster has no quorum"
           description: "The virtual addresses are down, unless they are anycast or held alone. Each node still serves its own address with the last configuration."
+      - alert: GatewayNoFailover
+        expr: max(gwnode_failover_tolerated_failures) == 0 and on () count(up{job="gwnode"}) > 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The next failure of a gateway node can be an outage"
+          description: "The line `failover` in `gwnode status` says why, and which command helps."
       - alert: GatewayAddressNotHeld
         expr: sum by (address) (gwnode_virtual_address_held) == 0
         for: 5s

@@ -12,6 +12,8 @@ package struct ClusterStateView: Sendable {
     /// The replicated state that clients are served from. It trails the applied `state` until the commit index is on
     /// disk, and is nil until the Raft log is replayed.
     var served: ClusterState?
+    /// The log index up to which `served` has all changes.
+    var servedThrough: LogIndex
     /// Whether committed changes have failed to take effect on this node for too long.
     var isStale: Bool
     var raft: RaftCoreStatus
@@ -59,7 +61,8 @@ extension ClusterStateView {
     /// Creates the view of a node that serves `state` and holds no addresses.
     package init(_ state: ClusterState, _ raft: RaftCoreStatus, peers: [NodeID: ClusterStatusInputs.LastReport]) {
         self.init(
-            state: state, served: state, isStale: false, raft: raft, connected: peers.keys.sorted(),
+            state: state, served: state, servedThrough: raft.applied, isStale: false, raft: raft,
+            connected: peers.keys.sorted(),
             openedConnections: 0,
             heldAddresses: [], isAnycast: false, ingressBlock: .nothing, fence: .lease, guardIdentity: nil,
             noticeKey: .random(), movedConnections: .init(), rebuiltConnections: .init(), lastReports: peers,

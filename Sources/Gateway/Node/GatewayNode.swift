@@ -66,7 +66,9 @@ package final class GatewayNode: Sendable {
         let dataPlane = DataPlaneState(
             roundRobinOffset: Int(configuration.node.id.number) - 1, workers: proxy.workers, engine: proxy.engine)
         dataPlane.reportExtension.update { [hasPeerCache = proxy.peerCacheServer != nil] in
-            $0.isWitness = configuration.isWitness
+            ($0.isWitness, $0.timing, $0.confirmsChanges) = (
+                configuration.isWitness, configuration.timing.rawValue, true
+            )
             $0.adoptsTLS = TLSRecordLayer.forThisMachine == .gwnode
             if hasPeerCache, !configuration.isWitness { $0.cacheSecret = cacheSecret }
         }
@@ -129,7 +131,9 @@ package final class GatewayNode: Sendable {
         let context = NodeContext(
             configuration: configuration, configPath: path, seed: seed, isUpgrade: inherited != nil, events: events,
             view: view, dataPlane: dataPlane, workers: workers, prober: prober, names: names, raft: raft, mover: mover,
-            limits: limits, requests: requests, descriptorStore: migrationSetup.descriptorStore,
+            limits: limits, requests: requests,
+            confirmations: ChangeConfirmationController(of: configuration.node.id) { events.post(.perform {}) },
+            descriptorStore: migrationSetup.descriptorStore,
             addressProblems: addressProblems
         ) { peers in
             setGuardPeers?(ReleaseNoticeRecipients(node: configuration.node.id, key: noticeKey, peers: peers))
@@ -159,7 +163,7 @@ package final class GatewayNode: Sendable {
                         noticeKey: noticeKey, view: view,
                         reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: context.encryptionKeys, workers: workers,
-                        joins: JoinServer(services), requests: requests,
+                        joins: JoinServer(services), requests: requests, confirmations: context.confirmations,
                         timing: RaftTiming(configuration.timing))
                 },
                 onExit: { [weak self] reason in self?.failure.withLock { $0 = reason } })

@@ -47,6 +47,7 @@ final class GatewayRaftApplication: RaftApplication {
     private let workers: WorkerPool
     private let joins: JoinServer
     private let requests: RequestQueryController
+    private let confirmations: ChangeConfirmationController
 
     init(
         on node: RaftNode<GatewayRaftApplication>, ownership: AddressOwnershipDriver,
@@ -56,7 +57,7 @@ final class GatewayRaftApplication: RaftApplication {
         reportExtension: LocalNodeReportExtension, mover: VirtualIPMover, migration: ConnectionMigration?,
         limits: RateLimitController,
         encryptionKeys: EncryptionKeyInbox, workers: WorkerPool, joins: JoinServer, requests: RequestQueryController,
-        timing: RaftTiming
+        confirmations: ChangeConfirmationController, timing: RaftTiming
     ) {
         staleness = ApplyLagDetector(timing)
         self.node = node
@@ -67,6 +68,7 @@ final class GatewayRaftApplication: RaftApplication {
         self.workers = workers
         self.joins = joins
         self.requests = requests
+        self.confirmations = confirmations
         self.ownership = ownership
         self.virtualIP = virtualIP
         self.loneHolder = loneHolder
@@ -122,7 +124,9 @@ final class GatewayRaftApplication: RaftApplication {
     }
 
     func turn(_ turn: RaftApplicationTurnContext) -> RaftApplicationTurnResult {
-        if turn.problems != raftProblems { reportProblems(turn.problems) }
+        if case let problems = turn.problems.filter(isUnexplained), problems != raftProblems {
+            reportProblems(problems)
+        }
         updateServedState(turn.raft, at: turn.now)
         loneHolder.recordObservations()
         let result = ownership.turn(conditions(turn), virtualIP)
@@ -134,7 +138,9 @@ final class GatewayRaftApplication: RaftApplication {
         migration?.turn(turn, held: virtualIP.held)
         view.publish(
             ClusterStateView(
-                state: state.cluster, served: served.current, isStale: staleness.isStale, raft: turn.raft,
+                state: state.cluster, served: served.current,
+                servedThrough: served.lastChange == lastDurableChange && !turn.raft.isReplaying
+                    ? turn.raft.applied : served.lastChange, isStale: staleness.isStale, raft: turn.raft,
                 connected: turn.connected,
                 openedConnections: turn.openedConnections, heldAddresses: virtualIP.held,
                 isAnycast: ownership.withState { $0.isAnycast },
@@ -204,6 +210,11 @@ final class GatewayRaftApplication: RaftApplication {
         return clusterHasChanged ? .zero : deadline
     }
 
+    private func isUnexplained(_ problem: ConsensusProblem) -> Bool {
+        problem.stuckMembers.isEmpty
+            || problem.stuckMembers.contains { reportExtensions[$0]?.storage.isLogFull != true }
+    }
+
     private func reportProblems(_ raftProblems: [ConsensusProblem]) {
         self.raftProblems = raftProblems
         let problems = raftProblems.map {
@@ -261,6 +272,7 @@ final class GatewayRaftApplication: RaftApplication {
             case .issuerKeys: workers.tokenKeys.handle(peerMessage, from: node)
             case .encryptionKey: encryptionKeys.enqueue(peerMessage, from: node)
             case .requestQuery: requests.enqueue(peerMessage, from: node)
+            case .changeConfirmation: confirmations.handle(try ChangeConfirmation(decoding: peerMessage), from: node)
             case .memberRoster:
                 rosters[node] = try MemberRoster(decoding: peerMessage)
                 clusterHasChanged = true

@@ -23,6 +23,7 @@ struct NodeContext: Sendable {
     let mover: VirtualIPMover
     let limits: RateLimitController
     let requests: RequestQueryController
+    let confirmations: ChangeConfirmationController
     let descriptorStore: DescriptorStore?
     let addressProblems: VirtualIPProblemReporter
     /// Tells the guard process, if there is one, the Raft addresses to which it sends release notices.
@@ -30,7 +31,6 @@ struct NodeContext: Sendable {
     let upgrades = UpgradeTrigger()
     let renewals = SharedRegistrationRenewals()
     let encryptionKeys = EncryptionKeyInbox()
-    let pendingTokenChanges = PendingTokenChanges()
 
     /// Completes an admin operation on the control thread, because its work would delay the consensus thread.
     func complete<Value>(

@@ -53,6 +53,8 @@ extension RaftNodeOptions {
         peers += LastKnownMembers(dataDirectory: dataDirectory).load().filter { !listed.contains($0.id) }
         try secure(as: configuration)
         timing = RaftTiming(configuration.timing)
+        previousLeaseWaitTime =
+            LastTimingFile(dataDirectory: dataDirectory).load().map { RaftTiming($0).leaseWaitTime } ?? .zero
     }
 }
 

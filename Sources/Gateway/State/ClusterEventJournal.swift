@@ -89,6 +89,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     case memberDescribed(NodeID, name: String, version: String)
     case memberAdded(NodeID, name: String, author: String)
     case memberPromoted(NodeID, author: String)
+    case memberDemoted(NodeID, author: String)
     case memberRemoved(NodeID, author: String)
     case memberDrained(NodeID, author: String)
     case memberUndrained(NodeID, author: String)
@@ -125,7 +126,8 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     var group: Group {
         switch self {
         case .leaderElected, .virtualAddressesTaken, .virtualAddressesReleased, .memberDescribed, .memberAdded,
-            .memberPromoted, .memberRemoved, .memberDrained, .memberUndrained, .leadershipTransferRequested,
+            .memberPromoted, .memberDemoted, .memberRemoved, .memberDrained, .memberUndrained,
+            .leadershipTransferRequested,
             .addressLent,
             .addressReturned, .levelRaised:
             .nodes
@@ -156,6 +158,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .memberDescribed: "member-described"
         case .memberAdded: "member-added"
         case .memberPromoted: "member-promoted"
+        case .memberDemoted: "member-demoted"
         case .memberRemoved: "member-removed"
         case .memberDrained: "member-drained"
         case .memberUndrained: "member-undrained"
@@ -200,6 +203,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .memberDescribed(let node, let name, let version): "node \(node) is \(name), version \(version)"
         case .memberAdded(let node, let name, let author): "node \(node) (\(name)) added by \(author)"
         case .memberPromoted(let node, let author): "\(nodeName(node)) promoted to voter by \(author)"
+        case .memberDemoted(let node, let author): "\(nodeName(node)) demoted to learner by \(author)"
         case .memberRemoved(let node, let author): "\(nodeName(node)) removed by \(author)"
         case .memberDrained(let node, let author): "\(nodeName(node)) drained by \(author)"
         case .memberUndrained(let node, let author): "\(nodeName(node)) undrained by \(author)"

@@ -33,6 +33,9 @@ extension Raft {
             guard membership.contains(node), !membership.isVoter(node) else { throw .notMember }
             guard hasCaughtUp(node) else { throw .notCaughtUp }
             new = membership(promoting: node)
+        case .demote(let node):
+            new = try membership(after: .remove(node))
+            new.learners = (new.learners + [node]).sorted()
         case .remove(let node):
             guard membership.contains(node) else { throw .notMember }
             new = membership.without(node)

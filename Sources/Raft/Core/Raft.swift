@@ -10,6 +10,10 @@ import Posix
 /// commits it (Replication.swift), and `ready` returns it to be applied.
 package struct Raft: Hashable, Sendable {
     let settings: RaftSettings
+    /// The timing in `settings`, combined with that of the peers.
+    var timing: RaftTiming
+    var peerTimings: [NodeID: LeaseTiming] = [:]
+    var longestLease: Nanoseconds
     var random: RandomSource
     /// The latest time that the caller has passed in. The Raft core never reads a clock itself.
     var now: Instant
@@ -74,6 +78,7 @@ package struct Raft: Hashable, Sendable {
         at now: Instant
     ) {
         self.settings = settings
+        (timing, longestLease) = (settings.timing, settings.timing.leaseDuration)
         random = RandomSource(seed: settings.seed)
         boot = settings.seed
         self.now = now
@@ -92,6 +97,8 @@ package struct Raft: Hashable, Sendable {
         electionDeadline = now
         if hardState.promisedTerm > .zero {
             promise = LongLeasePromise(term: hardState.promisedTerm, until: now + settings.timing.longLeaseWaitTime)
+        } else if settings.previousLeaseWaitTime > timing.leaseWaitTime {
+            promise = LongLeasePromise(term: hardState.term, until: now + settings.previousLeaseWaitTime)
         }
         electionDeadline = randomElectionDeadline()
         if let resumeState { resume(resumeState) }
@@ -99,7 +106,6 @@ package struct Raft: Hashable, Sendable {
     }
 
     package var id: NodeID { settings.id }
-    var timing: RaftTiming { settings.timing }
     var limits: RaftLimits { settings.limits }
     package var term: Term { hardState.term }
     package var membership: Membership {
@@ -123,7 +129,7 @@ package struct Raft: Hashable, Sendable {
             let deadline = leadership.nextDeadline(now: now, commit: commit, last: log.last.index)
             return leadership.peers.isEmpty && !hostNeedsLease ? deadline : min(deadline, leadership.heartbeatDue)
         }
-        guard mayCampaign else { return .distantFuture }
+        guard mayCampaign else { return leader == nil ? .distantFuture : electionDeadline }
         return min(electionDeadline, campaign?.retryAt ?? .distantFuture)
     }
 
@@ -163,6 +169,9 @@ package struct Raft: Hashable, Sendable {
             tickLeader()
         } else if mayCampaign {
             tickElection()
+        } else if now >= electionDeadline {
+            // A learner never campaigns, but must not count on a quorum that it no longer hears of.
+            leader = nil
         }
     }
 

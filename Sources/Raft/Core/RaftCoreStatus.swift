@@ -51,6 +51,8 @@ package struct RaftCoreStatus: Sendable {
     package var longLeaseEnd: Instant?
     /// On a leader, whether a quorum has replied within the election timeout. On other nodes, whether a leader is
     /// known.
+    /// The longest lease duration in the timing of this node or a peer.
+    package var longestLease: Nanoseconds
     package var hasQuorum: Bool
     /// The status of the other members. The list is empty unless this node is the leader.
     package var peers: [PeerReplicationStatus]
@@ -150,6 +152,8 @@ package enum MembershipChange: Equatable, Sendable {
     case addVoter(NodeID)
     /// Promotes a learner that has caught up to a voter.
     case promote(NodeID)
+    /// Makes a voter a learner.
+    case demote(NodeID)
     case remove(NodeID)
 }
 
@@ -214,7 +218,7 @@ extension Raft {
             durable: writes.durable, snapshot: snapshotIndex, recordedCommit: recordedCommit, isReplaying: isReplaying,
             membership: membership,
             committedMembership: log.membership(at: commit), lease: lease,
-            longLeaseEnd: longLeaseEnd,
+            longLeaseEnd: longLeaseEnd, longestLease: longestLease,
             hasQuorum: leadership != nil ? hasActiveQuorum : leader != nil, peers: peers ?? [], borrowed: borrowed,
             lending: lendingStatus, nextLeader: mostUpToDateVoter, holdsAlone: loneHold != nil,
             isVoteWithheld: isVoteWithheld)

@@ -3,20 +3,26 @@ import Posix
 package struct RaftSettings: Hashable, Sendable {
     package var id: NodeID
     package var timing: RaftTiming
+    /// The `leaseWaitTime` of this node's previous process, which may have acknowledged a lease that is still valid.
+    package var previousLeaseWaitTime: Nanoseconds
     package var limits: RaftLimits
     /// The seed of the Raft core's random number generator. It must differ at every start, because the IDs that
     /// distinguish election attempts are derived from it.
     package var seed: UInt64
 
-    package init(id: NodeID, timing: RaftTiming = .lan, limits: RaftLimits = RaftLimits(), seed: UInt64) {
+    package init(
+        id: NodeID, timing: RaftTiming = .lan, previousLeaseWaitTime: Nanoseconds = .zero,
+        limits: RaftLimits = RaftLimits(), seed: UInt64
+    ) {
         self.id = id
         self.timing = timing
+        self.previousLeaseWaitTime = previousLeaseWaitTime
         self.limits = limits
         self.seed = seed
     }
 }
 
-/// The intervals and timeouts of a Raft cluster. They must be identical on all nodes.
+/// The intervals and timeouts of a Raft node. MixedTiming.swift keeps leases safe while they differ between nodes.
 package struct RaftTiming: Hashable, Sendable {
     package var heartbeatInterval: Nanoseconds
     /// How long a leader may act alone, measured from sending the newest heartbeat that a quorum acknowledged.

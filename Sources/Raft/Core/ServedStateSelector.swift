@@ -5,6 +5,8 @@
 package struct ServedStateSelector<State> {
     /// The version of the replicated state that this node serves to clients, or nil until the log has been replayed.
     package private(set) var current: State?
+    /// The newest entry in `current` that must survive a restart.
+    package private(set) var lastChange = LogIndex.zero
     /// The version of the replicated state that will be served once a commit index covering `lastChange` is on disk.
     /// Later changes do not replace it, so a steady stream of them cannot starve it.
     private var waiting: (lastChange: LogIndex, state: State)?
@@ -27,13 +29,13 @@ package struct ServedStateSelector<State> {
         let wasBehind = isBehind
         isBehind = lastChange > recordedCommit
         guard isBehind else {
-            (current, waiting) = (applied, nil)
+            (current, waiting, self.lastChange) = (applied, nil, lastChange)
             return wasBehind
         }
         if let waiting, waiting.lastChange > recordedCommit { return false }
-        let recorded = waiting?.state
+        let recorded = waiting
         waiting = (lastChange, applied)
-        current = recorded ?? current
+        if let recorded { (current, self.lastChange) = (recorded.state, recorded.lastChange) }
         return recorded != nil
     }
 }

@@ -77,7 +77,9 @@ final class ConsensusLoop<Host: RaftApplication> {
         let boot = UInt64.random(in: 1...UInt64.max)
         now = Instant.now()
         let raft = Raft(
-            RaftSettings(id: options.id, timing: options.timing, limits: options.limits, seed: boot),
+            RaftSettings(
+                id: options.id, timing: options.timing, previousLeaseWaitTime: options.previousLeaseWaitTime,
+                limits: options.limits, seed: boot),
             recovered: RecoveredRaftState(
                 hardState: recovered.hardState, snapshot: recovered.snapshot, entries: recovered.entries,
                 commit: recovered.commit, initialMembership: options.initialMembership),
@@ -92,7 +94,8 @@ final class ConsensusLoop<Host: RaftApplication> {
                 local: .init(
                     cluster: ClusterNameAndIncarnation(
                         name: options.cluster, incarnationState: Self.incarnationState(of: recovered, options)),
-                    id: options.id, incarnation: identity.incarnation, starts: resources.starts),
+                    id: options.id, incarnation: identity.incarnation, starts: resources.starts,
+                    timing: LeaseTiming(options.timing)),
                 certificate: resources.certificate, policy: options.policy, listener: resources.listener,
                 registry: recovered.peers,
                 peerStarts: resources.peerStarts, poller: poller,
@@ -257,7 +260,9 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .publish(let info): transport.publish(info: info)
         case .peerMessage(let payload, let peer, let requiresTLS):
             transport.send(peerMessage: payload, to: peer, requiresTLS: requiresTLS)
-        case .connect(let peers, let removed): transport.connect(to: peers, removed: removed)
+        case .connect(let peers, let removed):
+            transport.connect(to: peers, removed: removed)
+            raft.forgetTimings(of: removed)
         case .secure(let update): transport.apply(update, at: now)
         case .didWithdrawLease(let term): raft.didWithdrawLease(term, at: now)
         case .leaderReleased(let node, let term, let processGone):
@@ -322,6 +327,7 @@ final class ConsensusLoop<Host: RaftApplication> {
                     latencies.recordRoundTrip(reply.stamp, from: sender, at: now)
                 }
             case .info(let info, let sender): host.didReceive(info: info, from: sender, at: now)
+            case .timing(let timing, let peer): raft.setTiming(timing, of: peer, at: now)
             case .peerMessage(let payload, let sender): host.didReceive(peerMessage: payload, from: sender)
             case .hostConnection(let descriptor, let tag): host.didReceive(hostConnection: descriptor, tag)
             case .processGone(let node): raft.handleProcessDeath(node, at: now)

@@ -11,6 +11,8 @@ package struct ConsensusProblem: Equatable, Sendable {
     package var effect: String
     /// A shell command that helps to diagnose the problem.
     package var command: String?
+    /// The members that accept no entries. A full disk there explains this problem.
+    package var stuckMembers: [NodeID] = []
 
     /// The prefix of every consensus problem's `subject`.
     package static let subjectPrefix = "consensus: "
@@ -63,7 +65,8 @@ struct ConsensusProblemMonitor {
         found += peers.compactMap(Self.cloneProblem) + [leaderProblem(status, peers, at: now)].compactMap(\.self)
         found += implausibleTerms.sorted { $0.key < $1.key }.map { Self.termProblem($1, of: $0, in: status.term) }
         found += [
-            snapshotLoadProblem, snapshotSaveProblem, diskSpaceProblem(directory), replicationProblem(status, at: now),
+            snapshotLoadProblem, snapshotSaveProblem, diskSpaceProblem(directory, status),
+            replicationProblem(status, at: now),
         ].compactMap(\.self)
         for problem in found
         where !problems.contains(where: { $0.subject == problem.subject && $0.isUrgent == problem.isUrgent }) {
@@ -147,13 +150,15 @@ struct ConsensusProblemMonitor {
         }
     }
 
-    private func diskSpaceProblem(_ directory: String) -> ConsensusProblem? {
+    private func diskSpaceProblem(_ directory: String, _ status: RaftCoreStatus) -> ConsensusProblem? {
         let isFull = diskSpace.logBytes < DiskSpaceThresholds.reportedAsFull
         guard isFull || diskSpace.fileBytes < Self.lowSpaceBytes else { return nil }
+        let isNeeded = status.role == .leader || !status.membership.hasMajority { $0 != status.id }
+        let effect = isNeeded ? "changes are refused" : "it gets no changes, which succeed without it"
         return ConsensusProblem(
             subject: ConsensusProblem.diskSubject, isUrgent: isFull,
             summary: "the disk with \(directory) is \(isFull ? "" : "nearly ")full; free some space",
-            effect: isFull ? "clients are served, but changes are refused" : "once it is full, changes are refused",
+            effect: isFull ? "clients are served, but \(effect)" : "once it is full, \(effect)",
             command: "df -h \(directory)")
     }
 
@@ -169,6 +174,6 @@ struct ConsensusProblemMonitor {
                 + "unless the disk is full, large packets are being lost: compare the nodes' MTUs",
             effect: isBlocked
                 ? "all changes fail" : "changes succeed without it, but the cluster tolerates one fewer failure",
-            command: "ping -M do -s 1472 ADDRESS")
+            command: "ping -M do -s 1472 ADDRESS", stuckMembers: stuck)
     }
 }

@@ -19,6 +19,8 @@ package struct RaftNodeOptions: Sendable {
     /// The function that resolves the host names of peers.
     package var lookUp = HostResolver.shared
     package var timing = RaftTiming.lan
+    /// See `RaftSettings.previousLeaseWaitTime`.
+    package var previousLeaseWaitTime = Nanoseconds.zero
     package var limits = RaftLimits()
     package var snapshot = SnapshotPolicy()
     /// The state inherited from the process that this one replaces, or nil for a normal start.

@@ -5,6 +5,10 @@ import Posix
 /// An exclusive lock on a data directory. The kernel releases it when the process exits for any reason.
 package struct DirectoryLock: ~Copyable, Sendable {
     package static let fileName = "lock"
+    /// The folder for the data of the nodes that the machine was before.
+    package static let previousDataName = "previous"
+    /// The entries that an unused data directory may have.
+    package static let ignoredNames = [fileName, "lost+found", previousDataName]
     private static let exitTimeout = Nanoseconds.seconds(10)
 
     private let descriptor: FileDescriptor

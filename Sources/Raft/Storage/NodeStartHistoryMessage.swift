@@ -6,13 +6,16 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
     package var history: NodeStartHistory
     /// The index of the last entry in the sender's log.
     package var last: LogIndex
+    /// Nil if the sender is an older version.
+    package var timing: LeaseTiming?
 
     /// The first byte of the message, which distinguishes it from the application's messages between nodes.
     private static let kind: UInt8 = 0xC5
     private static let version: UInt8 = 1
 
-    package init(history: NodeStartHistory, last: LogIndex) {
+    package init(history: NodeStartHistory, last: LogIndex, timing: LeaseTiming? = nil) {
         self.history = history
+        self.timing = timing
         self.last = last
     }
 
@@ -24,6 +27,7 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         writer.write(history.count)
         writer.write(UInt32(history.marks.count))
         for mark in history.marks { writer.write(mark) }
+        if let timing { writer.write(timing) }
         return writer.bytes
     }
 
@@ -39,6 +43,7 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         }
         var marks: [UInt64] = []
         for _ in 0..<markCount { marks.append(try reader.read(UInt64.self)) }
+        if reader.remaining > 0 { timing = try LeaseTiming(from: &reader) }
         // Ignore trailing bytes, because a later version may add fields.
         history = NodeStartHistory(marks: marks, count: count)
     }

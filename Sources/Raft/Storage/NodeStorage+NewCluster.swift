@@ -30,11 +30,11 @@ extension NodeStorage {
         try save(identity, directory, disk)
     }
 
-    /// Throws if the directory contains anything but the lock file and a file system's `lost+found`.
+    /// Throws if the directory contains anything but `DirectoryLock.ignoredNames`.
     package static func expectEmpty(_ directory: String, _ disk: D) throws(StorageError) {
         let names: [String]
         do throws(SystemError) { names = try disk.names(in: directory) } catch { throw .system(error) }
-        if let present = names.filter({ $0 != DirectoryLock.fileName && $0 != "lost+found" }).min() {
+        if let present = names.filter({ !DirectoryLock.ignoredNames.contains($0) }).min() {
             throw .mismatch(
                 directory: directory,
                 problem: "is not empty (it contains '\(present)'); stop the node and move the contents away")

@@ -20,6 +20,9 @@ package struct MTUBlackHoleDetector {
         lastActivity = now
     }
 
+    /// A strict firewall on a rebooted machine silently drops the connections to its previous process.
+    package mutating func recordRestart(at now: Instant) { activeSince = now }
+
     /// Records that the connection for log entries and snapshots timed out on unacknowledged data. If the peer was
     /// heard throughout, this counts as a loss of large packets.
     package mutating func recordTimeout(at now: Instant) {

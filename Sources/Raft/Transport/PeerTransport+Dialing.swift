@@ -119,7 +119,7 @@ extension PeerTransport {
         openedCount += 1
         links[peer]!.needsInfo = true
         needsInfo = true
-        let history = NodeStartHistoryMessage(history: local.starts, last: lastLogIndex)
+        let history = NodeStartHistoryMessage(history: local.starts, last: lastLogIndex, timing: local.timing)
         connection.stopHolding(after: local.starts.marks.isEmpty ? nil : .peerMessage(history.encoded()))
         flush(connection, at: now)
         if connection.isRemoved { return }

@@ -147,7 +147,7 @@ extension PeerTransport {
         case (.peerMessage(let payload), .accepted(let peer, _), .open):
             if handleStartHistory(payload, from: peer, on: connection, at: now) { return }
             recordActivity(peer, at: now)
-            events.append(.peerMessage(payload, from: peer))
+            if payload != Self.keepAlive { events.append(.peerMessage(payload, from: peer)) }
         case (.hello, _, _), (.welcome, _, _), (.refusal, _, _), (.removed, _, _), (.message, _, _), (.info, _, _),
             (.peerMessage, _, _):
             refuse(connection, "unexpected frame", at: now)
@@ -219,7 +219,9 @@ extension PeerTransport {
                 refuse(connection, reason, at: now)
                 return true
             }
-            defer { if !connection.isRemoved { closeConnections(replacedBy: connection) { _ in true } } }
+            if peerStarts.nodes[peer]?.start != message.history.newest {
+                links[peer]?.packetLoss.recordRestart(at: now)
+            }
             switch peerStarts.register(peer, incarnation: registry.incarnations[peer] ?? 0, message) {
             case .known: recordActivity(peer, at: now)
             case .updated:
@@ -229,7 +231,10 @@ extension PeerTransport {
                 let reason = Self.rollbackReason(peer)
                 links[peer]?.inboundRefusal = "this node refuses it: \(reason)"
                 refuse(connection, reason, at: now)
+                return true
             }
+            closeConnections(replacedBy: connection) { _ in true }
+            if local.timing != nil { events.append(.timing(message.timing, of: peer)) }
         } catch { refuse(connection, "protocol error: \(error)", at: now) }
         return true
     }

@@ -15,11 +15,13 @@ package final class PeerTransport {
         package var id: NodeID
         package var incarnation: UInt64
         package var starts: NodeStartHistory
+        package var timing: LeaseTiming?
 
         package init(
             cluster: ClusterNameAndIncarnation, id: NodeID, incarnation: UInt64,
-            starts: NodeStartHistory = NodeStartHistory()
+            starts: NodeStartHistory = NodeStartHistory(), timing: LeaseTiming? = nil
         ) {
+            self.timing = timing
             self.cluster = cluster
             self.id = id
             self.incarnation = incarnation
@@ -30,6 +32,8 @@ package final class PeerTransport {
     package enum Event: Sendable {
         case message(RaftMessage, from: NodeID)
         case info([UInt8], from: NodeID)
+        /// The timing of a peer, before any message on its new connection. Older versions announce none.
+        case timing(LeaseTiming?, of: NodeID)
         case peerMessage([UInt8], from: NodeID)
         /// A connection to the Raft port that is meant for the application rather than for consensus, such as a peer
         /// cache fetch (see `NonRaftConnectionPreface`). The receiver owns the descriptor.
@@ -52,6 +56,9 @@ package final class PeerTransport {
     static let handshakeTimeout = Nanoseconds.seconds(1)
     static let acceptBackoff = Nanoseconds.milliseconds(100)
     static let userTimeout = Nanoseconds.seconds(2)
+    /// A peer message that only makes a silent connection time out. Older versions ignore it.
+    static let keepAlive: [UInt8] = [0xC6]
+    private static let keepAliveInterval = Nanoseconds.seconds(1)
 
     var local: LocalNode
     var certificate: NodeCertificate?
@@ -86,6 +93,7 @@ package final class PeerTransport {
     private(set) var info: [UInt8] = []
     /// Whether any peer may still be waiting for the newest status data that this node published with `publish(info:)`.
     var needsInfo = false
+    private var nextKeepAlive = Instant.zero
     /// The connections that have queued output since the last `flush`, except those that are waiting to become
     /// writable.
     var connectionsToFlush: [PeerConnection] = []
@@ -183,13 +191,26 @@ package final class PeerTransport {
     /// Writes as much queued output as the sockets accept, starting with the control connections, which carry
     /// heartbeats. The rest is sent when the sockets become writable.
     package func flush(at now: Instant) {
-        if needsInfo { queueInfo() }
+        if needsInfo {
+            queueInfo()
+            queueKeepAlives(at: now)
+        }
         if !connectionsToFlush.isEmpty {
             for connection in connectionsToFlush where connection.lane == .control { flush(connection, at: now) }
             for connection in connectionsToFlush where connection.lane == .bulk { flush(connection, at: now) }
             connectionsToFlush.removeAll(keepingCapacity: true)
         }
         checkStallsIfDue(at: now)
+    }
+
+    /// The control lane between two followers is otherwise silent until an election, so it would stay open to a dead
+    /// machine. They go out with the info, because a timer of their own would interrupt the heartbeat fast path.
+    private func queueKeepAlives(at now: Instant) {
+        guard now >= nextKeepAlive else { return }
+        nextKeepAlive = now + Self.keepAliveInterval
+        for (peer, link) in links where link.control.openToken != nil {
+            _ = send(.peerMessage(Self.keepAlive), to: peer, on: .control)
+        }
     }
 
     private func queueInfo() {

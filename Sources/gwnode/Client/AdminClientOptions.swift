@@ -42,9 +42,9 @@ package struct AdminClientOptions: Equatable, Sendable {
     static let serviceSocket = "/run/gwnode/admin.sock"
 
     /// The socket of this machine's node if it exists, then the endpoints of the demo.
-    private static var defaultAddresses: [AdminAddress] {
+    private static func defaultAddresses(singleNode: Bool) -> [AdminAddress] {
         let demo = (UInt16(8091)...8093).map { AdminAddress.tcp(HostPort(host: "127.0.0.1", port: $0)) }
-        return access(serviceSocket, F_OK) == 0 ? [.unix(path: serviceSocket)] + demo : demo
+        return access(serviceSocket, F_OK) == 0 ? [.unix(path: serviceSocket)] + (singleNode ? [] : demo) : demo
     }
 
     /// Parses a comma-separated list of `HOST:PORT` or `unix:PATH` endpoints. `source` names the option or environment
@@ -86,7 +86,7 @@ package struct AdminClientOptions: Equatable, Sendable {
     /// no other node can respond.
     func makeClient(singleNode: Bool = false, ignoresUserToken: Bool = false) throws(CommandError) -> ClusterAdminClient
     {
-        var addresses = addresses ?? Self.defaultAddresses
+        var addresses = addresses ?? Self.defaultAddresses(singleNode: singleNode)
         var tokenPath = ignoresUserToken ? nil : userTokenPath
         var certificate = certificate
         let isTokenFromUser = tokenPath != nil

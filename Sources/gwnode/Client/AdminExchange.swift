@@ -1,3 +1,4 @@
+import Admin
 import Glibc
 import HTTP
 import Model
@@ -9,8 +10,11 @@ package struct AdminClientResponse: Equatable, Sendable {
     package var status: UInt16
     package var entityTag: String?
     package var body: [UInt8]
+    /// The names of the nodes that did not put the change into force in time.
+    package var laggingNodes: String?
 
-    package init(status: UInt16, entityTag: String?, body: [UInt8]) {
+    package init(status: UInt16, entityTag: String?, body: [UInt8], laggingNodes: String? = nil) {
+        self.laggingNodes = laggingNodes
         self.status = status
         self.entityTag = entityTag
         self.body = body
@@ -46,7 +50,8 @@ package enum AdminExchange {
             let response = try connection.receiveResponse(to: request.method, bodyLimit: maxResponseBytes)
             guard response["Content-Length"] != nil else { throw .responseTooLarge(limit: maxResponseBytes) }
             return AdminClientResponse(
-                status: UInt16(response.status), entityTag: response["ETag"], body: response.body)
+                status: UInt16(response.status), entityTag: response["ETag"], body: response.body,
+                laggingNodes: response[AdminResponse.laggingNodesField])
         } catch {
             // In TLS 1.3, a server rejects a client certificate only after the client has finished its handshake (RFC
             // 8446, section 4.4.2). The node has not read the request in that case.

@@ -102,7 +102,12 @@ package struct ClusterAdminClient: Sendable {
         var unavailableError: CommandError?
         for address in addresses {
             switch attempt(request, at: address) {
-            case .success(let response) where (200...202).contains(response.status): return response
+            case .success(let response) where (200...202).contains(response.status):
+                if let names = response.laggingNodes {
+                    Terminal.writeNotice(
+                        "warning: the change is not in force yet on \(printable(names)); see `gwnode status`")
+                }
+                return response
             case .success(let response) where response.status == 503:
                 unavailableError = Self.failure(response, from: address)
             case .success(let response): throw Self.failure(response, from: address)
@@ -206,9 +211,10 @@ package struct ClusterAdminClient: Sendable {
     }
 
     /// Waits until the node is no member any more. Returns false on timeout.
-    func waitForRemoval(of id: UInt64, _ timeout: Nanoseconds) throws(CommandError) -> Bool {
+    func waitForRemoval(of id: UInt64, isResponder: Bool, _ timeout: Nanoseconds) throws(CommandError) -> Bool {
         do { return try wait(timeout) { status in !status.nodes.contains { $0.id == id } } } catch {
-            // A node that removes itself learns of its success when its certificate is refused.
+            // A command on the removed node learns of its success when the node has stopped, or its certificate is refused.
+            if isResponder, error.code == .unreachable { return true }
             guard error.lines.contains(where: { $0.contains(AdminAccessControl.refusal(ofRemovedNode: id)) }) else {
                 throw error
             }

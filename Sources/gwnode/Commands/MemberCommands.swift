@@ -3,6 +3,7 @@ import HTTP
 import Model
 import Node
 import Posix
+import Raft
 import State
 
 struct MembersListCommand: Command {
@@ -104,6 +105,39 @@ struct MembersPromoteCommand: Command {
     }
 }
 
+struct MembersDemoteCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "members demote", section: .nodes, operands: "NODE", operandCount: 1...1,
+        options: OptionSyntax.access + [
+            .flag("--force", "Demote the last gateway, or queue the demotion of a needed voter.")
+        ],
+        summary: "Makes a voter a learner.",
+        details: """
+            NODE is a name or an id. A learner keeps serving its own address, but neither votes nor leads until \
+            `gwnode members promote`. If the node is the leader, it transfers leadership first.
+            """,
+        examples: [("gwnode members demote gw2", "Keep gw1 serving when gw2, the only other voter, is off")])
+
+    private let access: AdminClientOptions
+    private let node: String
+    private let isForced: Bool
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (access, node, isForced) = (try .init(arguments), arguments.operands[0], arguments.has("--force"))
+    }
+
+    func run() throws(CommandError) {
+        let client = try access.makeClient()
+        let member = try client.member(node)
+        try client.send(.delete("/v1/members/\(member.id)/vote" + (isForced ? "?force=true" : "")))
+        let isDone = try client.wait(.seconds(10)) { $0.nodes.contains { $0.id == member.id && $0.member == .learner } }
+        Terminal.write(
+            "\(printable(member.name)) (\(member.id)) "
+                + (isDone ? "is a learner\n" : "becomes a learner once the other running voters are a majority\n"))
+        Terminal.write(ClusterStatusFormatter.failoverText(try client.status()))
+    }
+}
+
 struct MembersRemoveCommand: Command {
     static let syntax = CommandSyntax(
         name: "members remove", section: .nodes, operands: "NODE", operandCount: 1...1,
@@ -135,18 +169,19 @@ struct MembersRemoveCommand: Command {
         let member = try client.member(node)
         let status = try client.status()
         // The node checks this too, but only after the prompt, and not if it runs an older version.
-        let refusal = status.quorum ? ClusterAvailability(status).refusal(ofRemoving: member.id) : nil
+        let refusal = status.quorum ? ClusterAvailability(status).refusal(of: .remove(NodeID(member.id))) : nil
         if let refusal, !isForced { throw CommandError(.failure, printable("\(refusal)")) }
         try ConfirmationPrompt.require(
             for: "Permanently remove \(member.name)",
             ClientDisruptionWarnings.removingMember(member, from: status),
             isConfirmed: isConfirmed)
         let name = "\(printable(member.name)) (\(member.id))"
+        let isResponder = (try? client.send(expecting: NodeDocument.self, .get("/v1/node")))?.id == member.id
         try client.send(.delete("/v1/members/\(member.id)" + (isForced ? "?force=true" : "")))
         if case .endsQuorum = refusal {
             return Terminal.write("\(name) will be removed once the other running voters are a majority\n")
         }
-        guard try client.waitForRemoval(of: member.id, .seconds(10)) else {
+        guard try client.waitForRemoval(of: member.id, isResponder: isResponder, .seconds(10)) else {
             throw CommandError(
                 .failure,
                 "the removal of \(name) has started but is not finished; it waits while the other running voters are "

@@ -18,6 +18,7 @@ package enum ClusterStatusFormatter {
             let waiting = status.olderMembers.map { "; newer features wait for \($0.joined(separator: ", "))" } ?? ""
             lines += wrapped("feature level \(level)\(waiting)", to: limit)
         }
+        lines += failover(status, limit: limit)
         lines += virtualAddresses(status).lines(coloured: coloured, limit: limit) + [""]
         lines += (wide ? wideNodeTable(status) : nodeTable(status)).lines(coloured: coloured, limit: limit)
         lines += ForwardingFormatter.lines(status).flatMap { wrapped($0, to: limit) }
@@ -37,6 +38,16 @@ package enum ClusterStatusFormatter {
         lines += queues(status.upstreams, coloured: coloured, limit: limit)
         lines.append(conclusion(verdict, coloured: coloured))
         return lines.map { $0 + "\n" }.joined()
+    }
+
+    static func failoverText(_ status: StatusDocument) -> String {
+        failover(status, limit: width).map { $0 + "\n" }.joined()
+    }
+
+    private static func failover(_ status: StatusDocument, limit: Int) -> [String] {
+        guard let failover = status.failover else { return [] }
+        let text = "failover: \(failover.toleratedFailures == 0 ? "none; " : "")\(failover.summary)"
+        return wrapped(text, to: limit) + (failover.command.map { ["  $ \(printable($0))"] } ?? [])
     }
 
     private static func conclusion(_ verdict: ClusterHealth, coloured: Bool) -> String {

@@ -55,6 +55,7 @@ final class FakeNode: AdminServices {
     }
 
     let storage = Lock(FakeStorage())
+    let laggingNodes = Lock<[String]>([])
     let reasonForNotReady = Lock<String?>(nil)
     /// The cluster view that event stream subscribers receive.
     let view = Lock(Sample.view)
@@ -83,6 +84,9 @@ final class FakeNode: AdminServices {
     func servedFiles() -> AssembledConfiguration? { nil }
     func remoteAccess() -> RemoteAccessDocument { RemoteAccessDocument(addresses: [], authority: nil) }
     func flush() {}
+    func waitUntilInForce(_ completion: @escaping @Sendable ([String]) -> Void) {
+        completion(laggingNodes.withLock { $0 })
+    }
 
     func describeNode() -> NodeDocument {
         NodeDocument(

@@ -91,6 +91,34 @@ extension ClusterTests {
             return cluster
         }
 
+        @Test func nodeOfAnotherClusterJoinsOnlyWithRejoinAndKeepsItsData() throws {
+            let cluster = try JoinedCluster()
+            let token = try JoinedCluster.token(in: found(cluster))
+            try cluster.start("a")
+            try cluster.waitUntilServing(Self.greeting)
+            try cluster.expectSuccess(
+                ["init", "--address", "\(cluster.virtualAddress)"] + cluster.machine("b", host: 2))
+            let (identity, command) = (cluster.text(of: "b/data/identity"), joining(cluster, "b", host: 2, token))
+            let refused = try cluster.run(command)
+            #expect(!refused.succeeded && refused.output.contains("--rejoin"), "\(refused.output)")
+            try cluster.expectSuccess(command + ["--rejoin"])
+            try cluster.start("b")
+            try cluster.waitFor(voters: ["a"], learners: ["b"], at: "b")
+            #expect(try cluster.expectSuccess(command + ["--rejoin"]).contains("already a node"))
+            let kept = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/b/data/previous")
+            #expect(kept.map { cluster.text(of: "b/data/previous/\($0)/identity") } == [identity])
+        }
+
+        @Test func demotedLeaderHandsOverAndStaysALearner() throws {
+            let cluster = try threeVoters()
+            try cluster.ask("a", ["leader", "transfer", "--to", "c"])
+            #expect(try cluster.ask("a", ["members", "demote", "c"]).contains("c does not vote"))
+            try cluster.waitFor(voters: ["a", "b"], learners: ["c"], at: "c")
+            try cluster.ask("a", ["members", "demote", "b"])
+            for name in ["b", "c"] { cluster.kill(name) }
+            try cluster.ask("a", ["keys", "put", "color", "red"])
+        }
+
         @Test func nodeThatMissedAJoinFollowsTheNewMember() throws {
             let cluster = try threeVoters()
             cluster.kill("c")

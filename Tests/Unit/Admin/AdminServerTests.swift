@@ -168,6 +168,13 @@ import Testing
         #expect(node.storage.withLock { $0.memberRequests } == [.drain(id), .drainWithoutTimeout(id), .drain(id)])
     }
 
+    @Test func onlyChangesThatClientsNoticeNameLaggingNodes() throws {
+        node.laggingNodes.withLock { $0 = ["gw2", "gw3"] }
+        let changed = try put("/v1/config", "{}")
+        #expect(changed.hasPrefix("HTTP/1.1 200 ") && changed.contains("\r\nGwnode-Lagging-Nodes: gw2, gw3\r\n"))
+        #expect(!(try put("/v1/keys/color", "red")).contains("Lagging"))
+    }
+
     @Test func passesMembershipRequestsToNode() throws {
         let added = #"{"name": "gw4", "raft": "10.0.0.4:1", "admin": "10.0.0.4:2", "votes": true}"#
         #expect(try put("/v1/members/4", added).hasPrefix("HTTP/1.1 202 "))

@@ -51,9 +51,16 @@ package struct AdminHandler: Sendable {
             request.author = principal.author
             let action = try ParsedAdminOperation.parseArguments(
                 admission.operation, request, .init(values: admission.parameters))
-            serve(action, by: principal) { [log, request] response in
+            serve(action, by: principal) { [log, request, services] response in
                 log.record(request, admission.operation, by: principal.author, response)
-                respond(principal.grant.upstreams == nil ? response : response.withoutSuggestion)
+                guard admission.operation.waitsUntilInForce, response.status < 300 else {
+                    return respond(principal.grant.upstreams == nil ? response : response.withoutSuggestion)
+                }
+                services.waitUntilInForce { laggingNodes in
+                    var response = response
+                    response.laggingNodes = laggingNodes
+                    respond(response)
+                }
             }
         } catch {
             respond(error.response)

@@ -15,10 +15,14 @@ package struct AdminResponse: Sendable {
     package var contentSecurityPolicy: String?
     /// The `WWW-Authenticate` value of a 401 response.
     package var challenge: String?
+    /// The nodes that did not put the change into force in time.
+    package var laggingNodes: [String] = []
     /// The problem details that `body` encodes if this is an error response.
     private(set) var problem: ProblemDetails?
     /// Whether the request is known to have changed nothing, although it succeeded and its method could have.
     private(set) var isUnchanged = false
+
+    package static let laggingNodesField = "Gwnode-Lagging-Nodes"
 
     package init(status: UInt16 = 200, contentType: String, body: [UInt8]) {
         self.status = status
@@ -148,6 +152,7 @@ package struct AdminResponse: Sendable {
         head += "Date: \(withUnsafeBytes(of: HTTPDate(.now())) { String(decoding: $0, as: UTF8.self) })\r\n"
         if let entityTag { head += "ETag: \(entityTag)\r\n" }
         if let contentSecurityPolicy { head += "Content-Security-Policy: \(contentSecurityPolicy)\r\n" }
+        if !laggingNodes.isEmpty { head += "\(Self.laggingNodesField): \(laggingNodes.joined(separator: ", "))\r\n" }
         if let allow { head += "Allow: \(allow)\r\n" }
         if let challenge { head += "WWW-Authenticate: \(challenge)\r\n" }
         head += "Connection: \(isPersistent ? "keep-alive" : "close")\r\n\r\n"

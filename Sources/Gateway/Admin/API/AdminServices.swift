@@ -30,6 +30,9 @@ package protocol AdminServices: AdminAccessServices {
     /// Takes a backup of the complete replicated state.
     func snapshot(_ consistency: Consistency, _ completion: @escaping AdminCompletion<SnapshotArchive>)
 
+    /// Completes when every reachable node serves the changes that this node has committed, or after a timeout.
+    func waitUntilInForce(_ completion: @escaping @Sendable (_ laggingNodes: [String]) -> Void)
+
     /// Returns one line for each problem with the uploaded files.
     func validate(_ upload: ConfigurationUpload) -> [String]
     func apply(_ upload: ConfigurationUpload, _ completion: @escaping AdminCompletion<AppliedConfiguration>)
@@ -63,7 +66,6 @@ package protocol AdminServices: AdminAccessServices {
     /// has failed.
     func upgrade(_ completion: @escaping AdminCompletion<UpgradeDocument>)
 
-    /// Completes when the change is committed and in effect on this node.
     func changeAdminToken(_ change: AdminTokenChange, _ completion: @escaping AdminCompletion<Void>)
     func remoteAccess() -> RemoteAccessDocument
     func createJoinToken(

@@ -73,6 +73,10 @@ package struct NodeMetrics: Sendable {
         let document = status.document()
         write(backends: &page, of: document)
         write(forwarding: &page, of: document)
+        page.gauge(
+            "gwnode_failover_tolerated_failures",
+            "Machines that can fail now, whichever they are, while clients are still served.",
+            document.failover?.toleratedFailures ?? 0)
         write(cluster: &page)
         write(process: &page)
         return page.text

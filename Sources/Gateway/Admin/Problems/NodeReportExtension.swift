@@ -63,6 +63,12 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var forwarding: ForwardingStatus?
     /// Whether the node is drained, and `forwarding` already counts the connections of all addresses that it gave up.
     package var hasHandedOver = false
+    /// The name of the node's timing profile. Nil for older versions.
+    package var timing: String?
+    /// Whether the node replies to a `ChangeConfirmation`.
+    package var confirmsChanges = false
+    /// How far the sender's wall clock is ahead of the receiver's, or nil if a delay could explain the difference.
+    package var clockOffsetSeconds: Int?
 
     package var ownsForwardedConnections: Bool { forwarding?.ownedConnections ?? 0 > 0 }
 
@@ -73,6 +79,7 @@ package struct NodeReportExtension: Equatable, Sendable {
 
     private static let maxAttributeBytes = 64 << 10
     private static let maxEncryptionKeys = 256
+    static let minClockOffsetSeconds = 10
 
     private enum Tag: UInt16 {
         case pid = 1
@@ -101,9 +108,12 @@ package struct NodeReportExtension: Equatable, Sendable {
         case forwarding = 160
         case hasHandedOver = 161
         case sessionKey = 162
+        case timing = 170
+        case confirmsChanges = 171
+        case wallTime = 172
     }
 
-    package func encoded(at now: Instant = .now()) -> [UInt8] {
+    package func encoded(at now: Instant = .now(), wallTime: WallTime? = nil) -> [UInt8] {
         var writer = BinaryWriter()
         writer.write(PeerMessageKind.reportExtension.rawValue)
         func write(_ tag: Tag, _ attribute: (inout BinaryWriter) -> Void) {
@@ -143,11 +153,16 @@ package struct NodeReportExtension: Equatable, Sendable {
         if let sessionKey { write(.sessionKey) { $0.write(bytes: sessionKey) } }
         if let forwarding { write(.forwarding) { forwarding.write(to: &$0, at: now) } }
         if hasHandedOver { write(.hasHandedOver) { $0.write(true) } }
+        if let timing { write(.timing) { $0.write(timing) } }
+        if confirmsChanges { write(.confirmsChanges) { $0.write(true) } }
+        if let wallTime { write(.wallTime) { $0.write(wallTime) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
     }
 
-    package init(decoding bytes: [UInt8], at now: Instant = .now()) throws(BinaryDecodingError) {
+    package init(decoding bytes: [UInt8], at now: Instant = .now(), wallTime: WallTime = .now())
+        throws(BinaryDecodingError)
+    {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(PeerMessageKind.reportExtension.rawValue)
         self.init(pid: 0, newestLevel: FeatureLevel.released.rawValue)
@@ -192,6 +207,12 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .sessionKey: sessionKey = try attribute.readBytes("public key", limit: EphemeralKeyPair.publicKeyBytes)
             case .forwarding: forwarding = try ForwardingStatus(from: &attribute, at: now)
             case .hasHandedOver: hasHandedOver = try attribute.readBool("has handed over")
+            case .timing: timing = try attribute.readString("timing", limit: GatewayLimits.nameBytes)
+            case .confirmsChanges: confirmsChanges = try attribute.readBool("confirms changes")
+            case .wallTime:
+                let offset = Int(
+                    try WallTime(from: &attribute).millisecondsSince1970 / 1000 - wallTime.millisecondsSince1970 / 1000)
+                clockOffsetSeconds = abs(offset) < Self.minClockOffsetSeconds ? nil : offset
             case .cacheSecret:
                 cacheSecret = PreSharedKey(bytes: try attribute.readBytes("secret", limit: PreSharedKey.byteCount))
             case nil: break

@@ -43,24 +43,28 @@ package struct RollbackAdvice {
             return ClusterProblem(
                 "\(Self.subject) of \(name)", .degraded,
                 summary: "\(name) is refused, because its data was rolled back to an older copy",
-                effect:
-                    "it cannot vote. On \(name), stop gwnode, and \(joinsWithTokens ? "delete the node file and " : "")"
-                    + "empty the data directory. \(steps)", command: command, since: now)
+                effect: "it cannot vote. \(steps)", command: command, since: now)
         }
     }
 
     private func replacement(of name: String, canHaveQuorum: Bool) -> (steps: String, command: String) {
-        let addition =
-            "add \(name) again with "
-            + (joinsWithTokens ? "`gwnode join-tokens create`" : "a new id (`gwnode members add`)")
+        let rejoining = "run the `gwnode join` that `gwnode join-tokens create` prints on \(name), with --rejoin"
+        let emptying = joinsWithTokens ? "" : "On \(name), stop gwnode, and empty the data directory. "
+        let addition = joinsWithTokens ? rejoining : "add \(name) again with a new id (`gwnode members add`)"
+        if canHaveQuorum, joinsWithTokens {
+            return (
+                "\(raft.hasQuorum ? "To replace it," : "Start the other voters, and") \(rejoining)",
+                "gwnode join-tokens create"
+            )
+        }
         if canHaveQuorum {
             return (
-                "\(raft.hasQuorum ? "Remove" : "Start the other voters, remove") it, and \(addition)",
+                "\(emptying)\(raft.hasQuorum ? "Remove" : "Start the other voters, remove") it, and \(addition)",
                 "gwnode members remove \(name)"
             )
         }
         let local = directory[raft.id]?.name ?? "this node"
         let step = raft.holdsAlone ? "run this command" : "stop gwnode, run this command, and start gwnode"
-        return ("On \(local), \(step). Then \(addition)", "gwnode force-new-cluster --config \(configPath)")
+        return ("\(emptying)On \(local), \(step). Then \(addition)", "gwnode force-new-cluster --config \(configPath)")
     }
 }

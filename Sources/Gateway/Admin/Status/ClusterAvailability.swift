@@ -1,9 +1,10 @@
+import Raft
 import State
 
 /// Says which nodes serve clients once all pending removals are done, and after a further removal or failure.
 package struct ClusterAvailability: Sendable {
-    private let status: StatusDocument
-    private var members: [StatusDocument.Node]
+    let status: StatusDocument
+    var members: [StatusDocument.Node]
 
     package init(_ status: StatusDocument) {
         self.status = status
@@ -16,9 +17,11 @@ package struct ClusterAvailability: Sendable {
         return after
     }
 
-    package func failing(_ id: UInt64) -> ClusterAvailability {
+    package func failing(_ id: UInt64) -> ClusterAvailability { changing { if $0.id == id { $0.alive = false } } }
+
+    func changing(_ change: (inout StatusDocument.Node) -> Void) -> ClusterAvailability {
         var after = self
-        if let index = members.firstIndex(where: { $0.id == id }) { after.members[index].alive = false }
+        for index in members.indices { change(&after.members[index]) }
         return after
     }
 
@@ -29,14 +32,27 @@ package struct ClusterAvailability: Sendable {
 
     package var hasQuorum: Bool { spareVoters >= 0 }
 
+    /// Whether clients depend on an election, because one node at a time holds each virtual address.
+    var needsHolder: Bool {
+        status.anycast != true && !status.virtualAddresses.isEmpty
+            && status.nodes.contains { $0.canHoldAddresses != false }
+    }
+
     /// The running nodes that serve clients, or can take over the virtual addresses.
     package var servers: [StatusDocument.Node] {
-        let gateways = members.filter { $0.alive && !status.isWitness($0) }
-        let needsHolder =
-            status.anycast != true && !status.virtualAddresses.isEmpty
-            && status.nodes.contains { $0.canHoldAddresses != false }
-        guard needsHolder else { return gateways }
-        return hasQuorum || status.withoutQuorum != nil ? gateways.filter { $0.member == .voter } : []
+        let gateways = members.filter { $0.alive && !status.isWitness($0) && $0.cannotServe == nil }
+        return gateways.filter { !needsHolder || $0.member == .voter && (hasQuorum || canHoldAlone($0)) }
+    }
+
+    private func canHoldAlone(_ node: StatusDocument.Node) -> Bool {
+        status.withoutQuorum != nil && node.cannotHoldAlone == nil || node.holdsAloneSince != nil
+    }
+
+    /// The number of machines that can fail, whichever they are, while clients are still served.
+    package var toleratedFailures: Int {
+        let servers = servers
+        let untilNoHolder = needsHolder ? max(spareVoters + 1, servers.count(where: canHoldAlone)) : .max
+        return max(min(servers.count, untilNoHolder) - 1, 0)
     }
 
     /// The nodes whose failure would leave clients without a server.
@@ -44,12 +60,19 @@ package struct ClusterAvailability: Sendable {
         members.filter { $0.alive && failing($0.id).servers.isEmpty }
     }
 
-    /// Returns how the removal would end the quorum or the service, or nil if it would not. No other change of membership
-    /// can, because a node gets its vote only while it runs and has caught up.
-    package func refusal(ofRemoving id: UInt64) -> MemberChangeRefusal? {
-        let after = removing(id)
-        // `MemberDirectory` refuses to remove the last voter, even by force.
-        guard let member = members.first(where: { $0.id == id }), !after.voters.isEmpty else { return nil }
+    /// Returns how a removal or demotion would end the quorum or the service, or nil if it would not. No other change of
+    /// membership can, because a node gets its vote only while it runs and has caught up.
+    package func refusal(of request: MemberChangeCommand.Request) -> MemberChangeRefusal? {
+        switch request {
+        case .remove(let node): refusal(ofLosing: node, removing(node.number))
+        case .demote(let node): refusal(ofLosing: node, changing { if $0.id == node.number { $0.member = .learner } })
+        case .add, .promote, .drain, .drainWithoutTimeout, .undrain: nil
+        }
+    }
+
+    private func refusal(ofLosing node: NodeID, _ after: ClusterAvailability) -> MemberChangeRefusal? {
+        // `MemberDirectory` refuses to give up the last voter, even by force.
+        guard let member = members.first(where: { $0.id == node.number }), !after.voters.isEmpty else { return nil }
         if member.member == .voter, !after.hasQuorum {
             return .endsQuorum(name: member.name, unreachable: after.voters.filter { !$0.alive }.map(\.name))
         }

@@ -14,13 +14,13 @@ import VirtualIP
 package enum ClusterProblemEvaluator {
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
         quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, outdatedGuards, certificateFiles,
-        managedCertificates, blockedForwarding,
+        managedCertificates, blockedForwarding, missingFailover, mixedTiming, wrongClocks, failedScaling,
         unavailableUpstreams, upstreamsWithoutSelection, downBackends,
     ]
 
     /// A problem that a rule has detected in the cluster status. It has no start time, because the status does not
     /// reveal one.
-    private struct Finding {
+    struct Finding {
         var subject: String
         var severity: ClusterProblem.Severity
         var summary: String
@@ -38,7 +38,7 @@ package enum ClusterProblemEvaluator {
 
     @Sendable private static func quorum(_ status: StatusDocument) -> [Finding] {
         if status.quorum { return [] }
-        let missing = status.nodes.filter { $0.member == .voter && !$0.alive }.map(\.name).joined(separator: ", ")
+        let missing = status.nodes.filter { $0.member == .voter && !$0.alive }
         let needsNoQuorum = status.anycast == true || !status.loneHolders.isEmpty
         let isServed = needsNoQuorum && status.virtualAddresses.allSatisfy { $0.holder != nil }
         let effect =
@@ -47,13 +47,15 @@ package enum ClusterProblemEvaluator {
             } else if status.withoutQuorum != nil || needsNoQuorum {
                 "changes are refused, and a virtual address has no holder among the reachable nodes"
             } else {
-                "no node holds the virtual addresses, and changes are refused"
+                "no reachable node holds the virtual addresses, and changes are refused. If the others cannot be started, "
+                    + "`gwnode address hold` serves from one node, and `gwnode force-new-cluster` gives them up for good"
             }
+        let names = missing.map(\.name).joined(separator: ", ")
         return [
             Finding(
                 subject: "quorum", severity: isServed ? .degraded : .outage,
-                summary: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(missing)", effect: effect,
-                command: missing.isEmpty ? "gwnode status --stale" : "systemctl start gwnode")
+                summary: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(names)", effect: effect,
+                command: missing.first?.remoteCommand("systemctl start gwnode") ?? "gwnode status --stale")
         ]
     }
 
@@ -93,7 +95,8 @@ package enum ClusterProblemEvaluator {
 
     @Sendable private static func addresses(_ status: StatusDocument) -> [Finding] {
         guard status.quorum, status.leader != nil else { return [] }
-        let isExternal = status.nodes.allSatisfy { $0.canHoldAddresses == false }
+        let isExternal =
+            status.nodes.allSatisfy { $0.canHoldAddresses == false } && status.nodes.contains { $0.witness != true }
         let witness = status.nodes.first { status.anycast != true && $0.id == status.leader && status.isWitness($0) }
         return status.virtualAddresses.filter { $0.holder == nil }.map { address in
             let subject = "virtual address \(address.address)"
@@ -144,7 +147,7 @@ package enum ClusterProblemEvaluator {
                 subject: "guard of \(node.name)", severity: .warning,
                 summary: "the guard process of \(node.name) still has version \(identity.version) and cannot \(lack)",
                 effect: "\(effect); restart the node once, which moves its connections to another node first",
-                command: (host(of: node.raft).map { "ssh \($0) " } ?? "") + "systemctl restart gwnode")
+                command: node.remoteCommand("systemctl restart gwnode"))
         }
     }
 
@@ -164,8 +167,8 @@ package enum ClusterProblemEvaluator {
     }
 
     @Sendable private static func nodes(_ status: StatusDocument) -> [Finding] {
-        let voters = status.nodes.filter { $0.member == .voter }
-        let tolerableFailures = voters.count(where: \.alive) - (voters.count / 2 + 1)
+        let availability = ClusterAvailability(status)
+        let tolerableFailures = min(availability.spareVoters, availability.toleratedFailures)
         return status.nodes.filter { !$0.alive }.map { node in
             let effect =
                 !status.quorum || node.member != .voter
@@ -173,11 +176,11 @@ package enum ClusterProblemEvaluator {
                 : tolerableFailures > 0
                     ? "the other nodes serve clients; the cluster tolerates \(counted(tolerableFailures, "more failure"))"
                     : "the other nodes serve clients; one more failure "
-                        + (status.withoutQuorum == nil && status.anycast != true ? "is an outage" : "stops all changes")
+                        + (availability.toleratedFailures == 0 ? "is an outage" : "stops all changes")
             return Finding(
                 subject: "node \(node.name)", severity: .degraded, summary: "\(node.name) is unreachable",
                 effect: effect,
-                command: host(of: node.raft).map { "ssh \($0) journalctl -u gwnode -n 50" })
+                command: host(of: node.raft).map { "ssh \($0) 'systemctl start gwnode; journalctl -u gwnode -n 50'" })
         }
     }
 
@@ -292,6 +295,19 @@ package enum ClusterProblemEvaluator {
                         ? "it cannot take over if the selected backend fails"
                         : "\(usable) of \(upstream.backends.count) backends get its requests",
                 command: "gwnode backend list")
+        }
+    }
+
+    @Sendable private static func failedScaling(_ status: StatusDocument) -> [Finding] {
+        status.upstreams.compactMap { upstream in
+            let count = upstream.backends.count(where: \.isUsable)
+            guard let scaling = upstream.scaling, scaling.hookFailed == true, let desired = scaling.desired,
+                desired != count
+            else { return nil }
+            return Finding(
+                subject: "scaling of \(upstream.name)", severity: count < desired ? .degraded : .warning,
+                summary: "the scaling hook has failed for upstream \(upstream.name): \(scaling.hook ?? "")",
+                effect: "it has \(counted(count, "usable backend")), and needs \(desired)", command: "gwnode events")
         }
     }
 

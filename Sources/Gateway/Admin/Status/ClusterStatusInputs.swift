@@ -110,6 +110,7 @@ package struct ClusterStatusInputs: Sendable {
         if isAnycast { document.anycast = true }
         if configuration?.withoutQuorum == .hold { document.withoutQuorum = WithoutQuorumPolicy.hold.rawValue }
         addForwarding(to: &document)
+        document.failover = ClusterAvailability(document).failover(joinsWithTokens: state.trust.authority != nil)
         return document
     }
 
@@ -145,6 +146,7 @@ package struct ClusterStatusInputs: Sendable {
         let committed = aliveReports.map(\.report.commitIndex.number).max() ?? 0
         let applied = report?.appliedIndex.number
         let capabilities = member.id == node ? localExtension.capabilities : lastReports[member.id]?.capabilities
+        let reportExtension = aliveExtensions.first { $0.node == member.id }?.report
         return StatusDocument.Node(
             id: member.id.number, name: member.name, member: member.votingRole, transition: member.transition,
             drained: member.isDrained,
@@ -158,7 +160,9 @@ package struct ClusterStatusInputs: Sendable {
             pid: report?.pid,
             version: report?.version, featureLevel: capabilities?.newestLevel,
             canHoldAddresses: capabilities?.canHoldAddresses, witness: capabilities?.isWitness == true ? true : nil,
-            holdsAloneSince: aliveExtensions.first { $0.node == member.id }?.report.holdsAloneSince?.description)
+            holdsAloneSince: reportExtension?.holdsAloneSince?.description,
+            cannotServe: reportExtension?.reasonNotToServe, cannotHoldAlone: reportExtension?.reasonNotToHoldAlone,
+            timing: reportExtension?.timing, clockOffsetSeconds: reportExtension?.clockOffsetSeconds)
     }
 
     private func describe(
@@ -301,7 +305,8 @@ package struct ClusterStatusInputs: Sendable {
         let record = state.scaling.entries[upstream.name]
         return StatusDocument.Scaling(
             minimum: policy.minimum, maximum: policy.maximum, desired: record?.desired, decision: record?.number,
-            decidedAt: record?.at.description, hook: record?.hook?.text)
+            decidedAt: record?.at.description, hook: record?.hook?.text,
+            hookFailed: record?.hook?.hasSucceeded == false ? true : nil)
     }
 
     /// The listeners with `forwardTo`, or nil if there are none.

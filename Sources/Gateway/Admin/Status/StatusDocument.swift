@@ -38,6 +38,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package var anycast: Bool?
     /// The listeners with `forwardTo`. Absent if there are none.
     package var tcpListeners: [TCPListener]?
+    /// Older versions omit this key.
+    package var failover: Failover?
 
     package struct Certificate: Codable, Equatable, Sendable {
         package var name: String
@@ -110,6 +112,14 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var forwarding: Forwarding?
         /// Absent unless the node is drained and reachable. Older versions omit this key.
         package var drain: Drain?
+        /// Why the node could not serve all clients if it held the virtual addresses. Absent if it could.
+        package var cannotServe: String?
+        /// Why the node would not hold the virtual addresses without a quorum, despite `withoutQuorum`. Absent otherwise.
+        package var cannotHoldAlone: String?
+        /// The `timing` in the node's file. Absent if the node is unreachable or runs an older version.
+        package var timing: String?
+        /// How far the node's clock is ahead of the responding node's. Absent if they are within 10 s of each other.
+        package var clockOffsetSeconds: Int?
     }
 
     package struct Upstream: Codable, Equatable, Sendable {
@@ -167,6 +177,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         /// The result of the operator's scaling hook for the latest autoscaling decision, or null until the hook has
         /// run.
         @NullIfAbsent package var hook: String?
+        /// True if that run of the hook has failed. Absent otherwise.
+        package var hookFailed: Bool?
     }
 
     package struct Backend: Codable, Equatable, Sendable {

@@ -68,13 +68,6 @@ package struct AdminTokenChange: Equatable, Sendable {
         self.author = author.truncated(toBytes: GatewayLimits.nameBytes)
         self.at = at
     }
-
-    package func isInEffect(in tokens: NamedAdminTokens) -> Bool {
-        switch change {
-        case .create(let token): tokens.entries[token.name] == token
-        case .revoke(let name): tokens.entries[name] == nil
-        }
-    }
 }
 
 package enum AdminTokenChangeRefusal: Equatable, Sendable, CustomStringConvertible {

@@ -7,6 +7,7 @@ package enum PeerMessageKind: UInt8 {
     case encryptionKey = 0xF2
     case issuerKeys = 0xF3
     case memberRoster = 0xF4
+    case changeConfirmation = 0xF5
     case requestQuery = 0xF8
 
     package init?(of message: [UInt8]) {

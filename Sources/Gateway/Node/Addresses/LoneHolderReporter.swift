@@ -5,7 +5,7 @@ import VirtualIP
 
 /// Tells the operator, in the log and the status, that this node holds addresses without a quorum or why it cannot.
 struct LoneHolderReporter {
-    private static let subjectPrefix = "without a quorum "
+    private static let subjectPrefix = NodeReportExtension.loneHolderSubjectPrefix
     private static let effect = "it holds no virtual address while there is no quorum"
 
     private let reportExtension: LocalNodeReportExtension

@@ -29,7 +29,6 @@ final class AdminAccessController {
         guard let view = context.view.current, let state = view.served else { return }
         logChanges(in: state.journal)
         let now = Instant.now()
-        context.pendingTokenChanges.complete(inEffectIn: state.adminTokens, at: now)
         guard now >= nextCheck else { return }
         nextCheck = now + Self.checkInterval
         checkCertificate()

@@ -10,6 +10,7 @@ import TLS
 struct CertificateMonitor {
     private static let checkInterval = Nanoseconds.seconds(60)
 
+    private let node: NodeConfiguration
     private let dataPlane: DataPlaneState
     private var logged: Set<String> = []
     private var nextCheck = Instant.zero
@@ -18,7 +19,7 @@ struct CertificateMonitor {
     private var nodeCertificate: CertificateFileCache<NodeCertificateFiles, [CertificateExpiry]>
 
     init(_ node: NodeConfiguration, _ dataPlane: DataPlaneState) {
-        self.dataPlane = dataPlane
+        (self.node, self.dataPlane) = (node, dataPlane)
         nodeCertificate = CertificateFileCache(
             paths: { [$0.authority, $0.certificate, $0.key] },
             read: { files throws(TLSError) in
@@ -38,7 +39,9 @@ struct CertificateMonitor {
     mutating func checkCertificates(of listeners: ListenerTLSController, _ upstreams: UpstreamTLSController) {
         nextCheck = .now() + Self.checkInterval
         let now = time(nil)
-        let problems = listeners.problems(at: now) + upstreams.problems(at: now) + nodeCertificateProblems(at: now)
+        let problems =
+            listeners.problems(at: now) + upstreams.problems(at: now)
+            + (isNodeCertificateInUse ? nodeCertificateProblems(at: now) : [])
         logNew(problems.map(\.problem))
         dataPlane.reportExtension.update {
             $0.problems.replace(CertificateProblem.subjectPrefix, with: problems.map(\.problem))
@@ -60,6 +63,13 @@ struct CertificateMonitor {
             if problem.severity == .warning { Log.warning(text) } else { Log.error(text) }
         }
         logged = texts
+    }
+
+    /// After `gwnode members secure`, Raft uses the certificate that the cluster has issued.
+    private var isNodeCertificateInUse: Bool {
+        let files = NodeTrustFiles(dataDirectory: node.dataDirectory)
+        return node.adminTLS || node.remoteAdmin != nil || (try? files.loadSettings())?.usesIssuedCertificate != true
+            || node.certificate == files.issued
     }
 
     private func nodeCertificateProblems(at now: Int) -> [CertificateProblem] {

@@ -117,7 +117,7 @@ final class AutomaticProposalController {
         guard hasChanged || now >= nextExtensionSend else { return }
         lastSentExtension = (report, opened)
         nextExtensionSend = now + AutomaticProposalController.reportExtensionInterval
-        let message = report.encoded()
+        let message = report.encoded(wallTime: .now())
         for peer in view.connected { context.raft.send(peerMessage: message, to: peer) }
     }
 

@@ -43,6 +43,7 @@ final class ControlLoop {
     private let trust: TrustController
     private let rollback: RollbackController
     private let access: AdminAccessController
+    private var lastTiming: LastTimingFile
 
     /// Creates the controllers. Call this on the control thread, to which they are confined.
     init(_ context: NodeContext, _ reporter: NodeStatusReporter, _ admin: AdminListeners) {
@@ -90,6 +91,7 @@ final class ControlLoop {
             succession: LeaderEligibilityController(node: node, raft: raft, mover: mover), anycast: anycast
         ) { nodes in raft.perform { $0.avoid(nodes) } }
         trust = TrustController(context, proposer)
+        lastTiming = LastTimingFile(dataDirectory: node.dataDirectory)
         rollback = RollbackController(context)
         access = AdminAccessController(context, certificate: admin.remoteCertificate)
     }
@@ -113,11 +115,13 @@ final class ControlLoop {
                 case .reloadCertificates: dataPlane.reloadCertificates()
                 case .stop:
                     scaling.stop()
+                    context.confirmations.stop()
                     return dataPlane.stop()
                 }
             }
             context.limits.update(context.view.current)
-            dataPlane.update()
+            dataPlane.update(isAwaited: context.confirmations.isAwaited)
+            context.confirmations.update(inForceThrough: dataPlane.inForceThrough, context)
             certificates.update()
             addresses.update()
             access.update()
@@ -129,6 +133,7 @@ final class ControlLoop {
             trust.update(members.rosters.adopted)
             rollback.update()
             scaling.update()
+            lastTiming.saveIfDue(context.configuration.timing, at: .now())
             if hasChanges { admin.notifySubscribers() }
             // Sleep briefly, so that thousands of changes per second are batched into a few hundred loop iterations.
             if !events.isEmpty { sleep(for: Self.batchDelay) }

@@ -60,6 +60,8 @@ package final class DataPlaneController {
     private var withoutChallenges: GatewayConfiguration?
     private var challengeRoutes = ACMEChallengeRoutes()
     private var quorumDeadline = Instant.zero
+    /// The log index up to which the workers have been given all changes.
+    private(set) var inForceThrough = LogIndex.zero
 
     package init(
         node: NodeConfiguration, view: SharedClusterStateView, dataPlane: DataPlaneState, workers: WorkerPool,
@@ -121,7 +123,9 @@ package final class DataPlaneController {
     }
 
     /// Applies the latest cluster view to the data plane. Call after every event and periodically.
-    package func update() {
+    ///
+    /// - Parameter isAwaited: Whether a command waits for a change, which is then not postponed.
+    package func update(isAwaited: Bool = false) {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
         workers.signIn.adopt(served.signOuts)
@@ -130,7 +134,7 @@ package final class DataPlaneController {
         if Instant.now() < quorumDeadline { return }
 
         certificates.adopt(served, encryption.keyring)
-        let newConfiguration = loadConfiguration(of: served)
+        let newConfiguration = loadConfiguration(of: served, isAwaited: isAwaited)
         let hasNewChallenges = adoptChallenges(of: served)
         collectChanges(view, served)
         publishIfOutdated(view, served)
@@ -143,6 +147,7 @@ package final class DataPlaneController {
         if let newConfiguration { listen(for: newConfiguration) }
         listeners.retryListeners()
         purge(view.state.cachePurges)
+        if loader.nextDeadline == .distantFuture { inForceThrough = view.servedThrough }
         monitors.update()
         if loader.isSaveDue { save() }
     }
@@ -159,8 +164,8 @@ package final class DataPlaneController {
     private func markOutdated(_ part: Outdated) { outdated = max(outdated, part) }
 
     /// Returns the configuration if it has changed.
-    private func loadConfiguration(of served: ClusterState) -> GatewayConfiguration? {
-        guard let (configuration, revision) = loader.update(served) else { return nil }
+    private func loadConfiguration(of served: ClusterState, isAwaited: Bool) -> GatewayConfiguration? {
+        guard let (configuration, revision) = loader.update(served, isAwaited: isAwaited) else { return nil }
         base = configuration
         dataPlane.withState { $0.revision = revision }
         certificates.adoptUpstreams(of: configuration)

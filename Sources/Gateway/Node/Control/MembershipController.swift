@@ -125,7 +125,7 @@ final class MembershipController {
                 logOutcome(change, refusal)
             }
         case .handOver(let nextLeader):
-            Log.info("members: this node is drained or being removed; asking node \(nextLeader) to lead")
+            Log.info("members: this node is drained, or being removed or demoted; asking node \(nextLeader) to lead")
             mover.handOver(to: nextLeader) { flag.set(false) }
         case .cleanUp(let nodes):
             raft.propose(ClusterStateCommand.cleanUpMembers(nodes, at: .now()).encoded(), timeout: Self.forgetTimeout) {
@@ -149,6 +149,8 @@ private func logOutcome(_ change: MembershipChange, _ refusal: MembershipChangeE
             [.event("member-added"), .node(node.number)])
     case .promote(let node):
         Log.info("members: promoting learner \(node) to voter", [.event("member-promoted"), .node(node.number)])
+    case .demote(let node):
+        Log.info("members: demoting voter \(node) to learner", [.event("member-demoted"), .node(node.number)])
     case .remove(let node):
         Log.info("members: removing node \(node)", [.event("member-removed"), .node(node.number)])
     }

@@ -37,13 +37,13 @@ package final class ServedConfigurationLoader {
     var isSaveDue: Bool { Instant.now() >= nextSave }
 
     /// Returns the configuration to serve if it has changed. Its revision is nil if it is the last known one.
-    package func update(_ state: ClusterState) -> (
+    package func update(_ state: ClusterState, isAwaited: Bool = false) -> (
         configuration: GatewayConfiguration, revision: ConfigurationRevision?
     )? {
         guard state.configuration != nil, state.configuration != seen.main || state.parts != seen.parts else {
             return nil
         }
-        hasPendingParse = Instant.now() < nextParse
+        hasPendingParse = !isAwaited && Instant.now() < nextParse
         if hasPendingParse { return nil }
         seen = (state.configuration, state.parts)
         nextParse = .now() + Self.minParseInterval

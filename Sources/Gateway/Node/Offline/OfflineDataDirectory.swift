@@ -13,9 +13,6 @@ package struct OfflineDataDirectory: Sendable {
     package let configuration: NodeConfiguration
     private let disk = PosixFileSystem()
 
-    /// The entries that an unused data directory may have.
-    package static let ignoredNames = ["lock", "lost+found"]
-
     package var directory: String { configuration.dataDirectory }
 
     package init(configPath: String) throws(CommandError) {
@@ -95,8 +92,30 @@ package struct OfflineDataDirectory: Sendable {
         }
     }
 
+    /// Moves everything into a new folder below `previous`, and returns its path.
+    package func setAside(withNodeFile text: [UInt8]) throws(CommandError) -> String {
+        let folder = "\(DirectoryLock.previousDataName)/\(WallTime.now().description.filter { $0 != ":" })"
+        try CommandError.wrap { () throws(SystemError) in try makeDirectories(directory) }
+        try asOwner { node in
+            let path = node.dataDirectory
+            let lock = try DirectoryLock(directory: path)
+            for name in [DirectoryLock.previousDataName, folder] { try disk.createDirectory("\(path)/\(name)") }
+            try replaceFile("\(path)/\(folder)/node.json5", with: text)
+            // Without its identity, what an interruption leaves behind counts as lost data, and is set aside again.
+            let names = try disk.names(in: path).filter { !DirectoryLock.ignoredNames.contains($0) }
+            for name in names.filter({ $0 == "identity" }) + names.filter({ $0 != "identity" }) {
+                guard rename("\(path)/\(name)", "\(path)/\(folder)/\(name)") == 0 else {
+                    throw SystemError("move", "\(path)/\(name)")
+                }
+            }
+            for changed in ["\(path)/\(folder)", path] { try disk.syncDirectory(changed) }
+            withExtendedLifetime(lock) {}
+        }
+        return "\(directory)/\(folder)"
+    }
+
     private func removeFiles(in path: String, except kept: [String]) throws(SystemError) {
-        for name in try disk.names(in: path) where !(kept + Self.ignoredNames).contains(name) {
+        for name in try disk.names(in: path) where !(kept + DirectoryLock.ignoredNames).contains(name) {
             TemporaryDirectory.remove("\(path)/\(name)")
         }
     }

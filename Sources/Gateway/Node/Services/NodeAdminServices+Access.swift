@@ -18,12 +18,7 @@ extension NodeAdminServices {
             return completion(.failure(.refused(.adminToken(.unknown(name)))))
         }
         let requiredLevel = FeatureLevelRequirement(level: .third, feature: "a named token")
-        commit(.changeAdminToken(change), needing: requiredLevel, by: change.author) { result in
-            switch result {
-            case .failure(let error): completion(.failure(error))
-            case .success: context.pendingTokenChanges.add(change) { completion(.success(())) }
-            }
-        }
+        commit(.changeAdminToken(change), needing: requiredLevel, by: change.author, completion)
     }
 
     func remoteAccess() -> RemoteAccessDocument {

@@ -73,6 +73,9 @@ extension NodeAdminServices {
                         },
                         members: MemberDirectory(of: view.current, node))
                     + node.withoutQuorumConflicts(with: configuration)
+                if served?.withoutQuorum == .hold, configuration.withoutQuorum != .hold {
+                    warnings += lostFailoverWarnings
+                }
                 if served?.isAnycast != true {
                     conflicts += configuration.anycastConflicts(withUnrouted: unroutedMembers)
                 }
@@ -90,6 +93,17 @@ extension NodeAdminServices {
         }
         guard errors.isEmpty else { throw .invalid(errors) }
         return (proposal, warnings)
+    }
+
+    /// Says whether failover would end without `withoutQuorum: "hold"`.
+    private var lostFailoverWarnings: [String] {
+        var status = reporter.sources(of: view.current, isStale: true, includesLocalBackends: false).document()
+        status.withoutQuorum = nil
+        let after = ClusterAvailability(status).failover()
+        guard after.toleratedFailures == 0, status.failover?.toleratedFailures != 0 else { return [] }
+        return [
+            "without withoutQuorum: \"hold\", the failure of one machine is an outage; for failover, \(after.summary)"
+        ]
     }
 
     /// Returns the route paths that probably do not mean what the author intended, split into new ones and those

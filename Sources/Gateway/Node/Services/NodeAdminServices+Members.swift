@@ -12,9 +12,9 @@ extension NodeAdminServices {
         if let reason = MemberDirectory(of: view.current, node).refusal(for: change.request) {
             return completion(.failure(.refused(.member(reason))))
         }
-        if case .remove(let id) = change.request, !isForced {
+        if !isForced {
             let status = reporter.sources(of: view.current, isStale: true, includesLocalBackends: false).document()
-            if let reason = ClusterAvailability(status).refusal(ofRemoving: id.number) {
+            if let reason = ClusterAvailability(status).refusal(of: change.request) {
                 let noQuorum = AdminError.unavailable("the cluster has no quorum; see `gwnode status`")
                 return completion(.failure(status.quorum ? .refused(.member(reason)) : noQuorum))
             }

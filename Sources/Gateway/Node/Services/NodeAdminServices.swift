@@ -134,6 +134,12 @@ struct NodeAdminServices: AdminServices {
         }
     }
 
+    func waitUntilInForce(_ completion: @escaping @Sendable (_ laggingNodes: [String]) -> Void) {
+        if !raft.perform({ context.confirmations.wait(for: $0.lastDurableChange, in: view.current, completion) }) {
+            completion([node.node.name])
+        }
+    }
+
     func flush() { raft.flushProposals() }
 
     /// Proposes a command whose only result is whether it was refused.
@@ -206,7 +212,8 @@ extension AdminError {
     init(_ error: ProposalError) {
         switch error {
         case .noLeader:
-            self = .unavailable("no leader, so nothing was changed; is there a quorum? see `gwnode status`")
+            self = .unavailable(
+                "no leader, so nothing was changed; is there a quorum? see `gwnode status` for the ways out")
         case .overloaded:
             self = .unavailable("the leader is overloaded; nothing was changed: see `gwnode status`, try again")
         case .diskFull:

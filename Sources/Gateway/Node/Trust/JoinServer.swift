@@ -131,7 +131,9 @@ final class JoinServer: Sendable {
             let known = members.map(\.name).sorted().joined(separator: ", ")
             throw Refusal(reason: "there is no node \(printable(name)) to replace; the nodes are \(known)")
         }
-        guard member.id != services.node.node.id, services.view.current?.connected.contains(member.id) == false else {
+        guard member.id != services.node.node.id,
+            services.view.current?.reachable(at: .now()).contains(member.id) == false
+        else {
             throw Refusal(
                 reason: "\(name) is running; stop it first, or join without --replace and remove it afterwards")
         }

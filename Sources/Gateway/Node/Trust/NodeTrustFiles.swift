@@ -23,7 +23,7 @@ package struct NodeTrustFiles {
     private static let title = "gwnode trusted peers 1"
     private static let maxBytes = 64 << 10
 
-    let directory: String
+    package let directory: String
 
     package init(dataDirectory: String) { directory = "\(dataDirectory)/\(Self.directoryName)" }
 

@@ -47,6 +47,8 @@ extension ClusterEvent: BinaryCodable {
                 try reader.read(), name: try reader.readString("node name", limit: textLimit),
                 author: try reader.readString("author", limit: textLimit))
         case 9: self = .memberPromoted(try reader.read(), author: try reader.readString("author", limit: textLimit))
+        case 170 where reader.level >= .fourth:
+            self = .memberDemoted(try reader.read(), author: try reader.readString("author", limit: textLimit))
         case 10: self = .memberRemoved(try reader.read(), author: try reader.readString("author", limit: textLimit))
         case 11:
             self = .leadershipTransferRequested(
@@ -166,6 +168,10 @@ extension ClusterEvent: BinaryCodable {
             writer.write(author)
         case .memberPromoted(let node, let author):
             writer.write(UInt8(9))
+            writer.write(node)
+            writer.write(author)
+        case .memberDemoted(let node, let author):
+            writer.write(UInt8(170))
             writer.write(node)
             writer.write(author)
         case .memberRemoved(let node, let author):

@@ -27,6 +27,7 @@ extension MemberChangeCommand.Request: BinaryCodable {
         case 5: self = .drain(try reader.read())
         case 6: self = .undrain(try reader.read())
         case 7 where reader.level >= .fourth: self = .drainWithoutTimeout(try reader.read())
+        case 8 where reader.level >= .fourth: self = .demote(try reader.read())
         case _: throw .invalid(label: "member change kind", offset: start)
         }
     }
@@ -50,6 +51,9 @@ extension MemberChangeCommand.Request: BinaryCodable {
             writer.write(node)
         case .drainWithoutTimeout(let node):
             writer.write(UInt8(7))
+            writer.write(node)
+        case .demote(let node):
+            writer.write(UInt8(8))
             writer.write(node)
         }
     }

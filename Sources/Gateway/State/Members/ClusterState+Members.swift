@@ -12,6 +12,7 @@ extension ClusterState {
         return switch change.request {
         case .add(let record, let votes): add(record, as: votes ? .voter : .learner, change)
         case .promote(let node): promote(node, change)
+        case .demote(let node): demote(node, change)
         case .remove(let node): remove(node, change)
         case .drain(let node): drain(node, hasTimeout: true, change)
         case .drainWithoutTimeout(let node): drain(node, hasTimeout: false, change)
@@ -50,6 +51,16 @@ extension ClusterState {
         guard members[node] != nil else { return .refused(.member(.notMember(node))) }
         desiredRoles[node] = .voter
         journal.append(.memberPromoted(node, author: change.author), at: change.at)
+        return .applied
+    }
+
+    private mutating func demote(_ node: NodeID, _ change: MemberChangeCommand) -> StateCommandOutcome {
+        if desiredRoles[node] == .removed { return .refused(.member(.previouslyRemoved(node))) }
+        guard members[node] != nil else { return .refused(.member(.notMember(node))) }
+        // The leader promotes the learners that have joined with a token.
+        let wasPromotable = trust.credentials[node]?.token.take() != nil
+        guard desiredRoles.updateValue(.learner, forKey: node) != .learner || wasPromotable else { return .unchanged }
+        journal.append(.memberDemoted(node, author: change.author), at: change.at)
         return .applied
     }
 

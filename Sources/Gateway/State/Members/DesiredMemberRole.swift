@@ -21,6 +21,7 @@ package struct MemberChangeCommand: Equatable, Sendable {
         /// Adds a member. If `votes` is false, it stays a learner permanently.
         case add(MemberRecord, votes: Bool)
         case promote(NodeID)
+        case demote(NodeID)
         case remove(NodeID)
         /// Drains the node, so that it leads or holds virtual addresses only if no other node can.
         case drain(NodeID)
@@ -32,6 +33,7 @@ package struct MemberChangeCommand: Equatable, Sendable {
         package var levelRequirement: FeatureLevelRequirement? {
             switch self {
             case .drainWithoutTimeout: FeatureLevelRequirement(level: .fourth, feature: "`node drain --wait`")
+            case .demote: FeatureLevelRequirement(level: .fourth, feature: "`members demote`")
             case .add, .promote, .remove, .drain, .undrain: nil
             }
         }
@@ -89,7 +91,7 @@ package enum MemberChangeRefusal: Error, Equatable, Sendable, CustomStringConver
         case .endsQuorum(let name, let unreachable):
             "without \(name), the running voters would be no majority; start or remove "
                 + "\(unreachable.joined(separator: ", ")) first and try again, or use --force (API: ?force=true) to "
-                + "queue the removal until then"
+                + "queue the change until then"
         case .endsService(let name):
             "without \(name), no running node could serve clients; start, add or promote another gateway first, or "
                 + "use --force (API: ?force=true) to end the service"

@@ -106,7 +106,7 @@ package struct MemberDirectory: Equatable, Sendable {
             let isNew = entry.votingRole == .learner && entry.transition == nil
             let isFull = isNew && futureVoters.count >= NodeConfiguration.maximumPeers
             return isFull ? .tooManyVoters(limit: NodeConfiguration.maximumPeers) : nil
-        case .remove(let node):
+        case .remove(let node), .demote(let node):
             guard let entry = self[node] else { return .notMember(node) }
             let others = members.filter { $0.votingRole == .voter && $0.transition != .leaving && $0.id != node }
             return entry.votingRole == .voter && others.isEmpty ? .lastVoter(node) : nil

@@ -31,7 +31,8 @@ package enum MembershipReconcileStep: Equatable, Sendable {
             return .change(.addLearner(node))
         }
         let leaving = nodesWithRole(.removed).filter(membership.contains)
-        if let step = removal(of: leaving, drained: state.drained, reachable: reachable, eligibility, raft) {
+        let demoted = nodesWithRole(.learner).filter { membership.isVoter($0) || membership.joining.contains($0) }
+        if let step = departure(of: leaving + demoted, state, reachable: reachable, eligibility, raft) {
             return step
         }
         let departed = nodesWithRole(.removed).filter { !membership.contains($0) && state.hasRecords(of: $0) }
@@ -57,10 +58,10 @@ package enum MembershipReconcileStep: Equatable, Sendable {
         peers.max { ($0.matched, $1.id) < ($1.matched, $0.id) }
     }
 
-    /// A voter stays while the others that respond are no majority without it. Its removal could then be neither
-    /// committed nor undone.
-    private static func removal(
-        of leaving: [NodeID], drained: Set<NodeID>, reachable: Set<NodeID>, _ eligibility: LeaderEligibility,
+    /// A voter stays while the others that respond are no majority without it. Its removal or demotion could then
+    /// be neither committed nor undone.
+    private static func departure(
+        of leaving: [NodeID], _ state: ClusterState, reachable: Set<NodeID>, _ eligibility: LeaderEligibility,
         _ raft: RaftCoreStatus
     ) -> MembershipReconcileStep? {
         let membership = raft.membership
@@ -70,10 +71,12 @@ package enum MembershipReconcileStep: Equatable, Sendable {
                     $0 == raft.id || reachable.contains($0)
                 }
         }
-        if let node = removable.first(where: { $0 != raft.id }) { return .change(.remove(node)) }
+        if let node = removable.first(where: { $0 != raft.id }) {
+            return .change(state.desiredRoles[node] == .removed ? .remove(node) : .demote(node))
+        }
         guard removable.contains(raft.id) else { return nil }
         let candidates = raft.peers.filter { membership.voters.contains($0.id) && !leaving.contains($0.id) }
-        let lastResorts = eligibility.lastResorts(avoiding: drained, successors: candidates.map(\.id))
+        let lastResorts = eligibility.lastResorts(avoiding: state.drained, successors: candidates.map(\.id))
         let preferred = candidates.filter { !lastResorts.contains($0.id) }
         return mostUpToDate(preferred.isEmpty ? candidates : preferred).map { .handOver(to: $0.id) }
     }

@@ -17,6 +17,8 @@ package struct ConnectionForwarding {
     package static let maxOwnership = OwnedConnections.maxOwnership
     /// After this thread has stalled, its peers' messages get this long to arrive before their silence counts.
     private static let stallGrace = Nanoseconds.milliseconds(50)
+    /// A grant must end before a client's first retransmission could reach a rebuilt copy of its connection.
+    private static let minGrantDuration = Nanoseconds.milliseconds(160)
     private static let sharedSlots = ConnectionRebuildRecord.placeholderSlots
 
     private let grantDuration: Nanoseconds
@@ -42,8 +44,7 @@ package struct ConnectionForwarding {
 
     /// - Parameter seed: A random number, which tells this process's messages from those of an earlier one.
     package init(timing: RaftTiming, isUpgrade: Bool, seed: UInt64) {
-        // A grant must end before a client's first retransmission could reach a rebuilt copy of its connection.
-        grantDuration = max(.milliseconds(160), timing.leaseDuration)
+        grantDuration = max(Self.minGrantDuration, timing.leaseDuration)
         self.isUpgrade = isUpgrade
         nextTenure = seed
         paths = ForwardingPaths(nonce: UInt32(truncatingIfNeeded: seed))
@@ -51,8 +52,8 @@ package struct ConnectionForwarding {
     }
 
     /// How long a holder waits for an owner that it has forwarded to. The owner's grant has expired by then.
-    static func maxSilence(_ policy: Policy, _ grantDuration: Nanoseconds) -> Nanoseconds {
-        max(policy.pauseTolerance, grantDuration * 2)
+    static func maxSilence(_ conditions: Conditions) -> Nanoseconds {
+        max(conditions.policy.pauseTolerance, max(minGrantDuration, conditions.cluster.raft.longestLease) * 2)
     }
 
     // MARK: Queries

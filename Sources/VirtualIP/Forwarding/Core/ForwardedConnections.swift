@@ -255,7 +255,7 @@ struct ForwardedConnections {
 
     mutating func turn(_ conditions: Conditions, _ actions: inout [Action]) {
         let (now, policy) = (conditions.now, conditions.policy)
-        let maxSilence = ConnectionForwarding.maxSilence(policy, grantDuration)
+        let maxSilence = ConnectionForwarding.maxSilence(conditions)
         deadline = now < suppressesResetsUntil ? suppressesResetsUntil : .distantFuture
         for node in peers.keys.sorted() {
             let peer = peers[node]!

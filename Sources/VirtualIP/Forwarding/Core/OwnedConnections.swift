@@ -286,7 +286,7 @@ struct OwnedConnections {
 
     /// Whether a holder may have rebuilt the connections by now. Its successor would not know, and its clock may be faster.
     private func mayBeGivenUp(_ conditions: Conditions) -> Bool {
-        let maxSilence = ConnectionForwarding.maxSilence(conditions.policy, grantDuration)
+        let maxSilence = ConnectionForwarding.maxSilence(conditions)
         return conditions.now - max(grantedUntil, stateSince) + grantDuration >= maxSilence - maxSilence / 16
     }
 

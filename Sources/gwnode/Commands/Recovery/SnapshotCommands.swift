@@ -153,6 +153,7 @@ struct SnapshotRestoreCommand: Command {
         let token = try restoreToken(for: voters)
         let incarnation = ClusterIncarnation(token: token, stateChecksum: archive.checksum, members: voters)
         try node.requireEmptyDirectory()
+        try checkTLS(of: node.configuration, wasSecured: state.cluster.trust.authority != nil)
         if let notice = backup.keyNotice { Terminal.writeNotice(notice) }
         guard isConfirmed else {
             throw CommandError(
@@ -171,6 +172,21 @@ struct SnapshotRestoreCommand: Command {
             Next, on each other machine, before you start any node: gwnode snapshot restore FILE --config NODE-FILE --token \(token)\(keySource.option) --yes
 
             """)
+    }
+
+    /// The certificates that a cluster has issued to its nodes are lost with their data directories.
+    private func checkTLS(of node: NodeConfiguration, wasSecured: Bool) throws(CommandError) {
+        let alternative = "restore with `gwnode init --from BACKUP` and `gwnode join` instead"
+        if node.certificate?.key.hasPrefix("\(NodeTrustFiles(dataDirectory: node.dataDirectory).directory)/") == true {
+            throw CommandError(
+                .failure,
+                "nodeCertificate in \(configPath) names files that were lost with the data directory, so the node could not "
+                    + "start; move the node file away, and \(alternative)")
+        }
+        guard wasSecured, node.certificate == nil else { return }
+        Terminal.writeNotice(
+            "warning: the restored nodes communicate without TLS until you run `gwnode members secure`; to keep it, \(alternative)"
+        )
     }
 
     /// Returns the token of a restore. A new one ends with the voters' IDs, so that a node file with other peers is

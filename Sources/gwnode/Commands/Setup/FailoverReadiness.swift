@@ -1,42 +1,35 @@
 import Admin
-import Configuration
 import Model
 import Posix
 import Raft
 import State
 
-/// Whether a cluster survives the failure of a machine, as `init` and `join` report it.
-struct FailoverReadiness: CustomStringConvertible {
-    let description: String
-    /// Whether enough members are running, so that the answer changes once the leader promotes one.
-    let awaitsPromotion: Bool
+/// Whether a cluster survives the failure of a machine, and what is wrong with its new node, as `init` and `join` report it.
+package struct FailoverReadiness: Equatable, CustomStringConvertible {
+    package let description: String
+    /// Whether the answer may improve by itself, once the leader promotes a node, or reports and keys have arrived.
+    package let mayImprove: Bool
 
-    /// Returns nil while the node is catching up, or a promotion that changes the answer is about to happen.
-    init?(_ status: StatusDocument, of node: NodeID, holdsWithoutQuorum: Bool) {
-        let members = status.nodes.filter { $0.transition != .leaving }
-        guard status.quorum, let own = members.first(where: { $0.id == node.number }), own.transition == nil,
+    /// Returns nil while the node is catching up, or another change of membership is under way.
+    package init?(_ status: StatusDocument, of node: NodeID) {
+        guard status.quorum, let own = status.nodes.first(where: { $0.id == node.number }), own.transition == nil,
             !status.nodes.contains(where: { $0.transition == .leaving || $0.transition == .joining && $0.alive })
         else { return nil }
-        let voters = members.filter { $0.member == .voter }
-        let (needed, running) = (holdsWithoutQuorum ? 2 : 3, members.count(where: \.alive))
-        if own.member == .learner, running >= needed, voters.count < NodeConfiguration.maximumPeers { return nil }
-        let tolerated = ClusterAvailability(status).spareVoters
-        awaitsPromotion = running >= needed && voters.count < needed
-        let down = members.filter { !$0.alive }.map(\.name).joined(separator: ", ")
+        let availability = ClusterAvailability(status)
+        let failover = availability.failover()
+        let problems = ClusterHealth(status).problems.filter {
+            $0.severity != ClusterProblem.Severity.warning.name && $0.subject.hasPrefix("\(own.name) ")
+        }
+        let voters = availability.voters.count
+        let awaitsPromotion =
+            own.member == .learner && voters < NodeConfiguration.maximumPeers
+            || voters < status.nodes.count && failover.toleratedFailures == 0
+        let hasEnoughMembers = status.nodes.count >= (status.withoutQuorum == nil ? 3 : 2)
+        mayImprove = awaitsPromotion && hasEnoughMembers || !problems.isEmpty || status.nodes.contains { !$0.alive }
+        let verdict = failover.toleratedFailures > 0 ? "Failover works" : "Failover does not work yet"
         description =
-            if tolerated > 0 {
-                "Failover works: the cluster tolerates \(counted(tolerated, "failed machine"))."
-            } else if holdsWithoutQuorum, voters.count(where: \.alive) >= 2 {
-                "Failover works: without a quorum, the remaining machine holds the address."
-            } else if members.count < needed {
-                "Failover does not work yet: it needs \(counted(needed - members.count, "more machine"))."
-            } else {
-                "Failover does not work yet: " + (down.isEmpty ? "too few members vote." : "it needs \(down).")
-            }
-    }
-
-    static func holdsWithoutQuorum(_ gatewayFile: AdminClientResponse) -> Bool {
-        (try? GatewayConfiguration.load(gatewayFile.body, file: "the gateway file", as: .stored))?.value.withoutQuorum
-            == .hold
+            ([printable("\(verdict): \(failover.summary).")]
+            + ClusterProblemFormatter.lines(problems, coloured: false, width: 80))
+            .joined(separator: "\n")
     }
 }

@@ -48,12 +48,12 @@ struct InitCommand: Command {
     private static let startTimeout = Nanoseconds.seconds(60)
 
     private let source: Source
-    private let timing: FailoverTimingProfile
+    private let timing: FailoverTimingProfile?
     private let tokenPath: String?
     private let machine: MachineOptions
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
-        (source, timing) = (try Self.source(arguments), try arguments.choice("--timing") ?? .lan)
+        (source, timing) = (try Self.source(arguments), try arguments.choice("--timing"))
         (tokenPath, machine) = (arguments.value("--token-file"), try .init(arguments))
     }
 
@@ -81,12 +81,12 @@ struct InitCommand: Command {
 
     func run() throws(CommandError) {
         let installation = try NodeInstallation(directory: machine.directory)
-        if let node = try installation.existingNode() { return try resume(node, installation) }
+        if let node = try installation.configuredNode() { return try resume(node, installation) }
         let token = try tokenPath.map(JoinToken.init(file:)) ?? .random()
         let origin = try Origin(source)
         let gateway = origin.gateway
         let outline = ClusterOutline(
-            name: origin.cluster, timing: timing, virtualAddresses: gateway?.virtualAddresses ?? [],
+            name: origin.cluster, timing: timing ?? .lan, virtualAddresses: gateway?.virtualAddresses ?? [],
             listeners: Dictionary((gateway?.listeners ?? []).map { ($0.name, $0.port) }) { first, _ in first })
         let settings = try GeneratedNodeFile(
             for: outline, machine, source: nil, network: try .current(), hostName: GeneratedNodeFile.hostName)
@@ -105,6 +105,10 @@ struct InitCommand: Command {
             return record
         }
         if let notice = origin.backup?.keyNotice { Terminal.writeNotice(notice) }
+        if origin.backup != nil, timing == nil {
+            Terminal.writeNotice(
+                "warning: a backup has no timing, so this node uses lan; you can change it in \(installation.nodeFile)")
+        }
         for warning in settings.warnings { Terminal.writeNotice("warning: \(warning)") }
         let verb = origin.backup.map { "Restored the backup of \($0.archive.takenAt) as" } ?? "Created"
         Terminal.write("\(verb) cluster \(printable(origin.cluster)), with \(member.name) at \(member.raft).\n")
@@ -116,6 +120,12 @@ struct InitCommand: Command {
     }
 
     private func resume(_ node: NodeConfiguration, _ installation: NodeInstallation) throws(CommandError) {
+        if let defect = NodeInstallation.defect(of: node) {
+            throw CommandError(
+                .failure,
+                "\(defect); \(JoinCommand.rejoinAdvice). For a new cluster, stop gwnode, and delete \(installation.nodeFile) and the "
+                    + "contents of \(node.dataDirectory)")
+        }
         Terminal.write("\(node.node.name) is already a node of cluster \(node.cluster); nothing was changed.\n")
         try installation.start(node, within: Self.startTimeout)
         let selection = installation.directory == nil ? "" : " --config \(printable(installation.nodeFile))"

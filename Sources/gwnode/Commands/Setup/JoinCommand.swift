@@ -13,6 +13,7 @@ struct JoinCommand: Command {
         options: [
             .value("--token-file", "FILE", "Read the token from FILE, or - for standard input."),
             .value("--replace", "NODE", "Remove this member, which must be down, in the same step."),
+            .flag("--rejoin", "Set aside a node that was expelled, rolled back or set up for another cluster."),
             .flag("--witness", "Vote, but serve no clients and hold no address."),
             .value("--timeout", "DURATION", "Time to wait for the cluster. Default: 5m."),
         ] + MachineOptions.syntax(defaultRaft: "the one from which it reaches HOST"),
@@ -22,12 +23,17 @@ struct JoinCommand: Command {
             writes the node file, starts the service, waits until the node has caught up, and says whether failover \
             works. It is safe to run it again, even after an interruption.
 
+            --rejoin stops the service, and moves the node file and the data into the folder `previous` of the data \
+            directory. It changes nothing on an intact member.
+
             Other users of this machine can see a token on the command line; --token-file avoids that.
             """,
         examples: [
             ("gwnode join 192.0.2.11 --token-file token", "On each further machine"),
             ("gwnode join 192.0.2.11 --token-file token --replace gw2", "On the replacement for gw2"),
         ])
+
+    static let rejoinAdvice = "`gwnode join HOST TOKEN --rejoin` sets its data aside, and joins as a new node"
 
     enum TokenSource {
         case argument(JoinToken)
@@ -36,10 +42,11 @@ struct JoinCommand: Command {
 
     let host: HostPort
     let token: TokenSource
-    let replaces: String?
-    let isWitness: Bool
+    var replaces: String?
+    let rejoins: Bool
+    var isWitness: Bool
     let timeout: Nanoseconds
-    let machine: MachineOptions
+    var machine: MachineOptions
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
         // The operands are not quoted in errors, because one of them is a secret.
@@ -61,9 +68,13 @@ struct JoinCommand: Command {
         }
         (self.host, replaces, isWitness) = (host, try arguments.name("--replace"), arguments.has("--witness"))
         (timeout, machine) = (.seconds(UInt64(try arguments.seconds("--timeout") ?? 300)), try .init(arguments))
+        rejoins = arguments.has("--rejoin")
     }
 
-    func run() throws(CommandError) { try JoinProcedure(self).run() }
+    func run() throws(CommandError) {
+        var procedure = try JoinProcedure(self)
+        try procedure.run()
+    }
 }
 
 /// Joins a cluster. The machine's key identifies it to the cluster, so every step can be repeated.
@@ -74,7 +85,7 @@ private struct JoinProcedure {
     /// A follower may not have applied a token that was just created.
     private static let unknownTokenAttempts = 4
 
-    private let options: JoinCommand
+    private var options: JoinCommand
     private let installation: NodeInstallation
     private let deadline: Instant
 
@@ -84,16 +95,28 @@ private struct JoinProcedure {
         deadline = .now() + options.timeout
     }
 
-    func run() throws(CommandError) {
-        if let node = try installation.existingNode() {
-            Terminal.write("\(node.node.name) is already a node of cluster \(node.cluster); nothing was changed.\n")
-            return try installation.start(node, within: options.timeout)
-        }
-        let token =
+    mutating func run() throws(CommandError) {
+        let readToken = Result { [options] () throws(CommandError) -> JoinToken in
             switch options.token {
             case .argument(let token): token
             case .file(let path): try JoinToken(file: path)
             }
+        }
+        if let node = try installation.configuredNode() {
+            let cluster =
+                options.rejoins
+                ? try outline(with: readToken.get()) : (try? readToken.get()).flatMap(outlineIfAvailable)
+            guard let defect = NodeInstallation.defect(of: node) ?? cluster.flatMap({ absence(of: node, from: $0) })
+            else {
+                Terminal.write("\(node.node.name) is already a node of cluster \(node.cluster); nothing was changed.\n")
+                return try installation.start(node, within: options.timeout)
+            }
+            guard options.rejoins, let cluster else {
+                throw CommandError(.failure, "\(defect); \(JoinCommand.rejoinAdvice)")
+            }
+            try setAside(node, toJoin: cluster)
+        }
+        let token = try readToken.get()
         let node = try installation.withExclusiveAccess { () throws(CommandError) in try join(with: token) }
         Terminal.write("\(node.node.name) has joined cluster \(node.cluster) as node \(node.node.id).\n")
         if installation.directory != nil {
@@ -101,6 +124,46 @@ private struct JoinProcedure {
             Terminal.write("The cluster removes it again unless it starts within \(minutes) minutes.\n")
         }
         try installation.start(node, within: options.timeout)
+    }
+
+    /// Returns nil if the cluster is unreachable or the token is spent, as they may be when the command is repeated.
+    private func outlineIfAvailable(with token: JoinToken) -> ClusterOutline? {
+        guard let key = try? PrivateKey.generate().publicKey,
+            case .response(.outline(let cluster), _) = attempt(JoinRequest(key: key, machine: nil), token)
+        else { return nil }
+        return cluster
+    }
+
+    private func outline(with token: JoinToken) throws(CommandError) -> ClusterOutline {
+        let key = try CommandError.wrap { () throws(TLSError) in try PrivateKey.generate().publicKey }
+        guard case (.outline(let cluster), _) = try send(JoinRequest(key: key, machine: nil), token) else {
+            throw Self.unexpectedResponse
+        }
+        return cluster
+    }
+
+    /// Two clusters can have the same name, and even the same CA after one was split from the other.
+    private func absence(of node: NodeConfiguration, from cluster: ClusterOutline) -> String? {
+        if cluster.name == node.cluster, record(of: node, in: cluster)?.id == node.node.id { return nil }
+        return
+            "\(node.node.name) is no member of the cluster at \(options.host): it was expelled, or belongs to another one"
+    }
+
+    private func record(of node: NodeConfiguration, in cluster: ClusterOutline) -> MemberRecord? {
+        cluster.members.first { $0.name == node.node.name && $0.raft == node.localPeer?.raft.description }
+    }
+
+    /// The new node keeps the name and the role of the old one, and replaces it if the cluster still lists it.
+    private mutating func setAside(_ node: NodeConfiguration, toJoin cluster: ClusterOutline) throws(CommandError) {
+        options.replaces = options.replaces ?? record(of: node, in: cluster)?.name
+        if options.machine.name == nil,
+            !cluster.members.contains(where: { $0.name == node.node.name && $0.name != options.replaces })
+        {
+            options.machine.name = node.node.name
+        }
+        options.isWitness = options.isWitness || node.isWitness
+        let folder = try installation.setAside(node)
+        Terminal.write("The previous data and node file of \(node.node.name) are in \(printable(folder)).\n")
     }
 
     private func join(with token: JoinToken) throws(CommandError) -> NodeConfiguration {

@@ -22,7 +22,7 @@ package struct MachineOptions: Sendable {
         ]
     }
 
-    let name: String?
+    var name: String?
     let raft: SocketAddress?
     let remoteAdmin: SocketAddress?
     let interface: String?

@@ -12,6 +12,9 @@ import State
 struct NodeInstallation {
     private static let serviceNodeFile = "/etc/gwnode/node.json5"
     private static let serviceDataDirectory = "/var/lib/gwnode"
+    /// A node opens its ports and checks its routers a moment after it has caught up.
+    private static let settlingTime = Nanoseconds.milliseconds(600)
+    private static let improvementTimeout = Nanoseconds.seconds(5)
 
     /// The directory given with `--directory`, or nil for the service.
     let directory: String?
@@ -36,8 +39,8 @@ struct NodeInstallation {
     /// This file exists while a command has written data that no node has used yet. It becomes the node file.
     private var draft: String { nodeFile + ".unfinished" }
 
-    /// Returns the node that an earlier `init` or `join` has set up here, if any.
-    func existingNode() throws(CommandError) -> NodeConfiguration? {
+    /// Returns the node that an earlier `init` or `join` has set up here, if any, whether or not it can run.
+    func configuredNode() throws(CommandError) -> NodeConfiguration? {
         guard access(nodeFile, F_OK) == 0 else { return nil }
         let node = try OfflineDataDirectory(configPath: nodeFile).configuration
         guard node.peers.isEmpty else {
@@ -46,25 +49,30 @@ struct NodeInstallation {
                 "\(nodeFile) was written by hand; `gwnode members secure` converts a running cluster, or move the file "
                     + "away to start anew")
         }
-        guard OfflineDataDirectory.hasNodeData(node.dataDirectory) else {
-            throw CommandError(
-                .failure,
-                "\(node.dataDirectory) has lost the data of \(node.node.name); delete \(nodeFile) and the contents of that "
-                    + "directory, then join with --replace \(node.node.name)")
-        }
-        guard !OfflineDataDirectory.wasRemoved(node.dataDirectory) else {
-            throw CommandError(
-                .failure,
-                "\(node.node.name) was removed from cluster \(node.cluster); delete \(nodeFile) and the contents of "
-                    + "\(node.dataDirectory), then run this command again")
-        }
-        if let intact = RollbackFile(dataDirectory: node.dataDirectory).load() {
-            throw CommandError(
-                .failure,
-                "the data of \(node.node.name) was rolled back; follow `gwnode status` on \(intact). To join again, stop "
-                    + "gwnode here, and delete \(nodeFile) and the contents of \(node.dataDirectory)")
-        }
         return node
+    }
+
+    /// Returns why the node's data is of no use to it, if so.
+    static func defect(of node: NodeConfiguration) -> String? {
+        if !OfflineDataDirectory.hasNodeData(node.dataDirectory) {
+            return "\(node.dataDirectory) has lost the data of \(node.node.name)"
+        }
+        if OfflineDataDirectory.wasRemoved(node.dataDirectory) {
+            return "\(node.node.name) was removed from cluster \(node.cluster)"
+        }
+        return RollbackFile(dataDirectory: node.dataDirectory).load().map {
+            "the data of \(node.node.name) was rolled back, and \($0) has the newer data"
+        }
+    }
+
+    /// Stops the node, and moves its file and its data into a new folder of the data directory, which may be a mount point.
+    /// Returns that folder.
+    func setAside(_ node: NodeConfiguration) throws(CommandError) -> String {
+        if directory == nil { try Self.systemctl(["stop", "gwnode"]) }
+        let text = try CommandLineFileIO.readConfiguration(nodeFile, as: .node)
+        let folder = try OfflineDataDirectory(node).setAside(withNodeFile: text)
+        guard unlink(nodeFile) == 0 else { throw CommandError(.failure, "\(SystemError("remove", nodeFile))") }
+        return folder
     }
 
     /// Creates the directories, and runs `body` while no other command or node can use them. The data directory is
@@ -84,7 +92,7 @@ struct NodeInstallation {
         }
         let names = try CommandError.wrap { () throws(SystemError) in try PosixFileSystem().names(in: dataDirectory) }
         let isUnfinished = access(draft, F_OK) == 0 && !OfflineDataDirectory.hasRun(dataDirectory)
-        if !isUnfinished, let name = names.filter({ !OfflineDataDirectory.ignoredNames.contains($0) }).min() {
+        if !isUnfinished, let name = names.filter({ !DirectoryLock.ignoredNames.contains($0) }).min() {
             throw CommandError(
                 .failure,
                 "\(dataDirectory) is not empty (it contains '\(name)'); if that node is gone for good, empty it")
@@ -125,17 +133,18 @@ struct NodeInstallation {
             try Self.systemctl(arguments)
         }
         let (client, deadline) = (try client(), Instant.now() + timeout)
-        let holds = { (try? client.send(.get("/v1/config"))).map(FailoverReadiness.holdsWithoutQuorum) == true }
-        // A learner that was added as such is never promoted, so that wait is short.
-        let promotionDeadline = Instant.now() + min(.seconds(10), timeout / 2)
+        var latest: (readiness: FailoverReadiness, since: Instant)?
         while true {
-            if let status = try? client.status(),
-                let readiness = FailoverReadiness(status, of: node.node.id, holdsWithoutQuorum: holds()),
-                !readiness.awaitsPromotion || Instant.now() >= promotionDeadline
+            let (readiness, now) = (
+                (try? client.status()).flatMap { FailoverReadiness($0, of: node.node.id) }, Instant.now()
+            )
+            if readiness != latest?.readiness { latest = readiness.map { ($0, now) } }
+            if let (readiness, since) = latest,
+                now >= min(since + (readiness.mayImprove ? Self.improvementTimeout : Self.settlingTime), deadline)
             {
                 return Terminal.write("\(node.node.name) is running. \(readiness)\n")
             }
-            guard Instant.now() < deadline else {
+            guard now < deadline else {
                 throw CommandError(
                     .failure,
                     "\(node.node.name) has started but has not caught up with the cluster; see `gwnode status` and "

@@ -102,7 +102,7 @@ struct RequestGenerator {
         case .addMember:
             let addresses = #""raft": "127.0.0.3:<number:9>", "admin": "<text:localhost>:7""#
             return [path + #" {"name": "<text:gw9>", \#(addresses), "votes": false}"#]
-        case .removeMember, .promoteMember, .drainMember, .undrainMember:
+        case .removeMember, .promoteMember, .demoteMember, .drainMember, .undrainMember:
             return [path.replacing("<number:9>", with: "<number:9>0")]
         case .transferLeadership: return [path + #" {"to": <number:9>0}"#]
         case .listJoinTokens, .revokeJoinToken, .getAuthority: return [path]

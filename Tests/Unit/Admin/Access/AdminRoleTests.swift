@@ -52,7 +52,8 @@ import Testing
         (configuring, "putBackend removeBackend listSecrets"),
         (reading, "listCertificates getEncryptionKey"),
         ([.admin], "putSecret removeSecret putCertificate removeCertificate rotateEncryptionKey exportSnapshot"),
-        ([.admin], "upgradeNode addMember removeMember promoteMember getSnapshot listKeys getKey putKey deleteKey"),
+        ([.admin], "upgradeNode addMember removeMember promoteMember demoteMember"),
+        ([.admin], "getSnapshot listKeys getKey putKey deleteKey"),
         ([.admin], "signOut listConsumers putConsumer removeConsumer makeConsumerKey removeConsumerKey"),
         ([.admin], "importConsumers putConsumerPassword removeConsumerPassword listTokens createToken revokeToken"),
     ]

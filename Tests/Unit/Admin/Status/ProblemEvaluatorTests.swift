@@ -82,7 +82,7 @@ import Testing
         #expect(sources.currentProblems().all == [])
         makeWitness(1)
         sources.lastReports[NodeID(1)]?.report.heldAddresses = []
-        #expect(sources.currentProblems().all.map(\.severity) == [.outage])
+        #expect(sources.currentProblems().all.map(\.severity) == [.outage, .warning])
         #expect(
             sources.currentProblems().all.first?.summary.hasSuffix("not held by any node: the leader gw1 is a witness")
                 == true)

@@ -18,6 +18,11 @@ import Testing
         let expected = """
             {
               "cluster" : "demo",
+              "failover" : {
+                "command" : "systemctl start gwnode",
+                "summary" : "it needs gw3",
+                "toleratedFailures" : 0
+              },
               "featureLevel" : 1,
               "leader" : 1,
               "nodes" : [

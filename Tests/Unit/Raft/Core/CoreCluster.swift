@@ -48,12 +48,16 @@ struct CoreCluster {
     }
 
     mutating func add(
-        _ id: NodeID, recovered: RecoveredRaftState, resuming: RaftResumeState? = nil, limits: RaftLimits = RaftLimits()
+        _ id: NodeID, recovered: RecoveredRaftState, resuming: RaftResumeState? = nil,
+        limits: RaftLimits = RaftLimits(),
+        timing: RaftTiming = .lan, after previous: RaftTiming? = nil
     ) {
         // Send commit notices without delay, because time advances only in `run`.
-        var timing = RaftTiming.lan
+        var timing = timing
         timing.commitNoticeDelay = .zero
-        let settings = RaftSettings(id: id, timing: timing, limits: limits, seed: id.number * 77 + sequence)
+        let settings = RaftSettings(
+            id: id, timing: timing, previousLeaseWaitTime: previous?.leaseWaitTime ?? .zero, limits: limits,
+            seed: id.number * 77 + sequence)
         nodes[id] = Node(core: Raft(settings, recovered: recovered, resuming: resuming, at: now))
     }
 

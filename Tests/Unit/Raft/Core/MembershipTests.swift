@@ -29,6 +29,28 @@ import Testing
         #expect(cluster.hasApplied(id, at: 4) && !cluster.hasApplied(id, at: 2))
     }
 
+    @Test func demotedVoterKeepsReplicatingAndIsNoLongerNeeded() throws {
+        var cluster = CoreCluster()
+        cluster.elect(1)
+        for node in [NodeID(2), NodeID(3)] { try change(&cluster, .demote(node)) }
+        #expect(cluster[3].membership == Membership(voters: [NodeID(1)], learners: [NodeID(2), NodeID(3)]))
+        #expect(throws: MembershipChangeError.lastVoter) { try change(&cluster, .demote(NodeID(1))) }
+        cluster.isolate(2)
+        let id = cluster.propose(at: 1)
+        #expect(cluster.hasApplied(id, at: 3))
+    }
+
+    @Test func learnerNoticesThatItsLeaderIsSilent() throws {
+        var cluster = CoreCluster()
+        cluster.elect(1)
+        try change(&cluster, .demote(NodeID(3)))
+        cluster.run(.milliseconds(200))
+        #expect(cluster[3].status.hasQuorum)
+        cluster.isolate(3)
+        cluster.run(.milliseconds(200))
+        #expect(!cluster[3].status.hasQuorum && cluster[3].role == .follower)
+    }
+
     @Test func joiningNodeIsPromotedOnceCaughtUp() throws {
         var cluster = CoreCluster()
         cluster.elect(1)

@@ -46,6 +46,19 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
             for: state, leader: status, reachable: Set(able.map(id)), eligibility: LeaderEligibility())
     }
 
+    @Test func demotionWaitsForAMajorityAndForTheHandover() {
+        func demoting(_ node: UInt64) -> ClusterState {
+            var state = state()
+            _ = state.apply(.raiseLevel(.fourth, author: "eva", at: timestamp))
+            _ = state.apply(.changeMember(MemberChangeCommand(.demote(id(node)), author: "eva", at: timestamp)))
+            return state
+        }
+        #expect(next(demoting(2), leader(three)) == .change(.demote(id(2))))
+        #expect(next(demoting(2), leader(three), able: [2]) == nil)
+        #expect(next(demoting(1), leader(three, matched: [3: 9])) == .handOver(to: id(3)))
+        #expect(next(demoting(2), leader(Membership(voters: [id(1), id(3)], learners: [id(2)]))) == nil)
+    }
+
     @Test func drainedLeaderHandsOverToMostUpToDateEligibleNode() {
         let status = leader(Membership(voters: three.voters + [id(4)]), matched: [2: 9, 3: 8, 4: 7])
         #expect(next(state(.drain(id(1))), status) == .handOver(to: id(2)))

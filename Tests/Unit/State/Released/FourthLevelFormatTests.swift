@@ -75,6 +75,17 @@ import Testing
         #expect(try ClusterState(decoding: state.encoded()) == state)
     }
 
+    @Test func encodesADemotion() throws {
+        let demotion = command(.demote(Self.node))
+        #expect(demotion.encoded().prefix(4) == [6, 8, 8, 2])
+        var state = stateAtFourthLevel()
+        let record = MemberRecord(id: Self.node, name: "gw2", raft: "10.0.0.2:1", admin: "10.0.0.2:2", version: "")
+        _ = state.apply(.describeMember(record, at: Self.time))
+        #expect(state.apply(try ClusterStateCommand(decoding: demotion.encoded())) == .applied)
+        #expect(state.apply(demotion) == .unchanged && state.desiredRoles[Self.node] == .learner)
+        #expect(try ClusterState(decoding: state.encoded()) == state)
+    }
+
     @Test(arguments: [MemberChangeCommand.Request.drain(node), .undrain(node), .remove(node)])
     func otherMemberChangesEndTheWaiting(request: MemberChangeCommand.Request) {
         var state = stateAtFourthLevel()

@@ -279,7 +279,7 @@ private let stale = AdminServices.Consistency.stale
         ("config diff f --to 3", "--to and FILE cannot be used together"),
         ("backend drain", "backend drain needs more arguments; usage: gwnode backend drain [UPSTREAM] ADDRESS"),
         ("backend drain app", "app is not an address such as 10.0.0.1:8080 or [fd00::1]:8080"),
-        ("members", "members needs a subcommand: list, add, promote, remove, secure"),
+        ("members", "members needs a subcommand: list, add, promote, demote, remove, secure"),
         ("node", "node needs a subcommand: drain, undrain"),
         ("node drain", "node drain needs more arguments; usage: gwnode node drain NODE"),
         ("members add --name gw4", "members add needs --id; see `gwnode help members add`"),

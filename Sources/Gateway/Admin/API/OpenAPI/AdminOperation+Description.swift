@@ -230,14 +230,9 @@ extension AdminOperation {
             .readOperation(.members, "The cluster's CA, and the progress of its rotation.", AuthorityDocument.self)
         case .rotateAuthority: .rotateAuthority
         case .removeMember:
-            .memberChange(
-                "Permanently removes a node, whether or not it is reachable.",
-                query: [
-                    .query(
-                        "force", "Accept a removal that ends the service, or has to wait for a majority.",
-                        ["type": "string", "enum": ["true", "false"]])
-                ])
+            .memberChange("Permanently removes a node, whether or not it is reachable.", query: [.force])
         case .promoteMember: .memberChange("Promotes a learner to voter once it has caught up.")
+        case .demoteMember: .memberChange("Makes a voter a learner.", query: [.force])
         case .drainMember:
             .memberChange(
                 "Drains a node: it hands leadership and virtual addresses over without loss if another can take them.",

@@ -73,6 +73,9 @@ extension OpenAPIOperation.Parameter {
     static let stale = query(
         "stale", "Read the node's local state, which may be out of date, without a quorum. No value is needed.",
         ["type": "string", "enum": ["", "true", "false"]])
+    static let force = query(
+        "force", "Accept a change that ends the service, or has to wait for a majority.",
+        ["type": "string", "enum": ["true", "false"]])
     static let part = query("part", "Limits the operation to this part, or to the main file if it is `main`.", name)
     static let validate = query(
         "validate", "Validate the configuration without applying it.", ["type": "string", "enum": ["only"]])

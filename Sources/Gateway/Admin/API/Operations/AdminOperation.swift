@@ -11,7 +11,8 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     case putFiles, listParts, removePart
     case listRoutes, explainRequest, explainFiles, putRouteWeight
     case listRegistrations, putRegistration, deleteRegistration
-    case listMembers, addMember, removeMember, promoteMember, drainMember, undrainMember, getLeader, transferLeadership
+    case listMembers, addMember, removeMember, promoteMember, demoteMember, drainMember, undrainMember
+    case getLeader, transferLeadership
     case getAccess, listTokens, createToken, revokeToken
     case listJoinTokens, createJoinToken, revokeJoinToken, getAuthority, rotateAuthority
     case listEvents, getSnapshot, getLive, watch
@@ -72,6 +73,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .addMember: .init(.put, "/v1/members/{id}")
         case .removeMember: .init(.delete, "/v1/members/{id}")
         case .promoteMember: .init(.put, "/v1/members/{id}/vote")
+        case .demoteMember: .init(.delete, "/v1/members/{id}/vote")
         case .drainMember: .init(.put, "/v1/members/{id}/drain")
         case .undrainMember: .init(.delete, "/v1/members/{id}/drain")
         case .listJoinTokens: .init(.get, "/v1/join-tokens")
@@ -111,6 +113,16 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .deleteKey: .init(.delete, "/v1/keys/{key...}")
         }
     }
+
+    /// Whether success means that every reachable node serves the change.
+    var waitsUntilInForce: Bool { Self.servedChanges.contains(self) }
+
+    private static let servedChanges: Set<AdminOperation> = [
+        .putConfiguration, .putFiles, .removePart, .rollBack, .putBackend, .removeBackend, .putRouteWeight,
+        .setBackendMode, .selectBackend, .createToken, .revokeToken, .putSecret, .removeSecret, .putCertificate,
+        .removeCertificate, .putConsumer, .removeConsumer, .makeConsumerKey, .removeConsumerKey, .putConsumerPassword,
+        .removeConsumerPassword, .importConsumers, .signOut,
+    ]
 
     package var isPublic: Bool { requiredAccess == .none }
 
@@ -157,7 +169,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .putConfiguration, .removePart, .rollBack: .roleOrPart(.configure)
         case .putFiles: .role(.configure)
         case .putBackend, .removeBackend: .role(.configure)
-        case .upgradeNode, .addMember, .removeMember, .promoteMember, .getSnapshot: .role(.admin)
+        case .upgradeNode, .addMember, .removeMember, .promoteMember, .demoteMember, .getSnapshot: .role(.admin)
         case .listCertificates, .getEncryptionKey: .role(.read)
         case .listSecrets: .role(.configure)
         case .putSecret, .removeSecret, .putCertificate, .removeCertificate: .role(.admin)

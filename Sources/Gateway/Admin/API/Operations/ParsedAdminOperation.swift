@@ -111,6 +111,7 @@ package enum ParsedAdminOperation: Sendable {
         case .addMember: .changeMember(try addRequest(request, of: try path.node()))
         case .removeMember: .changeMember(.remove(try path.node()), isForced: try isTrue("force", in: request))
         case .promoteMember: .changeMember(.promote(try path.node()))
+        case .demoteMember: .changeMember(.demote(try path.node()), isForced: try isTrue("force", in: request))
         case .drainMember: .changeMember(try drainRequest(request, of: try path.node()))
         case .undrainMember: .changeMember(.undrain(try path.node()))
         case .listJoinTokens: .trust(.listTokens(try consistency(request)))

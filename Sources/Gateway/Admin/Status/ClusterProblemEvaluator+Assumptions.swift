@@ -1,0 +1,74 @@
+import Model
+import Posix
+
+/// The rules for what nodes assume of each other, and for what would only show at the next failure.
+extension ClusterProblemEvaluator {
+    /// Tokens and certificates usually allow for less than this.
+    private static let severeClockOffsetSeconds = 300
+
+    /// Several voters suggest a failover. A node that is down or impaired has its own problem.
+    @Sendable static func missingFailover(_ status: StatusDocument) -> [Finding] {
+        let availability = ClusterAvailability(status)
+        let voters = availability.voters
+        guard status.quorum, voters.count >= 2, availability.needsHolder,
+            status.nodes.allSatisfy({ $0.alive && $0.transition == nil })
+        else { return [] }
+        if voters.count == 2, status.nodes.count == 2, status.withoutQuorum == nil {
+            let spare = voters.first(where: status.isWitness) ?? voters.first { $0.id != status.leader } ?? voters[0]
+            return [
+                Finding(
+                    subject: "failover", severity: .warning, summary: "two voters have a quorum only while both run",
+                    effect:
+                        "if either stops, clients get no response; add a third machine, set withoutQuorum: \"hold\" in "
+                        + "the gateway file, or let only one vote", command: "gwnode members demote \(spare.name)")
+            ]
+        }
+        let gateways = voters.filter { !status.isWitness($0) }
+        guard gateways.count == 1 else { return [] }
+        return [
+            Finding(
+                subject: "failover", severity: .warning,
+                summary: "\(gateways[0].name) is the only voter that is no witness",
+                effect: "if it stops, clients get no response", command: status.failover?.command)
+        ]
+    }
+
+    @Sendable static func mixedTiming(_ status: StatusDocument) -> [Finding] {
+        let known = status.nodes.filter { $0.timing != nil }
+        guard known.contains(where: { $0.timing != known[0].timing }) else { return [] }
+        let list = known.map { "\($0.name) has \($0.timing ?? "")" }.joined(separator: ", ")
+        return [
+            Finding(
+                subject: "timing", severity: .warning, summary: "the nodes differ in their timing: \(list)",
+                effect:
+                    "a failover takes as long as with the slowest, and a stall causes one as soon as with the fastest; "
+                    + "set the same timing in all node files, and reload each node", command: "systemctl reload gwnode")
+        ]
+    }
+
+    /// The clock that most nodes agree with counts as right, and the responding node's if there is none.
+    @Sendable static func wrongClocks(_ status: StatusDocument) -> [Finding] {
+        let nodes = status.nodes.filter { $0.alive && ($0.timing != nil || $0.clockOffsetSeconds != nil) }
+        let offsets = nodes.map { $0.clockOffsetSeconds ?? 0 }
+        func agreeing(with offset: Int) -> Int {
+            offsets.count { abs($0 - offset) < NodeReportExtension.minClockOffsetSeconds }
+        }
+        let reference = offsets.first { agreeing(with: $0) > agreeing(with: 0) } ?? 0
+        return zip(nodes, offsets.map { $0 - reference }).compactMap { node, offset in
+            guard abs(offset) >= NodeReportExtension.minClockOffsetSeconds else { return nil }
+            return Finding(
+                subject: "clock of \(node.name)",
+                severity: abs(offset) < severeClockOffsetSeconds ? .warning : .degraded,
+                summary:
+                    "the clock of \(node.name) is \(roughly(seconds: abs(offset))) \(offset > 0 ? "ahead of" : "behind") the cluster's",
+                effect: "it takes tokens and certificates for expired " + (offset > 0 ? "too early" : "too late"),
+                command: node.remoteCommand("timedatectl"))
+        }
+    }
+
+    private static func roughly(seconds: Int) -> String {
+        let (length, unit) =
+            [(86_400, "day"), (3600, "hour"), (60, "minute")].first { seconds >= $0.0 * 2 } ?? (1, "second")
+        return counted((seconds + length / 2) / length, unit)
+    }
+}

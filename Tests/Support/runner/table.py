@@ -15,6 +15,7 @@ OPTIMISED_TESTS = Requirement(".build/release/gwnodePackageTests.xctest", "build
 CHROMIUM = [Requirement("chromium", "setup-test"), Requirement("chromedriver", "setup-test")]
 NAMESPACE_TOOLS = [Requirement("ip", "setup-network"), Requirement("nft", "setup-network")]
 PEBBLE = [Requirement("pebble", "setup-test"), Requirement("pebble-challtestsrv", "setup-test")]
+FAKETIME = Requirement("faketime", "setup-test")
 KNOT = Requirement("knotd", "setup-test")
 CHECKERS = Requirement(".build-python/bin/python", "checkers")
 PYTHON_CLIENTS = Requirement(".build/clients/bin/python", "tool-clients")
@@ -59,6 +60,7 @@ clusters = partial(Suite, command=f"{SWIFT} --no-parallel")
 nightly = partial(system, cores=math.inf, timeout_minutes=120)
 # Each run has its own cluster and mostly waits, so several share the machine.
 mixed = partial(system, command=python("System/Moves/mixed.py"), requires=MIX, uses_ports=False, cores=0.5)
+lifecycle = partial(mixed, command=python("System/Lifecycle/main.py"), requires=[*MIX, FAKETIME])
 
 QUICK = [
     in_process(
@@ -168,6 +170,7 @@ SYSTEM = [
             "--flushes 1 --bans 1 --killed-owners 1 --filtered-owners 1 --seed 49 --timing cautious",
         ],
     ),
+    lifecycle("lifecycle", arguments=["--steps 15 --seed 1"]),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
     namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
     in_process(
@@ -338,6 +341,11 @@ NIGHTLY = [
     ),
     replace(
         CLIENTS, name="all-clients", requires=[*CLIENTS.requires, Requirement("php", "setup-clients")], allowed_skips=[]
+    ),
+    lifecycle(
+        "long-lifecycle",
+        arguments=[*["--steps 100"] * 10, *(f"--released {program} --steps 50" for program in LAST_RELEASES[-1:])],
+        requires=[*MIX, FAKETIME, *LAST_RELEASE_BUILD],
     ),
     mixed("mix-transfers", arguments=["--transfers 100 --returns 20 --flushes 10"]),
     mixed("mix-maintenance", arguments=["--restarts 2 --drains 2 --waiting-drains 2"]),

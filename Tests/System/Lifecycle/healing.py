@@ -1,0 +1,104 @@
+"""Heals the cluster with nothing but the commands that `status` prints."""
+
+import contextlib
+import re
+
+import operations
+from lab.checks import CheckError
+from lab.waiting import WaitError, wait_for
+from machines import TIMING
+
+HEALING_SECONDS = 45
+IN_FORCE_SECONDS = 5
+
+
+def advice(status):
+    """Returns the problems that have a command, and the line about failover unless it needs more machines."""
+    problems = [problem for problem in status["problems"] if "command" in problem]
+    command = status.get("failover", {}).get("command", "join-tokens")
+    return problems + ([] if "join-tokens" in command else [{"what": "failover", "command": command}])
+
+
+def rejoin(service, machine):
+    machine.stop()
+    service.affected.add(machine)
+    wait_for("a quorum", lambda: all(member.status().get("quorum") for member in service.sound))
+    operations.join(service, machine)
+    service.affected.discard(machine)
+
+
+def force_new_cluster(service, machine):
+    machine.stop()
+    machine.require("force-new-cluster", "--yes")
+    machine.start()
+    others = [member for member in service.members if member != machine]
+    service.members = [machine]
+    for other in others:
+        rejoin(service, other)
+
+
+def repair_clocks(service):
+    for machine in service.members:
+        if machine.environment:
+            machine.environment = {}
+            machine.stop()
+            machine.start()
+
+
+def repair_timing(service):
+    for machine in service.members:
+        if f'"{TIMING}"' not in machine.node_file.read_text():
+            machine.set_timing(TIMING)
+            machine.execute("upgrade")
+
+
+def follow(service, machine, problem):
+    """Returns whether the command has changed anything. One that only shows a cause stands for its repair."""
+    command, names = problem["command"], re.findall(r"gw\d", problem["what"])
+    host = service.member(match[1]) if (match := re.match(r"ssh (\S+)", command)) else machine
+    if "systemctl start gwnode" in command and not host.is_running:
+        host.start()
+    elif re.match(r"gwnode members (promote|demote)", command):
+        machine.execute(*command.split()[1:])
+    elif "rolled back" in problem["what"] and "join-tokens create" in command:
+        rejoin(service, service.member(names[-1]))
+    elif "rolled back" in problem["what"] and "force-new-cluster" in command:
+        force_new_cluster(service, service.member(names[0]))
+    elif command.startswith("df "):
+        (service.member(names[0]).disk / "filler").unlink(missing_ok=True)
+    elif "timedatectl" in command:
+        repair_clocks(service)
+    elif "timing" in problem["what"]:
+        repair_timing(service)
+    else:
+        return False
+    service.say(f"{machine} has advised: {command}")
+    return True
+
+
+def heal(service):
+    service.affected.clear()
+
+    def is_healed():
+        if not any(machine.is_running for machine in service.members):
+            service.say(f"no node responds, so {service.members[0]} is started")
+            service.members[0].start()
+        statuses = {machine: status for machine in service.members if (status := machine.status())}
+        if any(follow(service, machine, problem) for machine, status in statuses.items() for problem in advice(status)):
+            return False
+        return len(statuses) == len(service.members) and all(
+            status["isHealthy"] and not advice(status) and len(status["nodes"]) == len(statuses)
+            for status in statuses.values()
+        )
+
+    try:
+        wait_for("a healthy cluster", is_healed, HEALING_SECONDS, interval=0.2)
+    except WaitError as error:
+        reports = "\n".join(f"{machine}:\n{machine.execute('status').stdout}" for machine in service.members)
+        raise CheckError(f"the commands that `status` prints do not heal the cluster ({error})\n{reports}") from None
+    service.wait_until_served("`status` is healthy")
+    service.check_changes(service.mix.addresses)
+    # A node that has just started builds its routing table a moment after it has caught up.
+    with contextlib.suppress(WaitError):
+        wait_for("the changes", lambda: service.check_in_force() or True, IN_FORCE_SECONDS, ignoring=(CheckError,))
+    service.check_in_force()

@@ -1,0 +1,119 @@
+"""The cluster as its operator knows it, and the checks of what it has promised."""
+
+import contextlib
+import itertools
+import json
+import time
+
+from lab.checks import CheckError
+from lab.mix.messages import Request
+from lab.mix.results import Kind, time_of_day
+from lab.network import VIP
+from lab.waiting import WaitError, wait_for
+from machines import ask
+
+SPREAD_ADDRESSES = [VIP, "10.78.0.101"]
+# This covers the slowest timing, and a holder that hands over because it reaches no backend.
+FAILOVER_SECONDS = 20
+# What a node may use beyond twice the most that any node used at the first look.
+GROWTH = {"descriptors": 50, "megabytes of memory": 30, "megabytes on disk": 30, "words in nftables": 200}
+
+
+class Service:
+    def __init__(self, machines, mix, dice, *, holds):
+        self.machines, self.mix, self.dice, self.holds = machines, mix, dice, holds
+        self.members = []
+        # The machines that a fault affects. Nothing is expected of them.
+        self.affected = set()
+        self.counter = itertools.count(1)
+        self.acknowledged = 0
+        self.valid_keys, self.revoked_keys = {}, {}
+        self.first_usage = None
+
+    @staticmethod
+    def say(text):
+        print(f"{time_of_day(time.monotonic())} {text}", flush=True)
+
+    @property
+    def sound(self):
+        return [machine for machine in self.members if machine not in self.affected]
+
+    def any_node(self):
+        return self.dice.choice(self.sound or self.members)
+
+    def member(self, name_or_address):
+        return next(machine for machine in self.machines if name_or_address in (machine.name, machine.address))
+
+    def status(self):
+        """Returns the status of the best informed node that no fault affects."""
+        statuses = [status for machine in self.sound or self.members if (status := machine.status())]
+        return max(statuses, key=lambda status: (status["quorum"], status["term"]), default={})
+
+    def tolerates_a_failure(self):
+        """Releases do not say so, but a healthy cluster of several voters suggests it."""
+        status = self.status()
+        if "failover" in status:
+            return status["failover"]["toleratedFailures"] > 0
+        return status.get("isHealthy") and sum(node["member"] == "voter" for node in status["nodes"]) > 1
+
+    def write_gateway_file(self, generation, *, holds):
+        gateway = self.mix.gateway_file() | {"spreadVirtualAddresses": len(self.mix.addresses) > 1}
+        gateway |= {"withoutQuorum": "hold"} if holds else {}
+        gateway["routes"] += [
+            {"path": "/generation", "respond": {"body": str(generation)}},
+            {"path": "/private", "auth": "key", "respond": {}},
+            # A node needs a moment for this many routes, in which a command must not report success.
+            *({"path": f"/{generation}/{number}", "respond": {}} for number in range(300)),
+        ]
+        path = self.mix.folder / "gateway.json5"
+        path.write_text(json.dumps(gateway))
+        return path
+
+    def is_served(self):
+        path = Request(Kind.QUICK_HTTP1, f"probe-{next(self.counter)}").path
+        return all(ask(address, path)[0] == 200 for address in self.mix.addresses)
+
+    def wait_until_served(self, promise):
+        try:
+            wait_for("a response", self.is_served, FAILOVER_SECONDS)
+        except WaitError:
+            raise CheckError(f"{promise}, but clients are not served") from None
+
+    def check_changes(self, addresses):
+        """No acknowledged change is lost, and no revoked key works."""
+        for address in addresses:
+            status, body = ask(address, "/generation")
+            if status == 200 and int(body) < self.acknowledged:
+                raise CheckError(f"{address} serves generation {body}, but {self.acknowledged} was acknowledged")
+            for keys, wrong in ((self.valid_keys, 401), (self.revoked_keys, 200)):
+                for name in list(keys)[-3:]:
+                    if ask(address, "/private", {"apikey": keys[name]})[0] == wrong:
+                        raise CheckError(f"{address} responds with {wrong} to the key of {name}")
+
+    def check_in_force(self):
+        self.check_changes(machine.address for machine in self.sound if not machine.is_witness)
+
+    def check_status_is_honest(self):
+        """The status may lag behind the clients by the time that a failover takes."""
+        with contextlib.suppress(WaitError):
+            wait_for(
+                "clients or a problem", lambda: self.is_served() or not self.status().get("isHealthy"), FAILOVER_SECONDS
+            )
+            return
+        raise CheckError("`status` is healthy, but clients are not served")
+
+    def check_usage(self):
+        """Call this without clients."""
+
+        def highest():
+            usages = [machine.usage() for machine in self.members]
+            return {what: max(usage[what] for usage in usages) for what in GROWTH}
+
+        def excess():
+            return {what: used for what, used in highest().items() if used > 2 * self.first_usage[what] + GROWTH[what]}
+
+        self.first_usage = self.first_usage or highest()
+        try:
+            wait_for("a usage like the first", lambda: not excess(), FAILOVER_SECONDS, interval=1)
+        except WaitError:
+            raise CheckError(f"a node has grown from {self.first_usage} to {excess()}") from None

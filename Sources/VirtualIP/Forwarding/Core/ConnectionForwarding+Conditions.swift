@@ -37,6 +37,7 @@ extension ConnectionForwarding {
         let isHalfOpen: (TCPFlow) -> Bool
         /// No peer counts as silent before this time.
         var graceEnd = Instant.zero
+        var isStopping = false
 
         package init(
             now: Instant, cluster: AddressView, policy: Policy, links: [IPAddress: EthernetAddress],

@@ -102,7 +102,7 @@ package struct ConnectionForwarding {
         if isStopping { conditions.policy.ownerTimeout = conditions.policy.stopTimeout }
         if isInputFiltered { conditions.links = [:] }
         if conditions.now > deadline + Self.stallGrace { graceEnd = conditions.now + Self.stallGrace }
-        conditions.graceEnd = graceEnd
+        (conditions.graceEnd, conditions.isStopping) = (graceEnd, isStopping)
         for event in events { handle(event, conditions, &actions) }
         if isInputFiltered { paths.forget() }
         paths.turn(conditions, isInUse: owned.contains { $0.state == .owning }, &actions)

@@ -355,7 +355,11 @@ struct OwnedConnections {
         }
         // While nobody else holds the address, it may yet return to a suspended owner.
         let waitingSince = state == .owning ? lastContact : successorSeenAt
-        let hasTimedOut = waitingSince.map { now - $0 > policy.pauseTolerance + Self.grantTimeout } == true
+        // It cannot return to a node that stops.
+        let hasTimedOut =
+            conditions.isStopping && state == .suspended
+            ? now - stateSince > ConnectionForwarding.maxSilence(conditions)
+            : waitingSince.map { now - $0 > policy.pauseTolerance + Self.grantTimeout } == true
         if isHeldByOutsider { resetEnded(&actions) } else if hasTimedOut { recordSilentEnd(of: Array(flows)) }
         if isHeldByOutsider || hasTimedOut { return dropAll(at: now, &actions) }
         deadline = min(nextListing, now + renewalInterval)

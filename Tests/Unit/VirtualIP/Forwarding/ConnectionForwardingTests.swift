@@ -134,6 +134,16 @@ private let address = IPAddress("10.0.0.100")!
         #expect(adoptions == [afterLossOfAddress])
     }
 
+    @Test mutating func stoppingNodeWithoutASuccessorDropsItsConnections() {
+        sockets[0] = [Self.flow(1)]
+        handle(.held([]), on: 0)
+        pass(milliseconds: 2000)
+        #expect(nodes[0].status.ownedConnections == 1)
+        handle(.move(.stop), on: 0)
+        pass(milliseconds: 20)
+        #expect(drops.contains(.all([address])) && nodes[0].status.ownedConnections == 0)
+    }
+
     @Test mutating func nodeWhoseFirewallDropsForwardedPacketsKeepsNoConnections() {
         #expect(nodes[0].keptAddresses == [address])
         handle(.inputFiltered, on: 0)

@@ -100,7 +100,7 @@ struct ConsensusProblemMonitor {
     private mutating func leaderProblem(
         _ status: RaftCoreStatus, _ peers: [PeerTransport.PeerState], at now: Instant
     ) -> ConsensusProblem? {
-        let reachable = peers.filter(\.isConnected).map(\.id) + [status.id]
+        let reachable = peers.filter { $0.isConnected && $0.refusal == nil }.map(\.id) + [status.id]
         let isLeaderless =
             status.leader == nil && status.membership.isVoter(status.id)
             && status.membership.hasMajority { reachable.contains($0) }

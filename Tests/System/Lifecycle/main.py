@@ -116,6 +116,7 @@ def run(options, folder):
     service = Service(machines, Mix(folder, addresses), dice, holds=count == 2 or dice.random() < 0.2)
     history = History(service, HolderWatch(network, addresses))
     machines[2].is_witness = dice.random() < 0.3
+    service.awaits_upgrade = bool(options.released)
     operations.found(service, machines[:count])
     heal(service)
     if options.released:

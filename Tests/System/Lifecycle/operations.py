@@ -26,6 +26,8 @@ def attempt(service, *words, machine=None):
 
 
 def check_effect(service, result):
+    if service.awaits_upgrade:
+        return
     if "not in force" not in result.stderr:
         service.check_in_force()
     elif not service.affected:
@@ -180,6 +182,7 @@ def upgrade(service, program):
         machine.install(program)
     for machine in service.members:
         attempt(service, "upgrade", machine=machine)
+    service.awaits_upgrade = False
 
 
 # With their weights.

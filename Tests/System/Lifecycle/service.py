@@ -29,6 +29,8 @@ class Service:
         self.acknowledged = 0
         self.valid_keys, self.revoked_keys = {}, {}
         self.first_usage = None
+        # A release that is about to be upgraded does not wait until a change is in force.
+        self.awaits_upgrade = False
 
     @staticmethod
     def say(text):
@@ -83,7 +85,7 @@ class Service:
         """No acknowledged change is lost, and no revoked key works."""
         for address in addresses:
             status, body = ask(address, "/generation")
-            if status == 200 and int(body) < self.acknowledged:
+            if status == 200 and (int(body) if body.isdigit() else 0) < self.acknowledged:
                 raise CheckError(f"{address} serves generation {body}, but {self.acknowledged} was acknowledged")
             for keys, wrong in ((self.valid_keys, 401), (self.revoked_keys, 200)):
                 for name in list(keys)[-3:]:

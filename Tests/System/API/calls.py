@@ -94,6 +94,8 @@ CALLS = [
     ("addMember", "/v1/members/5", NEW_MEMBER | {"raft": "any text"}, {}, 400),
     ("promoteMember", "/v1/members/9/vote", b"", {}, 409),
     ("promoteMember", "/v1/members/4/vote", b"", {}, 202),
+    ("demoteMember", "/v1/members/9/vote", None, {}, 409),
+    ("demoteMember", "/v1/members/4/vote", None, {}, 202),
     ("drainMember", "/v1/members/4/drain", b"", {}, 202),
     ("undrainMember", "/v1/members/4/drain", None, {}, 202),
     ("drainMember", "/v1/members/9/drain", b"", {}, 409),

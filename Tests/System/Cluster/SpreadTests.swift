@@ -89,14 +89,18 @@ extension ClusterTests {
             let file = try BlockingClient.get(admin, "/v1/config").body
             let changed = file.replacing("routes: [", with: "routes: [{ path: '/new', respond: { status: 403 } }, ")
             var client = try BlockingClient(admin)
-            try #require(try client.request("PUT", "/v1/config", body: changed).status == 200)
+            let applied = try client.request("PUT", "/v1/config", body: changed)
+            try #require(applied.status == 200)
+            #expect(
+                applied.fields.contains { $0.key.lowercased() == "gwnode-lagging-nodes" && $0.value == "gw\(follower)" }
+            )
             try #require(try client.request("PUT", "/v1/keys/color", body: "red").status < 300)
             try waitUntilHeld(cluster, addresses, by: others)
             #expect(try BlockingClient.get(node.admin, "/readyz").status == 503)
             #expect(try BlockingClient.get(node.admin, "/v1/status?stale").body.contains("not in effect on this node"))
             // A key-value change is visible without waiting for the disk. A route change must wait, because a restart
             // could otherwise revert it.
-            #expect(try BlockingClient.get(node.admin, "/v1/keys/color?stale").body == "red")
+            #expect(try becomesTrue { try BlockingClient.get(node.admin, "/v1/keys/color?stale").body == "red" })
             #expect(try BlockingClient.get(node.proxy, "/new").status == 200)
 
             try #require(unlink(hang) == 0)

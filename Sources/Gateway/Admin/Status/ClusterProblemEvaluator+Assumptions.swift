@@ -3,9 +3,6 @@ import Posix
 
 /// The rules for what nodes assume of each other, and for what would only show at the next failure.
 extension ClusterProblemEvaluator {
-    /// Tokens and certificates usually allow for less than this.
-    private static let severeClockOffsetSeconds = 300
-
     /// Several voters suggest a failover. A node that is down or impaired has its own problem.
     @Sendable static func missingFailover(_ status: StatusDocument) -> [Finding] {
         let availability = ClusterAvailability(status)
@@ -58,10 +55,12 @@ extension ClusterProblemEvaluator {
             guard abs(offset) >= NodeReportExtension.minClockOffsetSeconds else { return nil }
             return Finding(
                 subject: "clock of \(node.name)",
-                severity: abs(offset) < severeClockOffsetSeconds ? .warning : .degraded,
+                severity: .warning,
                 summary:
                     "the clock of \(node.name) is \(roughly(seconds: abs(offset))) \(offset > 0 ? "ahead of" : "behind") the cluster's",
-                effect: "it takes tokens and certificates for expired " + (offset > 0 ? "too early" : "too late"),
+                effect: offset > 0
+                    ? "it refuses tokens and certificates before they expire"
+                    : "it accepts tokens and certificates after they have expired",
                 command: node.remoteCommand("timedatectl"))
         }
     }

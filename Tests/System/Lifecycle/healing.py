@@ -58,6 +58,9 @@ def follow(service, machine, problem):
     host = service.member(match[1]) if (match := re.match(r"ssh (\S+)", command)) else machine
     if "systemctl start gwnode" in command and not host.is_running:
         host.start()
+    elif "systemctl restart gwnode" in command:
+        host.stop()
+        host.start()
     elif re.match(r"gwnode members (promote|demote)", command):
         machine.execute(*command.split()[1:])
     elif "rolled back" in problem["what"] and "join-tokens create" in command:

@@ -15,7 +15,6 @@ OPTIMISED_TESTS = Requirement(".build/release/gwnodePackageTests.xctest", "build
 CHROMIUM = [Requirement("chromium", "setup-test"), Requirement("chromedriver", "setup-test")]
 NAMESPACE_TOOLS = [Requirement("ip", "setup-network"), Requirement("nft", "setup-network")]
 PEBBLE = [Requirement("pebble", "setup-test"), Requirement("pebble-challtestsrv", "setup-test")]
-FAKETIME = Requirement("faketime", "setup-test")
 KNOT = Requirement("knotd", "setup-test")
 CHECKERS = Requirement(".build-python/bin/python", "checkers")
 PYTHON_CLIENTS = Requirement(".build/clients/bin/python", "tool-clients")
@@ -60,7 +59,7 @@ clusters = partial(Suite, command=f"{SWIFT} --no-parallel")
 nightly = partial(system, cores=math.inf, timeout_minutes=120)
 # Each run has its own cluster and mostly waits, so several share the machine.
 mixed = partial(system, command=python("System/Moves/mixed.py"), requires=MIX, uses_ports=False, cores=0.5)
-lifecycle = partial(mixed, command=python("System/Lifecycle/main.py"), requires=[*MIX, FAKETIME])
+lifecycle = partial(mixed, command=python("System/Lifecycle/main.py"))
 
 QUICK = [
     in_process(
@@ -345,7 +344,7 @@ NIGHTLY = [
     lifecycle(
         "long-lifecycle",
         arguments=[*["--steps 100"] * 10, *(f"--released {program} --steps 50" for program in LAST_RELEASES[-1:])],
-        requires=[*MIX, FAKETIME, *LAST_RELEASE_BUILD],
+        requires=[*MIX, *LAST_RELEASE_BUILD],
     ),
     mixed("mix-transfers", arguments=["--transfers 100 --returns 20 --flushes 10"]),
     mixed("mix-maintenance", arguments=["--restarts 2 --drains 2 --waiting-drains 2"]),

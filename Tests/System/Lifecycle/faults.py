@@ -9,11 +9,9 @@ import operations
 from healing import heal
 from lab.checks import CheckError
 from lab.network import CLIENT, on
-from lab.process import send_signal
+from lab.process import run, send_signal
 from lab.waiting import WaitError, wait_for
 from service import FAILOVER_SECONDS
-
-FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), "libfaketimeMT.so.1")
 
 
 def nothing():
@@ -107,12 +105,9 @@ def full_disk(service, machine):
 def wrong_clock(service, machine):
     machine.power_off()
     machine.boot()
-    machine.environment = {
-        "LD_PRELOAD": str(FAKETIME),
-        "FAKETIME": "+20m",
-        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-        "NO_FAKE_STAT": "1",
-    }
+    library = service.mix.folder / f"fast-clock-{machine}.so"
+    run("clang", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("fast_clock.c"))
+    machine.environment = {"LD_PRELOAD": str(library)}
     machine.start()
     wait_for_report(service, "clock")
     return nothing

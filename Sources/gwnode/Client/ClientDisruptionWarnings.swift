@@ -22,7 +22,7 @@ package enum ClientDisruptionWarnings {
     package static func removingMember(_ member: StatusDocument.Node, from status: StatusDocument) -> [String] {
         let owned = member.alive ? ForwardingFormatter.ownedConnections(of: member) : nil
         let cuts = owned.map {
-            ["\($0); the removal cuts them, and `gwnode node drain \(member.name) --wait` does not"]
+            ["\($0); the removal cuts them after 10 s, and `gwnode node drain \(member.name) --wait` does not"]
         }
         return lostFaultTolerance(without: member, status) + (cuts ?? [])
     }

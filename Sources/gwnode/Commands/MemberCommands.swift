@@ -181,7 +181,8 @@ struct MembersRemoveCommand: Command {
         if case .endsQuorum = refusal {
             return Terminal.write("\(name) will be removed once the other running voters are a majority\n")
         }
-        guard try client.waitForRemoval(of: member.id, isResponder: isResponder, .seconds(10)) else {
+        guard try client.waitForRemoval(of: member.id, isResponder: isResponder, RemovalDelay.limit + .seconds(10))
+        else {
             throw CommandError(
                 .failure,
                 "the removal of \(name) has started but is not finished; it waits while the other running voters are "

@@ -1,8 +1,10 @@
+import Admin
 import Model
 import Posix
 import Raft
 import State
 import Synchronization
+import VirtualIP
 
 /// Reconciles the peers' addresses with the replicated member records. On the leader, it also reconciles Raft's
 /// membership with the roles that the operator has requested. Confined to the control thread.
@@ -24,6 +26,7 @@ final class MembershipController {
 
     private var nextHandover = Instant.zero
     private var leaving: (nodes: [NodeID], since: Instant) = ([], .zero)
+    private var lastTerm: (term: Term, since: Instant) = (.zero, .zero)
 
     private static let forgetTimeout = Nanoseconds.seconds(2)
     /// The minimum interval between leadership transfers, so that repeated transfers do not further destabilize a
@@ -64,16 +67,24 @@ final class MembershipController {
         let now = Instant.now()
         let leavingNodes = directory.members.filter { $0.transition == .leaving }.map(\.id)
         if leavingNodes != leaving.nodes { leaving = (leavingNodes, now) }
+        if view.raft.role == .leader, view.raft.term != lastTerm.term { lastTerm = (view.raft.term, now) }
         // A voter that died just before a removal was requested must not count towards the remaining majority.
         let responsive = view.raft.peers.filter {
             now - $0.lastContact < Self.contactTimeout && $0.lastContact >= leaving.since
         }.map(\.id)
         let able = Set(view.connected).intersection(responsive)
-        if let step = MembershipReconcileStep.next(
-            for: view.state, leader: view.raft, reachable: able, eligibility: eligibility)
+        guard
+            let step = MembershipReconcileStep.next(
+                for: view.state, leader: view.raft, reachable: able, eligibility: eligibility)
+        else { return }
+        if case .change(.remove(let node)) = step, view.reachable(at: now).contains(node),
+            RemovalDelay.applies(
+                ownedConnections: view.lastReports[node]?.reportExtension.forwarding?.ownedConnections,
+                sinceRequest: now - leaving.since, sinceElection: now - lastTerm.since)
         {
-            perform(step, at: now)
+            return
         }
+        perform(step, at: now)
     }
 
     /// Returns whether the adopted roster has changed.

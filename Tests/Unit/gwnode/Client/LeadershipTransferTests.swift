@@ -84,7 +84,8 @@ private final class ScriptedElections: Sendable {
                 == "the move cut 3 connections that gw3 still served, because gw2 does not forward connections\n")
         #expect(
             ClientDisruptionWarnings.removingMember(before.nodes[2], from: before).last
-                == "gw3 still serves 3 connections; the removal cuts them, and `gwnode node drain gw3 --wait` does not")
+                == "gw3 still serves 3 connections; the removal cuts them after 10 s, and `gwnode node drain gw3 --wait` does not"
+        )
     }
 
     @Test func triesAgainIfTheTargetHasOnlyLostTheElection() throws {

@@ -95,7 +95,6 @@ CALLS = [
     ("promoteMember", "/v1/members/9/vote", b"", {}, 409),
     ("promoteMember", "/v1/members/4/vote", b"", {}, 202),
     ("demoteMember", "/v1/members/9/vote", None, {}, 409),
-    ("demoteMember", "/v1/members/4/vote", None, {}, 202),
     ("drainMember", "/v1/members/4/drain", b"", {}, 202),
     ("undrainMember", "/v1/members/4/drain", None, {}, 202),
     ("drainMember", "/v1/members/9/drain", b"", {}, 409),
@@ -278,11 +277,16 @@ def check(nodes):
     # A node responds with 503 while it reconnects or waits for the key.
     for call in CALLS_WITH_TLS:
         caller.call(*call, retries=600)
+    # A demotion raises the feature level, for which every member must run. The leader's would move the address.
+    follower = json.loads(nodes.get(1, "/v1/leader"))["leader"] % 3 + 1
+    caller.call("demoteMember", f"/v1/members/{follower}/vote", None, {}, 202, retries=600)
+    caller.call("promoteMember", f"/v1/members/{follower}/vote", b"", {}, 202, retries=600)
     # These succeed only without a quorum, which Tests/System/Network/WithoutQuorumTests.swift covers.
     need_lost_quorum = {"holdAddresses", "releaseAddresses"}
     # This needs an identity provider, which Tests/System/Browser/sign_in.py has.
     need_provider = {"signOut"}
-    shown = {name for name, *_, status in CALLS + CALLS_WITH_TLS if status < 300} | {"rotateAuthority", "getAuthority"}
+    shown = {name for name, *_, status in CALLS + CALLS_WITH_TLS if status < 300}
+    shown |= {"rotateAuthority", "getAuthority", "demoteMember"}
     forgotten = set(caller.operations) - need_lost_quorum - need_provider - shown
     assert not forgotten, f"no call shows how {sorted(forgotten)} succeeds"
     print(f"api: {caller.count} calls of {len(caller.operations)} operations are answered as described")

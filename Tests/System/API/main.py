@@ -12,7 +12,7 @@ from testbed import Nodes
 
 # What would take the cluster apart under the test, and what never ends: these are called with care in calls.py.
 EXCLUDED = ["addMember", "removeMember", "promoteMember", "transferLeadership", "upgradeNode", "watch"]
-EXCLUDED += ["rotateAuthority", "rotateEncryptionKey"]
+EXCLUDED += ["demoteMember", "rotateAuthority", "rotateEncryptionKey"]
 
 
 def fuzz(admin, authorization, examples):

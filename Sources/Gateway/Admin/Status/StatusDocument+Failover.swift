@@ -15,7 +15,7 @@ extension StatusDocument {
 }
 
 extension ClusterAvailability {
-    /// What an operator can do with the present members, in the order in which it is suggested.
+    /// What an operator can do with the current members, in the order in which it is suggested.
     private enum Remedy: CaseIterable {
         case start, repair, promote
 

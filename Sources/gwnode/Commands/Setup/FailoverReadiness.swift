@@ -10,7 +10,7 @@ package struct FailoverReadiness: Equatable, CustomStringConvertible {
     /// Whether the answer may improve by itself, once the leader promotes a node, or reports and keys have arrived.
     package let mayImprove: Bool
 
-    /// Returns nil while the node is catching up, or another change of membership is under way.
+    /// Returns nil while the node is catching up, or another membership change is in progress.
     package init?(_ status: StatusDocument, of node: NodeID) {
         guard status.quorum, let own = status.nodes.first(where: { $0.id == node.number }), own.transition == nil,
             !status.nodes.contains(where: { $0.transition == .leaving || $0.transition == .joining && $0.alive })

@@ -32,10 +32,14 @@ def is_alive(machine, observer):
     return any(node["name"] == machine.name and node["alive"] for node in observer.status().get("nodes", []))
 
 
+def wait_for_detection(service, machine):
+    wait_for(f"statuses without {machine}", lambda: not any(is_alive(machine, other) for other in service.sound))
+
+
 def loss_for_good(service, machine):
     """The machine is replaced if the others have a quorum."""
     machine.power_off()
-    wait_for(f"statuses without {machine}", lambda: not any(is_alive(machine, other) for other in service.sound))
+    wait_for_detection(service, machine)
     if service.sound:
         operations.join(service, replaces=machine)
     return machine.boot
@@ -153,5 +157,5 @@ ANY_TIME = {
 }
 # These are the first fault of an episode.
 FIRST = ANY_TIME | {failing_backends: 1, full_disk: 1, wrong_clock: 1, mixed_timing: 1, rolled_back_disk: 1}
-# Nothing is left of these a moment later.
-BRIEF = {pause, flushed_firewall, removed_address}
+# The other nodes stop hearing the machine.
+SILENCING = {kill, power_loss, partition, cut_cable}

@@ -9,7 +9,6 @@ import random
 import shutil
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 import faults
@@ -27,8 +26,6 @@ from service import SPREAD_ADDRESSES, Service
 
 CALM_STEPS, FAULTY_STEPS = 10, 15
 RESTORE_SHARE = 0.15
-# The other nodes have noticed a fault after this time.
-DETECTION_SECONDS = 1.5
 
 
 class History:
@@ -98,7 +95,8 @@ class History:
         service.affected.add(machine)
         repair = fault(service, machine)
         self.steps += 1
-        time.sleep(DETECTION_SECONDS)
+        if fault in faults.SILENCING:
+            faults.wait_for_detection(service, machine)
         if is_tolerated:
             service.wait_until_served("`status` has said that the cluster tolerates a failure")
         service.check_status_is_honest()

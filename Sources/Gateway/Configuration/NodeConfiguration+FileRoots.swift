@@ -8,7 +8,7 @@ extension NodeConfiguration {
     package func refusedFileRoots(of gateway: GatewayConfiguration) -> [String] {
         let policy = fileRootPolicy
         let secrets = policy.secrets.filter { $0.hasPrefix("/") && !$0.split(separator: "/").contains("..") }
-        return gateway.fileRoots.compactMap { root in
+        return gateway.fileRoots.keys.sorted().compactMap { root in
             guard policy.allows(root) else {
                 return "fileRoots: \(node.name) serves no files from \(root); add it to fileRoots in the node file"
             }
@@ -21,11 +21,9 @@ extension NodeConfiguration {
 }
 
 extension GatewayConfiguration {
-    fileprivate var fileRoots: [String] { Set(routes.compactMap { $0.files?.root }).sorted() }
-
     var publishedKeyWarnings: [String] {
         let keys = Set(listeners.flatMap { $0.tls?.settings.certificates.map(\.key) ?? [] }).sorted()
-        return fileRoots.flatMap { root in
+        return fileRoots.keys.sorted().flatMap { root in
             keys.filter { FileRootPolicy.path($0, relativeTo: root) != nil }.map { key in
                 "routes: the files in \(root) include the private key \(key); move the key out of that directory"
             }

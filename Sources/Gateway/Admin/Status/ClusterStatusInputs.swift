@@ -81,7 +81,7 @@ package struct ClusterStatusInputs: Sendable {
     }
 
     func documentWithoutProblems() -> StatusDocument {
-        let routed = configuration.map { $0.forwardedUpstreams.union($0.routes.flatMap(\.upstreams)) } ?? []
+        let routed = configuration?.routedUpstreams ?? []
         let reports = aliveReports
         let locality = state.backendLocality
         let isAnycast = configuration?.isAnycast == true

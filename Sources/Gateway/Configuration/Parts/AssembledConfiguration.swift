@@ -105,10 +105,9 @@ package struct AssembledConfiguration: Sendable {
     package var merged: GatewayConfiguration {
         var merged = main.loaded.value
         if parts.isEmpty { return merged }
-        merged.routes.reserveCapacity(sum(\.routes.count))
         for name in parts.keys.sorted() {
             guard let part = parts[name]?.loaded.value else { continue }
-            merged.routes += part.routes
+            merged.routesByFile += part.routesByFile.dropFirst()
             merged.upstreams += upstreams(of: name)
             merged.rateLimits += part.rateLimits.dropFirst(main.loaded.value.rateLimits.count)
         }

@@ -44,8 +44,8 @@ package struct UpstreamReachability: Sendable {
         }
         let lacksFiles = impairments.storage.fileRoots > 0
         guard lacksFiles || impairments.unreachableUpstreams > 0 else { return false }
-        let routed = configuration.forwardedUpstreams.union(configuration.routes.flatMap(\.upstreams))
-        if !lacksFiles, configuration.routes.contains(where: { $0.files != nil }) { return false }
+        let routed = configuration.routedUpstreams
+        if !lacksFiles, !configuration.fileRoots.isEmpty { return false }
         if configuration.upstreams.contains(where: { $0.health == nil && routed.contains($0.name) }) { return false }
         let reachable = routed.compactMap { upstreams[$0] }
         return (lacksFiles || !reachable.isEmpty) && !reachable.contains { $0.reaching.contains(node) }

@@ -50,7 +50,7 @@ extension GatewayConfiguration {
         let byToken = Dictionary(challenges.filter { $0.kind == .http }.map { ($0.token, $0) }) { first, _ in first }
         if byToken.isEmpty { return self }
         var configuration = self
-        configuration.routes.appendToMainFile(byToken.values.map(\.route))
+        configuration.appendToMainFile(byToken.values.map(\.route))
         return configuration
     }
 }

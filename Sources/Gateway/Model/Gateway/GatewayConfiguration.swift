@@ -19,9 +19,8 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package var isAnycast = false
     /// The ports that serve clients. There is at least one listener, and listener names and ports are unique.
     package var listeners: [Listener]
-    /// The routes in file order, which only decides between equally specific ones; see `Route`. Those of the main file
-    /// come first, followed by those of each part.
-    package var routes: [Route]
+    /// The routes of the main file, followed by those of each part that has any.
+    package var routesByFile: [RoutesOfFile]
     /// The settings of `routeDefaults` that also shape the 404 for a request without a route.
     package var unmatchedBehavior = RouteBehavior.none
     /// The named groups of backends. Names are unique. An upstream that no route uses is allowed, and its backends are
@@ -51,7 +50,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
         self.virtualAddresses = virtualAddresses
         self.spreadsAddresses = spreadsAddresses
         self.listeners = listeners
-        self.routes = routes
+        routesByFile = routes.byFile
         self.upstreams = upstreams
         self.clients = clients
         self.tracing = tracing

@@ -1,8 +1,12 @@
 extension GatewayConfiguration {
     /// Fills in every `SecretText` and `DerivedKey`. A setting that has one needs a line here.
     package mutating func resolveSecrets(with resolver: inout SecretResolver) {
-        for index in routes.indices where routes[index].behavior.requestHeaders.refersToSecrets {
-            routes[index].resolveSecrets(with: &resolver)
+        for (position, file) in routesByFile.enumerated() where file.refersToSecrets {
+            var routes = file.routes
+            for index in routes.indices where routes[index].behavior.requestHeaders.refersToSecrets {
+                routes[index].resolveSecrets(with: &resolver)
+            }
+            routesByFile[position] = RoutesOfFile(file.name, routes)
         }
         traceExport?.resolveSecrets(with: &resolver)
         for index in authProviders.indices where authProviders[index].oidc != nil {
@@ -43,5 +47,5 @@ extension Route {
 }
 
 extension HeaderEdits {
-    fileprivate var refersToSecrets: Bool { lines.contains { !$0.value.secretNames.isEmpty } }
+    var refersToSecrets: Bool { lines.contains { !$0.value.secretNames.isEmpty } }
 }

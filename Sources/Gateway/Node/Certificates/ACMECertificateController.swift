@@ -39,7 +39,7 @@ final class ACMECertificateController {
         let usesRoutes = configuration.listeners.contains { $0.tls?.acme?.names.isEmpty == true }
         let isSame =
             self.configuration?.listeners == configuration.listeners
-            && (!usesRoutes || self.configuration?.routes == configuration.routes)
+            && (!usesRoutes || self.configuration?.routesByFile == configuration.routesByFile)
         self.configuration = configuration
         if isSame { return }
         let names = configuration.wantedNames()

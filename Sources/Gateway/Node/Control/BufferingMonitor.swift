@@ -18,7 +18,7 @@ struct BufferingMonitor {
     }
 
     mutating func adopt(_ configuration: GatewayConfiguration) {
-        isInUse = configuration.routes.contains { $0.behavior.buffering != .none }
+        isInUse = configuration.routesByFile.contains(where: \.usesBuffering)
     }
 
     mutating func update() {

@@ -217,7 +217,7 @@ package final class DataPlaneController {
         dataPlane.withState { state in
             guard nodes != state.cacheNodes else { return false }
             state.cacheNodes = nodes
-            return state.configuration?.routes.contains { $0.behavior.cache != nil } ?? false
+            return state.configuration?.routesByFile.contains(where: \.usesCache) ?? false
         }
     }
 

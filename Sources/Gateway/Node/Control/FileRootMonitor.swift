@@ -37,10 +37,7 @@ final class FileRootMonitor {
     }
 
     func adopt(_ configuration: GatewayConfiguration) {
-        roots = [:]
-        for case let files? in configuration.routes.lazy.map(\.files) {
-            roots[files.root, default: []].formUnion(files.fallback.map { [$0] } ?? [])
-        }
+        roots = configuration.fileRoots
         nextCheck = .zero
     }
 

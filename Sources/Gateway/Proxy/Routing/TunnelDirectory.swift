@@ -17,8 +17,7 @@ struct TunnelDirectory {
         virtualAddresses = configuration.virtualAddresses
         continuedWebSockets = registry.registerTCPListener("(websocket)")
         let movable = Set(configuration.upstreams.lazy.filter { $0.sourceAddress == .virtual }.map(\.name))
-        hasMovableWebSockets =
-            !movable.isEmpty && configuration.routes.contains { !movable.isDisjoint(with: $0.upstreams) }
+        hasMovableWebSockets = configuration.routesByFile.contains { !movable.isDisjoint(with: $0.upstreams) }
         let indices = registry.targets
         targets = Dictionary(
             configuration.upstreams.map { (StableHash.hash($0.name), indices.index(ofUpstream: $0.name)) }

@@ -55,7 +55,7 @@ extension GatewayConfiguration {
     package var withSignInRoutes: GatewayConfiguration {
         let names = authProviders.filter { $0.oidc != nil }.map(\.name)
         if names.isEmpty { return self }
-        let priority = routes[routes.fileRanges[0].range].reduce(0) { max($0, $1.priority) }
+        let priority = routesByFile[0].routes.reduce(0) { max($0, $1.priority) }
         var configuration = self
         let signInRoutes = names.map { name in
             var route = Route(
@@ -66,7 +66,7 @@ extension GatewayConfiguration {
             route.priority = priority
             return route
         }
-        configuration.routes.appendToMainFile(signInRoutes)
+        configuration.appendToMainFile(signInRoutes)
         return configuration
     }
 }

@@ -40,20 +40,3 @@ extension Upstream {
         return grantedNetworks.contains { $0.contains(ip) }
     }
 }
-
-extension [Route] {
-    package mutating func appendToMainFile(_ routes: [Route]) {
-        insert(contentsOf: routes, at: firstIndex { $0.part != nil } ?? endIndex)
-    }
-
-    /// The range of the routes of each file. The main file comes first, even if it has no routes.
-    package var fileRanges: [(file: String, range: Range<Int>)] {
-        var ranges: [(file: String, range: Range<Int>)] = []
-        var (part, start): (String?, Int) = (nil, 0)
-        for index in indices where self[index].part != part {
-            ranges.append((part ?? PartName.main, start..<index))
-            (part, start) = (self[index].part, index)
-        }
-        return ranges + [(part ?? PartName.main, start..<count)]
-    }
-}

@@ -1,5 +1,5 @@
-/// Stores a large value on the heap, with copy-on-write. Every change copies and compares the routes of all files, which
-/// then costs a reference each instead of dozens.
+/// Stores a large value on the heap, with copy-on-write, so that copying or comparing a route costs one reference for it
+/// instead of dozens.
 @propertyWrapper
 package struct Indirect<Value: Hashable & Sendable>: Hashable, @unchecked Sendable {
     private final class Box {

@@ -104,9 +104,7 @@ package final class StandaloneRouteMatcher {
     package init(
         _ routes: [Route], rateLimits: [RateLimit] = [], providers: [AuthProvider] = [], grants: [PartGrant] = []
     ) {
-        files = routes.fileRanges.map {
-            RouteFileMatchers(Array(routes[$0.range]), rateLimits: rateLimits, providers: providers)
-        }
+        files = routes.byFile.map { RouteFileMatchers($0.routes, rateLimits: rateLimits, providers: providers) }
         router = Router(files, grants: grants, in: arena)
         matches = routes.enumerated().flatMap { index, route in
             route.paths.indices.map { Match(route: index, path: $0) }

@@ -24,7 +24,6 @@ package final class CompiledRoutes {
         let matching: RouteFileMatchers
         fileprivate let plans: [RoutePlan]
         fileprivate let counters: [String: RouteCountersOwner]
-        fileprivate let usesCache: Bool
         /// The targets with a route's own timeouts or retries.
         fileprivate let overrides: Set<RouteUpstreamIndexMap.Target>
         /// The rate limits that the routes use. This also keeps their statistics alive.
@@ -55,15 +54,14 @@ package final class CompiledRoutes {
             limits = Set(routes.flatMap(\.behavior.rateLimits)).compactMap { environment.limits[$0] }
             issuers = environment.issuers
             matching = RouteFileMatchers(routes, rateLimits: limits.map(\.limit), providers: environment.providers)
-            usesCache = routes.contains { $0.behavior.cache != nil }
             overrides = Set(
                 routes.filter { $0.policy != .none }.flatMap { route in
                     route.upstreams.map { RouteUpstreamIndexMap.Target(upstream: $0, policy: route.policy) }
                 })
         }
 
-        fileprivate func isCompiled(from routes: ArraySlice<Route>, _ environment: Environment) -> Bool {
-            limits.allSatisfy { environment.limits[$0.limit.name]?.limit == $0.limit } && matching.routes[...] == routes
+        fileprivate func isCompiled(from routes: [Route], _ environment: Environment) -> Bool {
+            limits.allSatisfy { environment.limits[$0.limit.name]?.limit == $0.limit } && matching.routes == routes
         }
     }
 
@@ -75,45 +73,53 @@ package final class CompiledRoutes {
     let usesCache: Bool
     /// The files by `PartName`.
     package let files: [String: File]
-    private let routes: [Route]
+    private let routes: [RoutesOfFile]
     private let environment: Environment
     private let overrides: Set<RouteUpstreamIndexMap.Target>
     private let arena = MemoryArena()
+    private let storage: UnsafeMutableBufferPointer<RoutePlan>
 
     /// Compiles what has changed since `previous`, and updates `targets` for the result.
     static func compile(
         _ configuration: GatewayConfiguration, _ environment: Environment, _ targets: inout RouteUpstreamIndexMap,
         previous: CompiledRoutes?
     ) -> CompiledRoutes {
-        let (routes, upstreams) = (configuration.routes, configuration.upstreams.map(\.name))
+        let (routes, upstreams) = (configuration.routesByFile, configuration.upstreams.map(\.name))
         let reusable = previous?.environment.hasSameGlobalSettings(as: environment) == true ? previous : nil
-        if let reusable, reusable.routes.sharesStorage(with: routes),
+        if let reusable, reusable.routes == routes,
             reusable.environment.rateLimits == environment.rateLimits, reusable.environment.grants == environment.grants
         {
             targets.reset(to: upstreams, keeping: reusable.overrides)
             return reusable
         }
-        let ranges = routes.fileRanges
-        let unchanged = ranges.map { name, range in
-            reusable?.files[name].flatMap { $0.isCompiled(from: routes[range], environment) ? $0 : nil }
+        let unchanged = routes.map { file in
+            reusable?.files[file.name].flatMap { $0.isCompiled(from: file.routes, environment) ? $0 : nil }
         }
         targets.reset(to: upstreams, keeping: Set(unchanged.flatMap { $0?.overrides ?? [] }))
-        let files = zip(ranges, unchanged).map { section, file in
-            file ?? File(Array(routes[section.range]), environment, &targets, previous: previous?.files[section.file])
+        let files = zip(routes, unchanged).map { file, compiled in
+            compiled ?? File(file.routes, environment, &targets, previous: previous?.files[file.name])
         }
-        return CompiledRoutes(routes, files, names: ranges.map(\.file), environment)
+        return CompiledRoutes(routes, files, environment)
     }
 
-    private init(_ routes: [Route], _ files: [File], names: [String], _ environment: Environment) {
+    private init(_ routes: [RoutesOfFile], _ files: [File], _ environment: Environment) {
         self.routes = routes
         self.environment = environment
-        self.files = Dictionary(uniqueKeysWithValues: zip(names, files))
+        self.files = Dictionary(uniqueKeysWithValues: zip(routes.map(\.name), files))
         router = Router(files.map(\.matching), grants: environment.grants, in: arena)
-        plans = arena.copy(files.flatMap(\.plans))
-        peerPlans = arena.copy(plans.map(\.forPeers))
-        usesCache = files.contains(where: \.usesCache)
+        // Plans are large, and every change copies those of all files, so no intermediate array is made.
+        let count = files.reduce(0) { $0 + $1.plans.count }
+        let storage = UnsafeMutableBufferPointer<RoutePlan>.allocate(capacity: 2 * count)
+        _ = files.reduce(0) { storage[$0...].initialize(fromContentsOf: $1.plans) }
+        for index in 0..<count { storage.initializeElement(at: count + index, to: storage[index].forPeers) }
+        self.storage = storage
+        plans = UnsafeBufferPointer(rebasing: storage[..<count])
+        peerPlans = UnsafeBufferPointer(rebasing: storage[count...])
+        usesCache = routes.contains(where: \.usesCache)
         overrides = Set(files.flatMap(\.overrides))
     }
+
+    deinit { storage.deallocate() }
 
     func stats(route label: String) -> RouteStats? { files[PartName.owner(of: label)]?.counters[label]?.stats }
 
@@ -127,12 +133,5 @@ package final class CompiledRoutes {
             }
         }
         return labels
-    }
-}
-
-extension [Route] {
-    fileprivate func sharesStorage(with other: [Route]) -> Bool {
-        count == other.count
-            && withUnsafeBufferPointer { $0.baseAddress } == other.withUnsafeBufferPointer { $0.baseAddress }
     }
 }

@@ -55,7 +55,7 @@ package enum ClusterProblemEvaluator {
             Finding(
                 subject: "quorum", severity: isServed ? .degraded : .outage,
                 summary: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(names)", effect: effect,
-                command: missing.first?.remoteCommand("systemctl start gwnode") ?? "gwnode status --stale")
+                command: missing.first?.startCommand ?? "gwnode status --stale")
         ]
     }
 

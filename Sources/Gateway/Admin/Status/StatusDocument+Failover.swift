@@ -63,7 +63,7 @@ extension ClusterAvailability {
         let nodes = zip(members, applying([remedy]).members).filter { $0 != $1 }.map(\.0)
         let (first, names) = (nodes[0], nodes.map(\.name).joined(separator: ", "))
         switch remedy {
-        case .start: return ("it needs \(names)", first.remoteCommand("systemctl start gwnode"))
+        case .start: return ("it needs \(names)", first.startCommand)
         case .promote:
             return ("\(names) \(nodes.count == 1 ? "does" : "do") not vote", "gwnode members promote \(first.name)")
         case .repair:
@@ -78,6 +78,12 @@ extension StatusDocument.Node {
     /// Returns the shell command that runs `command` on this node's machine.
     func remoteCommand(_ command: String) -> String {
         (ClusterProblemEvaluator.host(of: raft).map { "ssh \($0) " } ?? "") + command
+    }
+
+    /// Nodes on loopback addresses share a machine, so they are not its service.
+    var startCommand: String {
+        ClusterProblemEvaluator.host(of: raft) == nil
+            ? "gwnode run --config NODEFILE" : remoteCommand("systemctl start gwnode")
     }
 }
 

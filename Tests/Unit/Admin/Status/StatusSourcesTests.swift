@@ -19,7 +19,7 @@ import Testing
             {
               "cluster" : "demo",
               "failover" : {
-                "command" : "systemctl start gwnode",
+                "command" : "gwnode run --config NODEFILE",
                 "summary" : "it needs gw3",
                 "toleratedFailures" : 0
               },

@@ -10,6 +10,8 @@ package struct SnapshotArchive: Equatable, Sendable {
     package var cluster: String
     package var takenAt: String
     package var takenBy: NodeID
+    /// The `timing` of the node that took the backup. Releases before 0.3.0 did not record it.
+    package var timing: FailoverTimingProfile?
     /// The revision of the configuration that was active when the backup was taken.
     package var revision: ConfigurationRevision
     package var keyCount: Int
@@ -31,11 +33,12 @@ package struct SnapshotArchive: Equatable, Sendable {
 
     package init(
         of state: ReplicatedState, through index: LogIndex, term: Term, cluster: String, by node: NodeID,
-        at time: WallTime
+        timing: FailoverTimingProfile? = nil, at time: WallTime
     ) throws(BinaryDecodingError) {
         self.cluster = cluster
         takenAt = time.description
         takenBy = node
+        self.timing = timing
         revision = state.cluster.revision
         keyCount = state.keys.records.count
         self.term = term
@@ -58,6 +61,7 @@ package struct SnapshotArchive: Equatable, Sendable {
             .init(key: Self.stateBytesKey, value: "\(state.count)"),
             .init(key: Self.stateChecksumKey, value: String(checksum, radix: 16)),
         ]
+        if let timing { lines.append(.init(key: "timing", value: timing.rawValue)) }
         if let encryptionKeys { lines.append(.init(key: Self.encryptionKeysKey, value: encryptionKeys.text)) }
         return ChecksummedTextFile(title: Self.title, lines: lines).encoded() + state
     }
@@ -89,6 +93,7 @@ package struct SnapshotArchive: Equatable, Sendable {
         keyCount = Int(try number("keys"))
         term = Term(try number("term"))
         index = LogIndex(try number("index"))
+        timing = (try? header.value("timing")).flatMap(FailoverTimingProfile.init)
         state = Array(bytes[end...])
         if let text = try? header.value(Self.encryptionKeysKey) {
             guard let keys = PassphraseSealedKeys(text: text) else {

@@ -227,20 +227,24 @@ extension ClusterTests {
             cluster.kill("a")
             try FileManager.default.removeItem(atPath: "\(cluster.directory)/a")
 
-            let restore = ["init", "--from", backup, "--timing", "cautious"]
+            let restore = ["init", "--from", backup]
             let output = try cluster.expectSuccess(
                 restore + ["--passphrase-file", passphrase] + cluster.machine("b", host: 2))
             try cluster.start("b")
             try cluster.waitUntilServing("1")
             #expect(try cluster.ask("b", ["consumers", "list"]).contains("anna"))
             #expect(cluster.text(of: "b/data/tls/ca.crt") == authority)
+            #expect(cluster.text(of: "b/node.json5").contains(#"timing: "cautious""#))
             try cluster.expectSuccess(joining(cluster, "c", host: 3, via: 2, JoinedCluster.token(in: output)))
             try cluster.start("c")
             try cluster.waitFor(voters: ["b"], learners: ["c"], at: "c")
 
             for name in ["b", "c"] { cluster.kill(name) }
-            let keyless = try cluster.expectSuccess(restore + ["--without-key"] + cluster.machine("d", host: 4))
+            let moved = IPAddress(v4: cluster.virtualAddress.ip.v4 + 1)
+            let keyless = try cluster.expectSuccess(
+                restore + ["--without-key", "--address", "\(moved)"] + cluster.machine("d", host: 4))
             try cluster.start("d")
+            #expect(try cluster.ask("d", ["config", "show"]).contains("[\"\(moved)\"]"))
             try cluster.expectSuccess(joining(cluster, "e", host: 5, via: 4, JoinedCluster.token(in: keyless)))
             #expect(cluster.text(of: "e/data/tls/ca.crt") != authority)
         }

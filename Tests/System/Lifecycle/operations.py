@@ -170,7 +170,7 @@ def restore(service):
         machine.power_off()
         machine.erase()
         machine.boot()
-    machines[0].set_up("init", "--from", "backup", "--passphrase-file", passphrase, "--timing", TIMING)
+    machines[0].set_up("init", "--from", "backup", "--passphrase-file", passphrase)
     service.members = machines[:1]
     wait_for("a healthy node", lambda: machines[0].status()["isHealthy"])
     for machine in machines[1:]:

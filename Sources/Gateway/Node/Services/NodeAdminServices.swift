@@ -122,7 +122,7 @@ struct NodeAdminServices: AdminServices {
             return .success(
                 try SnapshotArchive(
                     of: log.state, through: log.index, term: view.current?.raft.term ?? .zero, cluster: node.cluster,
-                    by: node.node.id, at: .now()))
+                    by: node.node.id, timing: node.timing, at: .now()))
         } catch {
             return .failure(.unavailable("cannot make a backup that could be restored: \(error.problem)"))
         }
@@ -213,7 +213,8 @@ extension AdminError {
         switch error {
         case .noLeader:
             self = .unavailable(
-                "no leader, so nothing was changed; is there a quorum? see `gwnode status` for the ways out")
+                "no leader, so nothing was changed; if `gwnode status` shows no quorum, start the missing nodes, or give "
+                    + "them up with `gwnode force-new-cluster`")
         case .overloaded:
             self = .unavailable("the leader is overloaded; nothing was changed: see `gwnode status`, try again")
         case .diskFull:

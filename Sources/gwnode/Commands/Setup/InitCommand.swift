@@ -32,7 +32,8 @@ struct InitCommand: Command {
             `gwnode join` command for the other machines. Its token admits two machines within an hour. It is safe to \
             run the command again.
 
-            Use --from only if no node of the old cluster is left. Changes made after the backup are lost.
+            Use --from only if no node of the old cluster is left. Changes made after the backup are lost. In another \
+            network, --address replaces the backup's virtual address.
             """,
         examples: [
             ("gwnode init --address 192.0.2.10 --to 192.0.2.21:8080,192.0.2.22:8080", "On the first machine"),
@@ -41,7 +42,7 @@ struct InitCommand: Command {
 
     private enum Source {
         case new(cluster: String, address: SocketAddress, backends: [HostPort], WithoutQuorumPolicy)
-        case backup(String, BackupKeySource)
+        case backup(String, BackupKeySource, address: IPAddress?)
     }
 
     private static let author = "gwnode init"
@@ -59,10 +60,11 @@ struct InitCommand: Command {
 
     private static func source(_ arguments: ParsedArguments) throws(UsageError) -> Source {
         if let backup = arguments.value("--from") {
-            if let option = ["--address", "--to", "--cluster", "--without-quorum"].first(where: arguments.has) {
+            if let option = ["--to", "--cluster", "--without-quorum"].first(where: arguments.has) {
                 throw UsageError("\(option) cannot be used with --from, because the backup has that setting")
             }
-            return .backup(backup, try BackupKeySource(arguments))
+            let address = try arguments.value("--address", as: "an IP address without a port") { IPAddress($0) }
+            return .backup(backup, try BackupKeySource(arguments), address: address)
         }
         if let option = BackupKeySource.options.map(\.name).first(where: arguments.has) {
             throw UsageError("\(option) needs --from BACKUP")
@@ -85,6 +87,7 @@ struct InitCommand: Command {
         let token = try tokenPath.map(JoinToken.init(file:)) ?? .random()
         let origin = try Origin(source)
         let gateway = origin.gateway
+        let timing = timing ?? origin.backup?.archive.timing
         let outline = ClusterOutline(
             name: origin.cluster, timing: timing ?? .lan, virtualAddresses: gateway?.virtualAddresses ?? [],
             listeners: Dictionary((gateway?.listeners ?? []).map { ($0.name, $0.port) }) { first, _ in first })
@@ -107,7 +110,8 @@ struct InitCommand: Command {
         if let notice = origin.backup?.keyNotice { Terminal.writeNotice(notice) }
         if origin.backup != nil, timing == nil {
             Terminal.writeNotice(
-                "warning: a backup has no timing, so this node uses lan; you can change it in \(installation.nodeFile)")
+                "warning: this backup has no timing, so this node uses lan; you can change it in \(installation.nodeFile)"
+            )
         }
         for warning in settings.warnings { Terminal.writeNotice("warning: \(warning)") }
         let verb = origin.backup.map { "Restored the backup of \($0.archive.takenAt) as" } ?? "Created"
@@ -188,19 +192,40 @@ struct InitCommand: Command {
             switch source {
             case .new(let name, let address, let backends, let policy):
                 cluster = name
-                let text = Self.gatewayFile(address, backends, policy)
-                let configuration = try Self.parse(text)
-                let change = ConfigurationChange(
-                    source: text, configuration: configuration, expectedRevision: nil, author: author, at: .now())
-                for command in [raise, .applyConfiguration(change)] { _ = state.apply(.cluster(command)) }
-                gateway = configuration
-            case .backup(let path, let keySource):
+                _ = state.apply(.cluster(raise))
+                try apply(Self.gatewayFile(address, backends, policy))
+            case .backup(let path, let keySource, let address):
                 let file = try BackupFile(path, keySource)
                 (cluster, state, backup) = (file.archive.cluster, file.state, file)
                 authority = state.cluster.trust.authority
                 state.resetForRestore(with: [])
                 _ = state.apply(.cluster(raise))
                 if let source = state.cluster.configuration?.source { gateway = try Self.parse(source) }
+                if let address, gateway?.virtualAddresses.contains(address) != true { try move(to: address) }
+            }
+        }
+
+        private mutating func apply(_ text: String) throws(CommandError) {
+            let configuration = try Self.parse(text)
+            let change = ConfigurationChange(
+                source: text, configuration: configuration, expectedRevision: nil, author: author, at: .now())
+            if case .refused(let refusal) = state.apply(.cluster(.applyConfiguration(change))) {
+                throw CommandError(.failure, "\(refusal)")
+            }
+            gateway = configuration
+        }
+
+        /// Replaces the address in the text of the gateway file, so that its comments and layout stay.
+        private mutating func move(to address: IPAddress) throws(CommandError) {
+            if let old = gateway?.virtualAddresses, old.count == 1, let text = state.cluster.configuration?.source {
+                try apply(
+                    ["\"", "'"].reduce(text) { $0.replacing("\($1)\(old[0])\($1)", with: "\($1)\(address)\($1)") })
+            }
+            guard gateway?.virtualAddresses == [address] else {
+                throw CommandError(
+                    .failure,
+                    "--address cannot replace the virtualAddresses of this backup; restore it with --interface NAME "
+                        + "instead, and then change them with `gwnode config apply`")
             }
         }
 

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import operations
 from healing import heal
-from lab.checks import CheckError
 from lab.network import CLIENT, on
 from lab.process import run, send_signal
 from lab.waiting import WaitError, wait_for
@@ -61,6 +60,17 @@ def partition(_, machine):
     return lambda: on(None, f"nft delete table netdev {machine}")
 
 
+def broken_link(service, machine):
+    """Two machines reach all but each other."""
+    if len(service.sound) < 2:
+        return nothing
+    peer = service.any_node()
+    service.affected.add(peer)
+    repair = filter_output(machine, "link", f"ip daddr {peer.address} meta l4proto {{ tcp, udp }} drop")
+    wait_for_report(service, "cannot reach each other")
+    return repair
+
+
 def cut_cable(_, machine):
     machine.network.cable(machine.number, "down").wait()
     return lambda: machine.network.cable(machine.number, "up").wait()
@@ -77,14 +87,17 @@ def removed_address(service, machine):
     return nothing
 
 
-def failing_backends(_, machine):
-    rule = f"ip daddr {CLIENT} tcp dport < 10000 reject with tcp reset"
+def filter_output(machine, name, rule):
     on(
         machine.name,
         "nft -f -",
-        f"table ip backends {{ chain output {{ type filter hook output priority 0; {rule}; }}; }}",
+        f"table ip {name} {{ chain output {{ type filter hook output priority 0; {rule}; }}; }}",
     )
-    return lambda: on(machine.name, "nft delete table ip backends")
+    return lambda: on(machine.name, f"nft delete table ip {name}", check=False)
+
+
+def failing_backends(_, machine):
+    return filter_output(machine, "backends", f"ip daddr {CLIENT} tcp dport < 10000 reject with tcp reset")
 
 
 def wait_for_report(service, what):
@@ -96,7 +109,7 @@ def wait_for_report(service, what):
     try:
         wait_for(what, is_reported, FAILOVER_SECONDS)
     except WaitError:
-        raise CheckError(f"`status` does not mention the {what}") from None
+        service.fail(f"`status` does not mention {what!r}")
 
 
 def full_disk(service, machine):
@@ -156,6 +169,13 @@ ANY_TIME = {
     removed_address: 1,
 }
 # These are the first fault of an episode.
-FIRST = ANY_TIME | {failing_backends: 1, full_disk: 1, wrong_clock: 1, mixed_timing: 1, rolled_back_disk: 1}
+FIRST = ANY_TIME | {
+    broken_link: 1,
+    failing_backends: 1,
+    full_disk: 1,
+    wrong_clock: 1,
+    mixed_timing: 1,
+    rolled_back_disk: 1,
+}
 # The other nodes stop hearing the machine.
 SILENCING = {kill, power_loss, partition, cut_cable}

@@ -103,5 +103,5 @@ def heal(service):
     service.check_changes(service.mix.addresses)
     # A node that has just started builds its routing table a moment after it has caught up.
     with contextlib.suppress(WaitError):
-        wait_for("the changes", lambda: service.check_in_force() or True, IN_FORCE_SECONDS, ignoring=(CheckError,))
-    service.check_in_force()
+        wait_for("the changes", lambda: not any(service.missing_changes(service.gateway_addresses)), IN_FORCE_SECONDS)
+    service.check_changes(service.gateway_addresses)

@@ -64,7 +64,8 @@ class History:
     def finish(self, is_excused):
         problems = [str(entry) for entry in self.service.mix.finish().failures if not is_excused(entry)]
         if problems := self.watch.problems + problems:
-            raise CheckError("\n".join(problems[:20]))
+            self.service.fail("\n".join(problems[:20]))
+            self.watch.problems.clear()
         self.service.check_usage()
 
     def episode(self):
@@ -111,7 +112,9 @@ def run(options, folder):
     first_program = unpacked(str(options.released.resolve()), folder) if options.released else program
     network, machines = make_machines(folder, Path(shutil.copy(first_program, folder / "gwnode-first")))
     count, addresses = dice.randint(2, 5), SPREAD_ADDRESSES if dice.random() < 0.3 else [VIP]
-    service = Service(machines, Mix(folder, addresses), dice, holds=count == 2 or dice.random() < 0.2)
+    service = Service(
+        machines, Mix(folder, addresses), dice, holds=count == 2 or dice.random() < 0.2, keeps_going=options.keep_going
+    )
     history = History(service, HolderWatch(network, addresses))
     machines[2].is_witness = dice.random() < 0.3
     service.awaits_upgrade = bool(options.released)
@@ -126,6 +129,8 @@ def run(options, folder):
             min(history.steps + CALM_STEPS, options.steps * 2 // 5 if history.steps == 0 else options.steps)
         )
         history.faulty_phase(min(history.steps + FAULTY_STEPS, options.steps))
+    if service.findings:
+        raise CheckError(f"{len(service.findings)} promises were broken")
     print(f"ok: {history.steps} steps")
 
 
@@ -134,6 +139,7 @@ def main():
     parser.add_argument("binary", type=Path)
     parser.add_argument("--steps", type=int, default=100)
     parser.add_argument("--released", type=Path, metavar="BINARY", help="the cluster starts with this, and is upgraded")
+    parser.add_argument("--keep-going", action="store_true", help="go on after a broken promise where possible")
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000))
     options = parser.parse_args()
     if os.geteuid() != 0:

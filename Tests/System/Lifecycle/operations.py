@@ -3,7 +3,6 @@
 While a fault lasts, a command may fail, and its change may or may not take effect.
 """
 
-from lab.checks import CheckError
 from lab.mix.messages import HTTP_PORT
 from lab.network import VIP
 from lab.waiting import wait_for
@@ -20,7 +19,7 @@ def attempt(service, *words, machine=None):
     if result.returncode == 0:
         return result
     if not service.affected:
-        raise CheckError(f"it exits with {result.returncode}: {result.stdout}{result.stderr}")
+        service.fail(f"it exits with {result.returncode}: {result.stdout}{result.stderr}")
     service.say(f"refused: {result.stderr.strip()[:200]}")
     return None
 
@@ -29,9 +28,9 @@ def check_effect(service, result):
     if service.awaits_upgrade:
         return
     if "not in force" not in result.stderr:
-        service.check_in_force()
+        service.check_changes(service.gateway_addresses)
     elif not service.affected:
-        raise CheckError(result.stderr)
+        service.fail(result.stderr)
 
 
 def apply(service):
@@ -48,7 +47,7 @@ def roll_back(service):
     attempt(service, "config", "rollback")
     service.acknowledged = earlier
     if (served := ask(VIP, "/generation")[1]) != str(earlier):
-        raise CheckError(f"after the rollback, clients get generation {served}, not {earlier}")
+        service.fail(f"after the rollback, clients get generation {served}, not {earlier}")
 
 
 def switch_hold(service):

@@ -20,8 +20,9 @@ GROWTH = {"descriptors": 50, "megabytes of memory": 30, "megabytes on disk": 30,
 
 
 class Service:
-    def __init__(self, machines, mix, dice, *, holds):
+    def __init__(self, machines, mix, dice, *, holds, keeps_going):
         self.machines, self.mix, self.dice, self.holds = machines, mix, dice, holds
+        self.keeps_going, self.findings = keeps_going, []
         self.members = []
         # The machines that a fault affects. Nothing is expected of them.
         self.affected = set()
@@ -35,6 +36,13 @@ class Service:
     @staticmethod
     def say(text):
         print(f"{time_of_day(time.monotonic())} {text}", flush=True)
+
+    def fail(self, finding):
+        """Reports a broken promise after which the test can go on."""
+        if not self.keeps_going:
+            raise CheckError(finding)
+        self.findings.append(finding)
+        self.say(f"FOUND: {finding}")
 
     @property
     def sound(self):
@@ -79,21 +87,26 @@ class Service:
         try:
             wait_for("a response", self.is_served, FAILOVER_SECONDS)
         except WaitError:
-            raise CheckError(f"{promise}, but clients are not served") from None
+            self.fail(f"{promise}, but clients are not served")
 
-    def check_changes(self, addresses):
-        """No acknowledged change is lost, and no revoked key works."""
+    def missing_changes(self, addresses):
+        """Yields each acknowledged change that is lost, and each revoked key that works."""
         for address in addresses:
             status, body = ask(address, "/generation")
             if status == 200 and (int(body) if body.isdigit() else 0) < self.acknowledged:
-                raise CheckError(f"{address} serves generation {body}, but {self.acknowledged} was acknowledged")
+                yield f"{address} serves generation {body}, but {self.acknowledged} was acknowledged"
             for keys, wrong in ((self.valid_keys, 401), (self.revoked_keys, 200)):
                 for name in list(keys)[-3:]:
                     if ask(address, "/private", {"apikey": keys[name]})[0] == wrong:
-                        raise CheckError(f"{address} responds with {wrong} to the key of {name}")
+                        yield f"{address} responds with {wrong} to the key of {name}"
 
-    def check_in_force(self):
-        self.check_changes(machine.address for machine in self.sound if not machine.is_witness)
+    def check_changes(self, addresses):
+        for finding in self.missing_changes(addresses):
+            self.fail(finding)
+
+    @property
+    def gateway_addresses(self):
+        return [machine.address for machine in self.sound if not machine.is_witness]
 
     def check_status_is_honest(self):
         """The status may lag behind the clients by the time that a failover takes."""
@@ -102,7 +115,7 @@ class Service:
                 "clients or a problem", lambda: self.is_served() or not self.status().get("isHealthy"), FAILOVER_SECONDS
             )
             return
-        raise CheckError("`status` is healthy, but clients are not served")
+        self.fail("`status` is healthy, but clients are not served")
 
     def check_usage(self):
         """Call this without clients."""
@@ -118,4 +131,4 @@ class Service:
         try:
             wait_for("a usage like the first", lambda: not excess(), FAILOVER_SECONDS, interval=1)
         except WaitError:
-            raise CheckError(f"a node has grown from {self.first_usage} to {excess()}") from None
+            self.fail(f"a node has grown from {self.first_usage} to {excess()}")

@@ -23,12 +23,14 @@ extension Raft {
     /// it.
     package var lease: LeaderLease? {
         guard let leadership, !leadership.leaseSurrendered else { return nil }
-        let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id) }
-        guard let acknowledged, acknowledged > .never else {
+        let expiry = membership.majorityValue { voter -> Instant in
+            let acknowledged = leadership.acknowledged(by: voter, self: id)
+            return acknowledged > .never ? acknowledged.sentAt + leaseDuration(with: voter) : .zero
+        }
+        guard let expiry, expiry > .zero else {
             return longLeaseEnd.map { LeaderLease(term: term, validUntil: $0, claimableFrom: leadership.claimableFrom) }
         }
-        var lease = LeaderLease(
-            term: term, validUntil: acknowledged.sentAt + timing.leaseDuration, claimableFrom: leadership.claimableFrom)
+        var lease = LeaderLease(term: term, validUntil: expiry, claimableFrom: leadership.claimableFrom)
         if let end = longLeaseEnd { lease.validUntil = max(lease.validUntil, end) }
         return lease
     }

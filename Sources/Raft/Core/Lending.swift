@@ -302,7 +302,7 @@ extension Raft {
         guard let grant, grant.echo.boot == boot, grant.echo.sentAt <= now else { return }
         borrowed = LoansFromLeader(
             grant: LoanGrantID(term: term, round: round), resources: grant.resources,
-            validUntil: grant.echo.sentAt + (grant.isLongGrant ? timing.longLeaseDuration : timing.leaseDuration))
+            validUntil: grant.echo.sentAt + (grant.isLongGrant ? timing.longLeaseDuration : loanDuration))
     }
 
     mutating func issueGrant(to position: Int, round: UInt64) -> LoanGrantToFollower? {

@@ -29,9 +29,9 @@ extension LeaseTiming: BinaryCodable {
     }
 }
 
-/// The timing differs between nodes while an operator changes it. A node then takes the shortest lease that it knows of,
-/// and waits for the longest. A lease and a later election share a voter, whose timing both leaders know, so the
-/// lease is no longer than the wait.
+/// The timing differs between nodes while an operator changes it. A voter's acknowledgement then counts for the shorter
+/// of its lease and the leader's, and a new leader waits for the longest that it knows of. A lease and a later election
+/// share a voter, whose timing both leaders know, so the lease is no longer than the wait.
 extension Raft {
     /// Call this before any message of the peer's process, with nil if it is too old to announce its timing.
     package mutating func setTiming(_ peerTiming: LeaseTiming?, of peer: NodeID, at now: Instant) {
@@ -46,12 +46,20 @@ extension Raft {
         combineTimings()
     }
 
+    func leaseDuration(with peer: NodeID) -> Nanoseconds {
+        min(timing.leaseDuration, peerTimings[peer]?.leaseDuration ?? timing.leaseDuration)
+    }
+
+    /// Every later election includes a voter whose lease is at least this long.
+    var loanDuration: Nanoseconds {
+        min(leaseDuration(with: leader ?? id), membership.majorityValue(leaseDuration(with:)) ?? timing.leaseDuration)
+    }
+
     private mutating func combineTimings() {
         (timing, longestLease) = (settings.timing, settings.timing.leaseDuration)
         var waitTime = timing.leaseWaitTime
         for peer in peerTimings.values {
             timing.heartbeatInterval = min(timing.heartbeatInterval, peer.heartbeatInterval)
-            timing.leaseDuration = min(timing.leaseDuration, peer.leaseDuration)
             (waitTime, longestLease) = (max(waitTime, peer.leaseWaitTime), max(longestLease, peer.leaseDuration))
         }
         timing.leaseMargin = timing.leaseMargin + (waitTime - timing.leaseWaitTime)

@@ -94,8 +94,8 @@ private let leaseMutants = [
     Mutant(
         name: "a lease is counted from its acknowledgement", source: "dissertation, section 6.4.1",
         file: "LeaderLease.swift",
-        original: "validUntil: acknowledged.sentAt + timing.leaseDuration",
-        mutated: "validUntil: (MUTANT ? now : acknowledged.sentAt) + timing.leaseDuration"),
+        original: "acknowledged.sentAt + leaseDuration(with: voter)",
+        mutated: "(MUTANT ? now : acknowledged.sentAt) + leaseDuration(with: voter)"),
     Mutant(
         name: "a long lease is granted before its promise is durable", source: "found here",
         file: "LongLeaseRound.swift",

@@ -44,6 +44,17 @@ import Testing
         #expect(holders(in: cluster).count == 1 && cluster.now > lease.validUntil)
     }
 
+    @Test func acknowledgementCountsForTheLeaseOfItsVoter() throws {
+        var cluster = try cluster([.wan, .wan, .lan])
+        cluster.isolate(3)
+        cluster.run(.seconds(2))
+        #expect(try #require(cluster[1].lease).validUntil > cluster.now + .seconds(1))
+        cluster.releaseHeld()
+        cluster.isolate(2)
+        cluster.run(.seconds(2))
+        #expect(try #require(cluster[1].lease).validUntil <= cluster.now + RaftTiming.lan.leaseDuration)
+    }
+
     @Test func removedNodeNoLongerSlowsTheOthers() throws {
         var cluster = try cluster([.lan, .lan, .wan])
         #expect(cluster[1].status.longestLease == RaftTiming.wan.leaseDuration)

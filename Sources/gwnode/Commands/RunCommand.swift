@@ -89,7 +89,8 @@ struct RunCommand: Command {
         OfflineDataDirectory.markRemoved(configuration.dataDirectory)
         Log.info(
             "stopped: this node was removed from cluster \(configuration.cluster); its data directory "
-                + "\(configuration.dataDirectory) can be deleted; its id can never be used again")
+                + "\(configuration.dataDirectory) can be deleted; its id can never be used again"
+                + (configuration.peers.isEmpty ? "; \(JoinCommand.rejoinAdvice)" : ""))
         return .removed
     }
 

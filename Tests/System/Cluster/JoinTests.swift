@@ -107,6 +107,11 @@ extension ClusterTests {
             #expect(try cluster.expectSuccess(command + ["--rejoin"]).contains("already a node"))
             let kept = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/b/data/previous")
             #expect(kept.map { cluster.text(of: "b/data/previous/\($0)/identity") } == [identity])
+            cluster.kill("b")
+            let stopped = joining(
+                cluster, "b", host: 2, JoinedCluster.token(in: try cluster.ask("a", ["join-tokens", "create"])))
+            #expect(try cluster.run(stopped.dropLast() + ["192.0.2.1", "--rejoin"]).output.contains("cannot listen"))
+            #expect(try cluster.expectSuccess(stopped + ["--rejoin"]).contains("has joined"))
         }
 
         @Test func demotedLeaderHandsOverAndStaysALearner() throws {
@@ -235,6 +240,8 @@ extension ClusterTests {
             #expect(try cluster.ask("b", ["consumers", "list"]).contains("anna"))
             #expect(cluster.text(of: "b/data/tls/ca.crt") == authority)
             #expect(cluster.text(of: "b/node.json5").contains(#"timing: "cautious""#))
+            let again = try cluster.run(restore + cluster.machine("b", host: 2))
+            #expect(!again.succeeded && again.output.contains("nothing was restored"), "\(again.output)")
             try cluster.expectSuccess(joining(cluster, "c", host: 3, via: 2, JoinedCluster.token(in: output)))
             try cluster.start("c")
             try cluster.waitFor(voters: ["b"], learners: ["c"], at: "c")

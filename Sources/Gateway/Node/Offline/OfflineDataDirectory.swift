@@ -114,6 +114,14 @@ package struct OfflineDataDirectory: Sendable {
         return "\(directory)/\(folder)"
     }
 
+    /// Returns the node that was last set aside in this data directory, if any.
+    package static func previousNode(in directory: String) -> NodeConfiguration? {
+        let folder = "\(directory)/\(DirectoryLock.previousDataName)"
+        return (try? PosixFileSystem().names(in: folder).max()).flatMap {
+            try? OfflineDataDirectory(configPath: "\(folder)/\($0)/node.json5").configuration
+        }
+    }
+
     private func removeFiles(in path: String, except kept: [String]) throws(SystemError) {
         for name in try disk.names(in: path) where !(kept + DirectoryLock.ignoredNames).contains(name) {
             TemporaryDirectory.remove("\(path)/\(name)")

@@ -29,6 +29,12 @@ struct ForceNewClusterCommand: Command {
         (configPath, isConfirmed) = (try arguments.nodeFile(), arguments.has("--yes"))
     }
 
+    static func nextStep(for node: NodeConfiguration) -> String {
+        node.peers.isEmpty
+            ? "add new nodes (gwnode join-tokens create); an expelled machine returns with `gwnode join --rejoin`"
+            : "add new nodes (gwnode members add)"
+    }
+
     func run() throws(CommandError) {
         let client = try? AdminClientOptions(addresses: nil, configPath: configPath).makeClient(singleNode: true)
         let stopped = try OfflineDataDirectory(configPath: configPath)
@@ -62,7 +68,7 @@ struct ForceNewClusterCommand: Command {
             report = """
                 node \(node.id) (\(node.name)) is the only member of cluster \(stopped.configuration.cluster), \
                 with \(plan.stateSummary), incarnation \(incarnation); \(plan.removedNodes) removed
-                Next: start this node, then add new nodes (\(stopped.configuration.peers.isEmpty ? "gwnode join-tokens create" : "gwnode members add"))
+                Next: start this node, then \(Self.nextStep(for: stopped.configuration))
 
                 """
             return OfflineDataDirectory.ForcedClusterChange(commands: plan.commands, cluster: incarnation)

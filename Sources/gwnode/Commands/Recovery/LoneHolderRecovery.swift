@@ -13,8 +13,7 @@ struct LoneHolderRecovery {
 
     /// Returns nil unless the process that uses the node's data directory responds and holds addresses alone.
     init?(_ node: NodeConfiguration, _ client: ClusterAdminClient) {
-        guard let pid = DirectoryLock.recordedPID(at: "\(node.dataDirectory)/\(DirectoryLock.fileName)"),
-            ProcessHandle(pid: pid) != nil, let status = try? client.status(.stale),
+        guard let pid = NodeInstallation.runningPID(of: node), let status = try? client.status(.stale),
             status.loneHolders.contains(where: { $0.id == node.node.id.number && $0.pid == pid })
         else { return nil }
         (self.node, self.client, self.status) = (node, client, status)
@@ -34,10 +33,17 @@ struct LoneHolderRecovery {
             try ForceNewClusterRequest(dataDirectory: $0).write()
         }
         defer { request.remove() }
-        _ = try client.send(expecting: UpgradeDocument.self, .post("/v1/node/upgrade", []))
+        do throws(CommandError) {
+            _ = try client.send(expecting: UpgradeDocument.self, .post("/v1/node/upgrade", []))
+        } catch {
+            // A new process that fails later has already changed the members.
+            if request.exists { throw error }
+            Terminal.writeNotice("warning: the upgrade in place did not complete; see `gwnode status`")
+        }
         guard !request.exists else {
             throw CommandError(.failure, "nothing was changed, because a majority has returned; see `gwnode status`")
         }
-        Terminal.write("\(node.node.name) is \(result); \(others) removed\nNext: add new nodes with new ids\n")
+        Terminal.write("\(node.node.name) is \(result); \(others) removed\n")
+        Terminal.write("Next: \(ForceNewClusterCommand.nextStep(for: node))\n")
     }
 }

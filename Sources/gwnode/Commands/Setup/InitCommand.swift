@@ -30,7 +30,7 @@ struct InitCommand: Command {
         details: """
             Writes the node file, creates the cluster's CA and encryption key, starts the service, and prints the \
             `gwnode join` command for the other machines. Its token admits two machines within an hour. It is safe to \
-            run the command again.
+            run the command again: it changes nothing on a machine that has a node.
 
             Use --from only if no node of the old cluster is left. Changes made after the backup are lost. In another \
             network, --address replaces the backup's virtual address.
@@ -124,11 +124,16 @@ struct InitCommand: Command {
     }
 
     private func resume(_ node: NodeConfiguration, _ installation: NodeInstallation) throws(CommandError) {
-        if let defect = NodeInstallation.defect(of: node) {
+        let startAnew = "delete \(installation.nodeFile) and the contents of \(node.dataDirectory)"
+        if case .backup = source {
             throw CommandError(
                 .failure,
-                "\(defect); \(JoinCommand.rejoinAdvice). For a new cluster, stop gwnode, and delete \(installation.nodeFile) and the "
-                    + "contents of \(node.dataDirectory)")
+                "nothing was restored, because \(node.node.name) is already a node of cluster \(node.cluster); to go back "
+                    + "to the backup, stop gwnode on all machines, \(startAnew), and repeat this command")
+        }
+        if let defect = NodeInstallation.defect(of: node) {
+            throw CommandError(
+                .failure, "\(defect); \(JoinCommand.rejoinAdvice). For a new cluster, stop gwnode, and \(startAnew)")
         }
         Terminal.write("\(node.node.name) is already a node of cluster \(node.cluster); nothing was changed.\n")
         try installation.start(node, within: Self.startTimeout)
@@ -188,18 +193,18 @@ struct InitCommand: Command {
         var authority: ClusterAuthority?
 
         init(_ source: Source) throws(CommandError) {
-            let raise = ClusterStateCommand.raiseLevel(TrustChange.requirement.level, author: author, at: .now())
             switch source {
             case .new(let name, let address, let backends, let policy):
                 cluster = name
-                _ = state.apply(.cluster(raise))
+                // The level can rise only while all members run, so a later feature might be refused in an outage.
+                _ = state.apply(.cluster(.raiseLevel(.newest, author: author, at: .now())))
                 try apply(Self.gatewayFile(address, backends, policy))
             case .backup(let path, let keySource, let address):
                 let file = try BackupFile(path, keySource)
                 (cluster, state, backup) = (file.archive.cluster, file.state, file)
                 authority = state.cluster.trust.authority
                 state.resetForRestore(with: [])
-                _ = state.apply(.cluster(raise))
+                _ = state.apply(.cluster(.raiseLevel(TrustChange.requirement.level, author: author, at: .now())))
                 if let source = state.cluster.configuration?.source { gateway = try Self.parse(source) }
                 if let address, gateway?.virtualAddresses.contains(address) != true { try move(to: address) }
             }

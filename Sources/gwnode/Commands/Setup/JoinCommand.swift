@@ -24,7 +24,7 @@ struct JoinCommand: Command {
             works. It is safe to run it again, even after an interruption.
 
             --rejoin stops the service, and moves the node file and the data into the folder `previous` of the data \
-            directory. It changes nothing on an intact member.
+            directory. It changes nothing on an intact member that runs.
 
             Other users of this machine can see a token on the command line; --token-file avoids that.
             """,
@@ -106,15 +106,21 @@ private struct JoinProcedure {
             let cluster =
                 options.rejoins
                 ? try outline(with: readToken.get()) : (try? readToken.get()).flatMap(outlineIfAvailable)
-            guard let defect = NodeInstallation.defect(of: node) ?? cluster.flatMap({ absence(of: node, from: $0) })
-            else {
+            let defect = NodeInstallation.defect(of: node) ?? cluster.flatMap { absence(of: node, from: $0) }
+            // A rollback of a node's data, or an address that the machine has lost, shows only when the node starts.
+            let isStopped = NodeInstallation.runningPID(of: node) == nil
+            if options.rejoins || options.replaces == node.node.name, let cluster, defect != nil || isStopped {
+                succeed(node, in: cluster)
+                let folder = try installation.setAside(node)
+                Terminal.write("The previous data and node file of \(node.node.name) are in \(printable(folder)).\n")
+            } else if let defect {
+                throw CommandError(.failure, "\(defect); \(JoinCommand.rejoinAdvice)")
+            } else {
                 Terminal.write("\(node.node.name) is already a node of cluster \(node.cluster); nothing was changed.\n")
                 return try installation.start(node, within: options.timeout)
             }
-            guard options.rejoins, let cluster else {
-                throw CommandError(.failure, "\(defect); \(JoinCommand.rejoinAdvice)")
-            }
-            try setAside(node, toJoin: cluster)
+        } else if options.rejoins, let node = OfflineDataDirectory.previousNode(in: installation.dataDirectory) {
+            succeed(node, in: try outline(with: readToken.get()))
         }
         let token = try readToken.get()
         let node = try installation.withExclusiveAccess { () throws(CommandError) in try join(with: token) }
@@ -154,7 +160,7 @@ private struct JoinProcedure {
     }
 
     /// The new node keeps the name and the role of the old one, and replaces it if the cluster still lists it.
-    private mutating func setAside(_ node: NodeConfiguration, toJoin cluster: ClusterOutline) throws(CommandError) {
+    private mutating func succeed(_ node: NodeConfiguration, in cluster: ClusterOutline) {
         options.replaces = options.replaces ?? record(of: node, in: cluster)?.name
         if options.machine.name == nil,
             !cluster.members.contains(where: { $0.name == node.node.name && $0.name != options.replaces })
@@ -162,8 +168,6 @@ private struct JoinProcedure {
             options.machine.name = node.node.name
         }
         options.isWitness = options.isWitness || node.isWitness
-        let folder = try installation.setAside(node)
-        Terminal.write("The previous data and node file of \(node.node.name) are in \(printable(folder)).\n")
     }
 
     private func join(with token: JoinToken) throws(CommandError) -> NodeConfiguration {

@@ -52,6 +52,12 @@ struct NodeInstallation {
         return node
     }
 
+    static func runningPID(of node: NodeConfiguration) -> Int32? {
+        DirectoryLock.recordedPID(at: "\(node.dataDirectory)/\(DirectoryLock.fileName)").flatMap {
+            ProcessHandle(pid: $0) == nil ? nil : $0
+        }
+    }
+
     /// Returns why the node's data is of no use to it, if so.
     static func defect(of node: NodeConfiguration) -> String? {
         if !OfflineDataDirectory.hasNodeData(node.dataDirectory) {

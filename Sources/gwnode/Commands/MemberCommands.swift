@@ -84,7 +84,7 @@ struct MembersPromoteCommand: Command {
     static let syntax = CommandSyntax(
         name: "members promote", section: .nodes, operands: "NODE", operandCount: 1...1, options: OptionSyntax.access,
         summary: "Promotes a learner to voter once it has caught up.",
-        details: "NODE is a name or an id.",
+        details: "NODE is a name or an id. This also cancels a queued demotion.",
         examples: [("gwnode members promote gw5", "Let gw5 vote")])
 
     private let access: AdminClientOptions
@@ -109,7 +109,7 @@ struct MembersDemoteCommand: Command {
     static let syntax = CommandSyntax(
         name: "members demote", section: .nodes, operands: "NODE", operandCount: 1...1,
         options: OptionSyntax.access + [
-            .flag("--force", "Demote the last gateway, or queue the demotion of a needed voter.")
+            .flag("--force", "Queue the demotion of a needed voter or of the last gateway.")
         ],
         summary: "Makes a voter a learner.",
         details: """
@@ -133,7 +133,9 @@ struct MembersDemoteCommand: Command {
         let isDone = try client.wait(.seconds(10)) { $0.nodes.contains { $0.id == member.id && $0.member == .learner } }
         Terminal.write(
             "\(printable(member.name)) (\(member.id)) "
-                + (isDone ? "is a learner\n" : "becomes a learner once the other running voters are a majority\n"))
+                + (isDone
+                    ? "is a learner\n"
+                    : "becomes a learner once the others can do without it; `members promote` cancels that\n"))
         Terminal.write(ClusterStatusFormatter.failoverText(try client.status()))
     }
 }
@@ -142,7 +144,7 @@ struct MembersRemoveCommand: Command {
     static let syntax = CommandSyntax(
         name: "members remove", section: .nodes, operands: "NODE", operandCount: 1...1,
         options: OptionSyntax.access + [
-            .yes, .flag("--force", "Remove the last gateway, or queue the removal of a needed voter."),
+            .yes, .flag("--force", "Queue the removal of a needed voter or of the last gateway."),
         ],
         summary: "Permanently removes a node, whether it is up or down.",
         details: """
@@ -178,15 +180,13 @@ struct MembersRemoveCommand: Command {
         let name = "\(printable(member.name)) (\(member.id))"
         let isResponder = (try? client.send(expecting: NodeDocument.self, .get("/v1/node")))?.id == member.id
         try client.send(.delete("/v1/members/\(member.id)" + (isForced ? "?force=true" : "")))
-        if case .endsQuorum = refusal {
-            return Terminal.write("\(name) will be removed once the other running voters are a majority\n")
-        }
+        if refusal != nil { return Terminal.write("\(name) will be removed once the others can do without it\n") }
         guard try client.waitForRemoval(of: member.id, isResponder: isResponder, RemovalDelay.limit + .seconds(10))
         else {
             throw CommandError(
                 .failure,
                 "the removal of \(name) has started but is not finished; it waits while the other running voters are "
-                    + "no majority; see `gwnode members list`")
+                    + "no majority or include no gateway; see `gwnode members list`")
         }
         Terminal.write("\(name) was removed; its process stops, and its id can never be used again\n")
     }

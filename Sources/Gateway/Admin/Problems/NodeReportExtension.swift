@@ -69,6 +69,10 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var confirmsChanges = false
     /// How far the sender's wall clock is ahead of the receiver's, or nil if a delay could explain the difference.
     package var clockOffsetSeconds: Int?
+    /// Nil for older versions, and just after a start.
+    package var unreachablePeers: UnreachablePeers?
+    /// Whether the interface for the virtual addresses is down or has no carrier.
+    package var lacksCarrier = false
 
     package var ownsForwardedConnections: Bool { forwarding?.ownedConnections ?? 0 > 0 }
 
@@ -111,6 +115,8 @@ package struct NodeReportExtension: Equatable, Sendable {
         case timing = 170
         case confirmsChanges = 171
         case wallTime = 172
+        case unreachablePeers = 173
+        case lacksCarrier = 174
     }
 
     package func encoded(at now: Instant = .now(), wallTime: WallTime? = nil) -> [UInt8] {
@@ -156,6 +162,8 @@ package struct NodeReportExtension: Equatable, Sendable {
         if let timing { write(.timing) { $0.write(timing) } }
         if confirmsChanges { write(.confirmsChanges) { $0.write(true) } }
         if let wallTime { write(.wallTime) { $0.write(wallTime) } }
+        if let unreachablePeers { write(.unreachablePeers, unreachablePeers.write) }
+        if lacksCarrier { write(.lacksCarrier) { $0.write(true) } }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
     }
@@ -209,6 +217,8 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .hasHandedOver: hasHandedOver = try attribute.readBool("has handed over")
             case .timing: timing = try attribute.readString("timing", limit: GatewayLimits.nameBytes)
             case .confirmsChanges: confirmsChanges = try attribute.readBool("confirms changes")
+            case .unreachablePeers: unreachablePeers = try UnreachablePeers(from: &attribute)
+            case .lacksCarrier: lacksCarrier = try attribute.readBool("lacks a carrier")
             case .wallTime:
                 let offset = Int(
                     try WallTime(from: &attribute).millisecondsSince1970 / 1000 - wallTime.millisecondsSince1970 / 1000)

@@ -9,6 +9,8 @@ package struct RollbackAdvice {
     /// The subject of a node's own rollback, and the prefix of the subjects of its peers' rollbacks.
     package static let subject = "rollback"
 
+    static func subject(ofPeer name: String) -> String { "\(subject) of \(name)" }
+
     private let directory: MemberDirectory
     private let raft: RaftCoreStatus
     private let joinsWithTokens: Bool
@@ -41,7 +43,7 @@ package struct RollbackAdvice {
             let (steps, command) = replacement(
                 of: name, canHaveQuorum: raft.membership.hasMajority { !rolledBackPeers.contains($0) })
             return ClusterProblem(
-                "\(Self.subject) of \(name)", .degraded,
+                Self.subject(ofPeer: name), .degraded,
                 summary: "\(name) is refused, because its data was rolled back to an older copy",
                 effect: "it cannot vote. \(steps)", command: command, since: now)
         }

@@ -1,7 +1,7 @@
 import Raft
 import State
 
-/// Says which nodes serve clients once all pending removals are done, and after a further removal or failure.
+/// Says which nodes serve clients once all pending removals and demotions are done, and after a further removal or failure.
 package struct ClusterAvailability: Sendable {
     let status: StatusDocument
     var members: [StatusDocument.Node]
@@ -9,6 +9,7 @@ package struct ClusterAvailability: Sendable {
     package init(_ status: StatusDocument) {
         self.status = status
         members = status.nodes.filter { $0.transition != .leaving }
+        for index in members.indices where members[index].transition == .demoting { members[index].member = .learner }
     }
 
     package func removing(_ id: UInt64) -> ClusterAvailability {
@@ -30,6 +31,10 @@ package struct ClusterAvailability: Sendable {
     /// The number of voters that can fail before the quorum is lost. It is negative without a quorum.
     package var spareVoters: Int { voters.count(where: \.alive) - (voters.count / 2 + 1) }
 
+    private func spareVoters(of candidate: StatusDocument.Node) -> Int {
+        spareVoters - voters.count { $0.alive && !candidate.isLinked(to: $0) }
+    }
+
     package var hasQuorum: Bool { spareVoters >= 0 }
 
     /// Whether clients depend on an election, because one node at a time holds each virtual address.
@@ -41,7 +46,7 @@ package struct ClusterAvailability: Sendable {
     /// The running nodes that serve clients, or can take over the virtual addresses.
     package var servers: [StatusDocument.Node] {
         let gateways = members.filter { $0.alive && !status.isWitness($0) && $0.cannotServe == nil }
-        return gateways.filter { !needsHolder || $0.member == .voter && (hasQuorum || canHoldAlone($0)) }
+        return gateways.filter { !needsHolder || $0.member == .voter && (spareVoters(of: $0) >= 0 || canHoldAlone($0)) }
     }
 
     private func canHoldAlone(_ node: StatusDocument.Node) -> Bool {
@@ -51,7 +56,9 @@ package struct ClusterAvailability: Sendable {
     /// The number of machines that can fail, whichever they are, while clients are still served.
     package var toleratedFailures: Int {
         let servers = servers
-        let untilNoHolder = needsHolder ? max(spareVoters + 1, servers.count(where: canHoldAlone)) : .max
+        // After n failures, a server is elected if n + 1 of them could each spare n voters.
+        let untilNoLeader = servers.map(spareVoters(of:)).sorted(by: >).enumerated().count { $0.element >= $0.offset }
+        let untilNoHolder = needsHolder ? max(untilNoLeader, servers.count(where: canHoldAlone)) : .max
         return max(min(servers.count, untilNoHolder) - 1, 0)
     }
 

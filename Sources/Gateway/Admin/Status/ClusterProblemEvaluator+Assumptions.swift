@@ -10,14 +10,15 @@ extension ClusterProblemEvaluator {
         guard status.quorum, voters.count >= 2, availability.needsHolder,
             status.nodes.allSatisfy({ $0.alive && $0.transition == nil })
         else { return [] }
-        if voters.count == 2, status.nodes.count == 2, status.withoutQuorum == nil {
+        if voters.count == 2, status.withoutQuorum == nil {
             let spare = voters.first(where: status.isWitness) ?? voters.first { $0.id != status.leader } ?? voters[0]
             return [
                 Finding(
                     subject: "failover", severity: .warning, summary: "two voters have a quorum only while both run",
                     effect:
                         "if either stops, clients get no response; add a third machine, set withoutQuorum: \"hold\" in "
-                        + "the gateway file, or let only one vote", command: "gwnode members demote \(spare.name)")
+                        + "the gateway file, or let only one vote",
+                    command: status.nodes.count == 2 ? "gwnode members demote \(spare.name)" : status.failover?.command)
             ]
         }
         let gateways = voters.filter { !status.isWitness($0) }
@@ -30,6 +31,19 @@ extension ClusterProblemEvaluator {
         ]
     }
 
+    @Sendable static func brokenLinks(_ status: StatusDocument) -> [Finding] {
+        let alive = status.nodes.filter(\.alive)
+        return alive.flatMap { node in
+            alive.filter { node.id < $0.id && !node.isLinked(to: $0) }.map { peer in
+                Finding(
+                    subject: "link from \(node.name) to \(peer.name)", severity: .degraded,
+                    summary: "\(node.name) and \(peer.name) cannot reach each other",
+                    effect: "neither can vote for the other; check the firewalls and routes between \(node.raft) and "
+                        + peer.raft, command: node.remoteCommand(StatusDocument.Node.firewallCommand))
+            }
+        }
+    }
+
     @Sendable static func mixedTiming(_ status: StatusDocument) -> [Finding] {
         let known = status.nodes.filter { $0.timing != nil }
         guard known.contains(where: { $0.timing != known[0].timing }) else { return [] }
@@ -38,7 +52,7 @@ extension ClusterProblemEvaluator {
             Finding(
                 subject: "timing", severity: .warning, summary: "the nodes differ in their timing: \(list)",
                 effect:
-                    "a failover takes as long as with the slowest, and a stall causes one as soon as with the fastest; "
+                    "a failover takes as long as with the slowest, and a stall can cause one as soon as with the fastest; "
                     + "set the same timing in all node files, and reload each node", command: "systemctl reload gwnode")
         ]
     }

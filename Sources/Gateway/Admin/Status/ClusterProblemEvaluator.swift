@@ -14,7 +14,7 @@ import VirtualIP
 package enum ClusterProblemEvaluator {
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
         quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, outdatedGuards, certificateFiles,
-        managedCertificates, blockedForwarding, missingFailover, mixedTiming, wrongClocks, failedScaling,
+        managedCertificates, blockedForwarding, missingFailover, brokenLinks, mixedTiming, wrongClocks, failedScaling,
         unavailableUpstreams, upstreamsWithoutSelection, downBackends,
     ]
 
@@ -178,9 +178,11 @@ package enum ClusterProblemEvaluator {
                     : "the other nodes serve clients; one more failure "
                         + (availability.toleratedFailures == 0 ? "is an outage" : "stops all changes")
             return Finding(
-                subject: "node \(node.name)", severity: .degraded, summary: "\(node.name) is unreachable",
+                subject: "node \(node.name)", severity: .degraded,
+                summary: "\(node.name) \(node.remedy == nil ? "is" : "runs, but is refused or") unreachable",
                 effect: effect,
-                command: host(of: node.raft).map { "ssh \($0) 'systemctl start gwnode; journalctl -u gwnode -n 50'" })
+                command: node.remedy
+                    ?? host(of: node.raft).map { "ssh \($0) 'systemctl start gwnode; journalctl -u gwnode -n 50'" })
         }
     }
 

@@ -47,6 +47,8 @@ package struct ClusterStatusInputs: Sendable {
     /// The start times of problems that this node has seen before. If nil, derived problems are reported as starting
     /// now.
     package var problemStartTimes: ProblemStartTimeTracker?
+    /// The running peers that this node refuses, or that refuse it.
+    package var refusedPeers: [NodeID] = []
 
     package init(
         cluster: String, now: Instant, node: NodeID, directory: MemberDirectory, leader: NodeID?,
@@ -162,7 +164,19 @@ package struct ClusterStatusInputs: Sendable {
             canHoldAddresses: capabilities?.canHoldAddresses, witness: capabilities?.isWitness == true ? true : nil,
             holdsAloneSince: reportExtension?.holdsAloneSince?.description,
             cannotServe: reportExtension?.reasonNotToServe, cannotHoldAlone: reportExtension?.reasonNotToHoldAlone,
-            timing: reportExtension?.timing, clockOffsetSeconds: reportExtension?.clockOffsetSeconds)
+            timing: reportExtension?.timing, clockOffsetSeconds: reportExtension?.clockOffsetSeconds,
+            cannotReach: reportExtension?.unreachablePeers?.lasting.map(\.number),
+            remedy: alive == nil ? remedy(forRunning: member) : nil)
+    }
+
+    private func remedy(forRunning member: MemberDirectory.Entry) -> String? {
+        if refusedPeers.contains(member.id) {
+            let subjects = [RollbackAdvice.subject, RollbackAdvice.subject(ofPeer: member.name)]
+            return localExtension.problems.all.first { subjects.contains($0.subject) }?.command
+                ?? StatusDocument.Node.logCommand
+        }
+        return localExtension.isCutOff(from: member.id, unlike: aliveExtensions.map(\.report))
+            ? StatusDocument.Node.firewallCommand : nil
     }
 
     private func describe(

@@ -17,11 +17,12 @@ extension StatusDocument {
 extension ClusterAvailability {
     /// What an operator can do with the current members, in the order in which it is suggested.
     private enum Remedy: CaseIterable {
-        case start, repair, promote
+        case start, connect, repair, promote
 
         func apply(to node: inout StatusDocument.Node) {
             switch self {
             case .start: node.alive = true
+            case .connect: node.cannotReach = nil
             case .repair: (node.cannotServe, node.cannotHoldAlone) = (nil, nil)
             case .promote: node.member = .voter
             }
@@ -37,7 +38,7 @@ extension ClusterAvailability {
                 toleratedFailures: tolerated,
                 summary: "the cluster tolerates \(counted(tolerated, "failed machine"))\(limit)")
         }
-        let remedies = Remedy.allCases.filter { applying([$0]).members != members }
+        let remedies = Remedy.allCases.filter { !nodes(needing: $0).isEmpty }
         guard applying(remedies).toleratedFailures > 0, let first = remedies.first else {
             return .init(
                 toleratedFailures: 0,
@@ -59,22 +60,44 @@ extension ClusterAvailability {
         return max(neededVoters - voters.count, 2 - servers.count, 1)
     }
 
+    private func nodes(needing remedy: Remedy) -> [StatusDocument.Node] {
+        members.filter { node in
+            switch remedy {
+            case .start: !node.alive
+            case .connect: members.contains { $0.alive && node.alive && !node.isLinked(to: $0) }
+            case .repair: node.cannotServe != nil || node.cannotHoldAlone != nil
+            case .promote: node.member != .voter
+            }
+        }
+    }
+
     private func advice(_ remedy: Remedy) -> (summary: String, command: String) {
-        let nodes = zip(members, applying([remedy]).members).filter { $0 != $1 }.map(\.0)
+        let nodes = nodes(needing: remedy)
         let (first, names) = (nodes[0], nodes.map(\.name).joined(separator: ", "))
         switch remedy {
         case .start: return ("it needs \(names)", first.startCommand)
+        case .connect:
+            return ("\(names) cannot reach each other", first.remoteCommand(StatusDocument.Node.firewallCommand))
         case .promote:
             return ("\(names) \(nodes.count == 1 ? "does" : "do") not vote", "gwnode members promote \(first.name)")
         case .repair:
             let reason =
                 first.cannotServe ?? first.cannotHoldAlone.map { "cannot hold addresses without a quorum: \($0)" }
-            return ("\(first.name) \(reason ?? "")", first.remoteCommand("journalctl -u gwnode -p warning -n 20"))
+            return ("\(first.name) \(reason ?? "")", first.remoteCommand(StatusDocument.Node.logCommand))
         }
     }
 }
 
 extension StatusDocument.Node {
+    static let logCommand = "journalctl -u gwnode -p warning -n 20"
+    static let firewallCommand = "nft list ruleset"
+
+    /// A node that has just started is still in the lists of others, so a link is broken only if both ends have one.
+    func isLinked(to peer: Self) -> Bool {
+        guard let cannotReach, let others = peer.cannotReach else { return true }
+        return !cannotReach.contains(peer.id) && !others.contains(id)
+    }
+
     /// Returns the shell command that runs `command` on this node's machine.
     func remoteCommand(_ command: String) -> String {
         (ClusterProblemEvaluator.host(of: raft).map { "ssh \($0) " } ?? "") + command
@@ -82,8 +105,8 @@ extension StatusDocument.Node {
 
     /// Nodes on loopback addresses share a machine, so they are not its service.
     var startCommand: String {
-        ClusterProblemEvaluator.host(of: raft) == nil
-            ? "gwnode run --config NODEFILE" : remoteCommand("systemctl start gwnode")
+        let isRemote = ClusterProblemEvaluator.host(of: raft) != nil
+        return remedy ?? (isRemote ? remoteCommand("systemctl start gwnode") : "gwnode run --config NODEFILE")
     }
 }
 
@@ -93,6 +116,7 @@ extension NodeReportExtension {
 
     var reasonNotToServe: String? {
         if closedPorts > 0 { return "cannot listen on \(counted(Int(closedPorts), "port"))" }
+        if lacksCarrier { return "has no carrier on its interface" }
         if refusedAddresses > 0 { return "could not take the virtual addresses" }
         if lacksBGPConnection { return "has no BGP session" }
         return unreadableSecrets > 0 ? "lacks the encryption key" : nil

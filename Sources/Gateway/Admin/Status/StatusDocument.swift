@@ -70,7 +70,7 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var id: UInt64
         package var name: String
         package var member: MemberDirectory.VotingRole
-        /// The pending membership change of this node: `joining` or `leaving`.
+        /// The pending membership change of this node: `joining`, `demoting` or `leaving`.
         @NullIfAbsent package var transition: MemberDirectory.Transition?
         /// Whether the node is drained, so that it leads or holds virtual addresses only if no other node can.
         package var drained: Bool
@@ -120,6 +120,11 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var timing: String?
         /// How far the node's clock is ahead of the responding node's. Absent if they are within 10 s of each other.
         package var clockOffsetSeconds: Int?
+        /// The IDs of the members that the node has not heard for several seconds. Absent if the node is unreachable,
+        /// has just started or runs an older version.
+        package var cannotReach: [UInt64]?
+        /// The command that helps if the node runs, but is refused or cut off from the responding node. Absent otherwise.
+        package var remedy: String?
     }
 
     package struct Upstream: Codable, Equatable, Sendable {

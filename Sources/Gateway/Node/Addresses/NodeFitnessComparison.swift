@@ -14,6 +14,7 @@ package struct NodeFitnessComparison {
     private(set) var voters: Set<NodeID> = []
     /// The voters that are eligible to become the leader.
     package var candidates: Set<NodeID> { voters.subtracting(eligibility.ineligible) }
+    private var withoutCarrier: Set<NodeID> = []
     private let eligibility: LeaderEligibility
     private let directory: MemberDirectory
 
@@ -35,7 +36,11 @@ package struct NodeFitnessComparison {
                 unreadableSecrets: Int(reportExtension.unreadableSecrets))
             nodes[id]?.storage = reportExtension.storage
             nodes[id]?.lacksBGPConnection = reportExtension.lacksBGPConnection
-            guard let member = directory[id], member.votingRole == .voter, member.transition != .leaving else { return }
+            if reportExtension.lacksCarrier {
+                withoutCarrier.insert(id)
+                nodes[id]?.refusedAddresses = dataPlane.configuration?.virtualAddresses.count ?? 0
+            }
+            guard let member = directory[id], member.votingRole == .voter, !member.losesVote else { return }
             if !member.isDrained && !reach.hasPendingChecks(on: id) { voters.insert(id) }
         }
         record(node.node.id, local)
@@ -67,6 +72,7 @@ package struct NodeFitnessComparison {
         if eligibility.outdated.contains(node) {
             return "\(name(node)) is below the cluster's feature level; see `gwnode status`"
         }
+        if withoutCarrier.contains(node) { return "\(name(node)) has no carrier; see `gwnode status`" }
         guard eligibility.witnesses.contains(node) else { return nil }
         return "\(name(node)) is a witness: its provider is \"none\", so it cannot hold the virtual addresses"
     }

@@ -26,6 +26,7 @@ final class NodeFitnessController {
     /// take over the virtual addresses but show that an upstream is reachable.
     private var reportingEvaluator = NodeFitnessEvaluator()
     private var bgp: BGPConnectionMonitor?
+    private var carrier: CarrierMonitor?
     private var avoided: Set<NodeID> = []
     private var nextEvaluation = Instant.zero
     /// The upstreams that each node can reach, cached for the last applied log index.
@@ -45,6 +46,7 @@ final class NodeFitnessController {
         self.anycast = anycast
         self.avoid = avoid
         bgp = BGPConnectionMonitor(node)
+        carrier = CarrierMonitor(node)
     }
 
     /// Re-evaluates how well each node can serve clients, and hands leadership to a better node if necessary. Call
@@ -53,6 +55,7 @@ final class NodeFitnessController {
         let now = Instant.now()
         guard let view = view.current else { return }
         succession.update(view, local: dataPlane.reportExtension.current, at: now)
+        carrier?.update(dataPlane.reportExtension, at: now)
         guard now >= nextEvaluation else { return }
         nextEvaluation = now + Self.interval
         checkForSkippedChanges(view)

@@ -85,7 +85,7 @@ final class ControlLoop {
             })
         scaling = ScalingController(context, reporter, proposer)
         members = MembershipController(
-            node: node, view: view, raft: raft, mover: mover, setPeers: context.setGuardPeers)
+            node: node, view: view, raft: raft, mover: mover, report: report, setPeers: context.setGuardPeers)
         fitness = NodeFitnessController(
             node: node, view: view, dataPlane: state, mover: mover, addressProblems: context.addressProblems,
             succession: LeaderEligibilityController(node: node, raft: raft, mover: mover), anycast: anycast

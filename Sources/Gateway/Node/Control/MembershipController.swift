@@ -15,6 +15,8 @@ final class MembershipController {
     private let view: SharedClusterStateView
     private let raft: RaftNode<GatewayRaftApplication>
     private let mover: VirtualIPMover
+    private let report: LocalNodeReportExtension
+    private var unreachable = UnreachablePeerTracker(startedAt: .now())
     /// Receives the resolved Raft addresses of the other nodes.
     private let setPeers: ([SocketAddress]) -> Void
     private let lastKnown: LastKnownMembers
@@ -37,13 +39,14 @@ final class MembershipController {
 
     init(
         node: NodeConfiguration, view: SharedClusterStateView, raft: RaftNode<GatewayRaftApplication>,
-        mover: VirtualIPMover,
+        mover: VirtualIPMover, report: LocalNodeReportExtension,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
         self.node = node
         self.view = view
         self.raft = raft
         self.mover = mover
+        self.report = report
         self.setPeers = setPeers
         lastKnown = LastKnownMembers(dataDirectory: node.dataDirectory)
         savedAddresses = lastKnown.load()
@@ -63,9 +66,12 @@ final class MembershipController {
                 removed: directory.removed.union(rosters.adopted?.removed ?? []))
         }
         if let status = raft.status { setPeers(status.peers.compactMap(\.resolved)) }
-        guard !isStepInFlight.isSet else { return }
         let now = Instant.now()
-        let leavingNodes = directory.members.filter { $0.transition == .leaving }.map(\.id)
+        let heard = view.reachable(at: now) + [node.node.id]
+        let peers = unreachable.update(unreachable: directory.members.map(\.id).filter { !heard.contains($0) }, at: now)
+        report.update { $0.unreachablePeers = peers }
+        guard !isStepInFlight.isSet else { return }
+        let leavingNodes = directory.members.filter(\.losesVote).map(\.id)
         if leavingNodes != leaving.nodes { leaving = (leavingNodes, now) }
         if view.raft.role == .leader, view.raft.term != lastTerm.term { lastTerm = (view.raft.term, now) }
         // A voter that died just before a removal was requested must not count towards the remaining majority.
@@ -77,7 +83,7 @@ final class MembershipController {
             let step = MembershipReconcileStep.next(
                 for: view.state, leader: view.raft, reachable: able, eligibility: eligibility)
         else { return }
-        if case .change(.remove(let node)) = step, view.reachable(at: now).contains(node),
+        if case .change(.remove(let node)) = step, heard.contains(node),
             RemovalDelay.applies(
                 ownedConnections: view.lastReports[node]?.reportExtension.forwarding?.ownedConnections,
                 sinceRequest: now - leaving.since, sinceElection: now - lastTerm.since)

@@ -9,8 +9,6 @@ import VirtualIP
 /// Remembers that this node's data directory was rolled back, and reports that and its peers' rollbacks in the status.
 /// Confined to the control thread.
 final class RollbackController {
-    /// Peers send a report at least every two seconds.
-    private static let silenceTimeout = Nanoseconds.seconds(3)
     private static let retryInterval = Nanoseconds.seconds(1)
 
     private final class ReadResult: Sendable {
@@ -48,7 +46,7 @@ final class RollbackController {
             file.remove()
             (intactNode, isSaved, nextAttempt) = (nil, false, .zero)
         }
-        let isReported = reporters.compactMap(\.lastReceived).contains { now - $0 < Self.silenceTimeout }
+        let isReported = reporters.contains { $0.isHeard(at: now) }
         let rollback: LoneHolder.Rollback? = intactNode == nil ? nil : isReported ? .reported : .remembered
         if rollback != published, context.raft.perform({ $0.loneHolder.setRollback(rollback) }) {
             published = rollback

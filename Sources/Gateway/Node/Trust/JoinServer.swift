@@ -131,13 +131,19 @@ final class JoinServer: Sendable {
             let known = members.map(\.name).sorted().joined(separator: ", ")
             throw Refusal(reason: "there is no node \(printable(name)) to replace; the nodes are \(known)")
         }
-        guard member.id != services.node.node.id,
-            services.view.current?.reachable(at: .now()).contains(member.id) == false
-        else {
+        guard member.id != services.node.node.id, !isRunning(member.id) else {
             throw Refusal(
                 reason: "\(name) is running; stop it first, or join without --replace and remove it afterwards")
         }
         return member.id
+    }
+
+    private func isRunning(_ member: NodeID) -> Bool {
+        guard let view = services.view.current else { return true }
+        let peers = view.reachable(at: .now())
+        let reports = peers.compactMap { view.lastReports[$0]?.reportExtension }
+        return peers.contains(member)
+            || services.dataPlane.reportExtension.current.isCutOff(from: member, unlike: reports)
     }
 
     private func check(_ machine: JoinRequest.Machine, against state: ClusterState) throws(Refusal) {

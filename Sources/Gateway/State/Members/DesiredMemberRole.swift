@@ -94,7 +94,7 @@ package enum MemberChangeRefusal: Error, Equatable, Sendable, CustomStringConver
                 + "queue the change until then"
         case .endsService(let name):
             "without \(name), no running node could serve clients; start, add or promote another gateway first, or "
-                + "use --force (API: ?force=true) to end the service"
+                + "use --force (API: ?force=true) to queue the change until then"
         case .tooManyVoters(let limit):
             "the cluster already has \(limit) voters, the maximum; add the node as a learner (--learner)"
         case .notVoter(let node):

@@ -19,6 +19,8 @@ package struct MemberDirectory: Equatable, Sendable {
         /// The node has been added but is not in the Raft membership yet, or it is a learner that becomes a voter once
         /// it has caught up.
         case joining
+        /// The node is a voter that becomes a learner once the others can do without its vote.
+        case demoting
         case leaving
     }
 
@@ -31,6 +33,8 @@ package struct MemberDirectory: Equatable, Sendable {
         package var votingRole: VotingRole
         package var transition: Transition?
         package var isDrained: Bool
+
+        package var losesVote: Bool { transition == .leaving || transition == .demoting }
     }
 
     /// The current and joining members, sorted by ID.
@@ -76,7 +80,7 @@ package struct MemberDirectory: Equatable, Sendable {
         switch desiredRole {
         case .removed: .leaving
         case .voter: votingRole == .voter ? nil : .joining
-        case .learner: isMember ? nil : .joining
+        case .learner: !isMember ? .joining : votingRole == .voter ? .demoting : nil
         case nil: nil
         }
     }
@@ -94,7 +98,7 @@ package struct MemberDirectory: Equatable, Sendable {
     /// request that slips through waits harmlessly until it can be carried out.
     package func refusal(for request: MemberChangeCommand.Request) -> MemberChangeRefusal? {
         let futureVoters = members.filter { entry in
-            entry.transition != .leaving && (entry.votingRole == .voter || entry.transition == .joining)
+            !entry.losesVote && (entry.votingRole == .voter || entry.transition == .joining)
         }.map(\.id)
         switch request {
         case .add(let record, let votes):
@@ -108,7 +112,7 @@ package struct MemberDirectory: Equatable, Sendable {
             return isFull ? .tooManyVoters(limit: NodeConfiguration.maximumPeers) : nil
         case .remove(let node), .demote(let node):
             guard let entry = self[node] else { return .notMember(node) }
-            let others = members.filter { $0.votingRole == .voter && $0.transition != .leaving && $0.id != node }
+            let others = members.filter { $0.votingRole == .voter && !$0.losesVote && $0.id != node }
             return entry.votingRole == .voter && others.isEmpty ? .lastVoter(node) : nil
         case .drain(let node), .drainWithoutTimeout(let node), .undrain(let node):
             return self[node] == nil ? .notMember(node) : nil
@@ -119,7 +123,7 @@ package struct MemberDirectory: Equatable, Sendable {
     /// other voter.
     package func refusal(forTransferTo target: NodeID?, leader: NodeID?, connected: Set<NodeID>) -> MemberChangeRefusal?
     {
-        let voters = members.filter { $0.votingRole == .voter && $0.transition != .leaving }.map(\.id)
+        let voters = members.filter { $0.votingRole == .voter && !$0.losesVote }.map(\.id)
         guard let target else { return voters.contains { $0 != leader } ? nil : .noOtherVoter }
         guard self[target] != nil else { return .notMember(target) }
         guard voters.contains(target) else { return .notVoter(target) }

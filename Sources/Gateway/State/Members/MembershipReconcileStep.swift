@@ -59,17 +59,17 @@ package enum MembershipReconcileStep: Equatable, Sendable {
     }
 
     /// A voter stays while the others that respond are no majority without it. Its removal or demotion could then
-    /// be neither committed nor undone.
+    /// be neither committed nor undone. The last gateway stays too, because two requests can pass their checks at once.
     private static func departure(
         of leaving: [NodeID], _ state: ClusterState, reachable: Set<NodeID>, _ eligibility: LeaderEligibility,
         _ raft: RaftCoreStatus
     ) -> MembershipReconcileStep? {
         let membership = raft.membership
+        let running = reachable.union([raft.id])
+        let gateways = membership.voters.filter { running.contains($0) && !eligibility.witnesses.contains($0) }
         let removable = leaving.filter { node in
-            !membership.isVoter(node)
-                || Membership(voters: membership.voters.filter { $0 != node }).hasMajority {
-                    $0 == raft.id || reachable.contains($0)
-                }
+            let others = Membership(voters: membership.voters.filter { $0 != node })
+            return !membership.isVoter(node) || others.hasMajority(where: running.contains) && gateways != [node]
         }
         if let node = removable.first(where: { $0 != raft.id }) {
             return .change(state.desiredRoles[node] == .removed ? .remove(node) : .demote(node))

@@ -103,6 +103,16 @@ private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreS
         #expect(successor(cluster(gateway, gateway, released), state(), reachable: [two, three]) == nil)
     }
 
+    @Test func lastRunningGatewayStays() {
+        func step(_ nodes: LeaderEligibility, _ request: MemberChangeCommand.Request) -> MembershipReconcileStep? {
+            MembershipReconcileStep.next(
+                for: state(request), leader: raft(), reachable: [two, three], eligibility: nodes)
+        }
+        #expect(step(cluster(gateway, gateway, witness), .remove(two)) == .change(.remove(two)))
+        #expect(step(cluster(witness, gateway, witness), .remove(two)) == nil)
+        #expect(step(cluster(gateway, witness, witness), .remove(one)) == nil)
+    }
+
     @Test(arguments: [witness, outdated])
     func plannedHandoverSkipsIneligibleNode(second: NodeCapabilities) {
         func step(_ state: ClusterState, able: Set<NodeID> = [two, three]) -> MembershipReconcileStep? {

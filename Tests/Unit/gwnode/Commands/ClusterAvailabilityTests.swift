@@ -1,5 +1,6 @@
 import Admin
 import FoundationEssentials
+import Posix
 import Raft
 import State
 import Testing
@@ -91,6 +92,43 @@ import gwnode
         }
     }
 
+    @Test func followersThatCannotReachEachOtherAreNoFailover() throws {
+        var status = try status("vvv")
+        status.nodes[1].cannotReach = [3]
+        #expect(ClusterAvailability(status).toleratedFailures == 1, "gw3 has just started")
+        status.nodes[2].cannotReach = []
+        let availability = ClusterAvailability(status)
+        #expect(availability.failover().summary == "gw2, gw3 cannot reach each other")
+        #expect(availability.singlePointsOfFailure.map(\.name) == ["gw1"])
+        #expect(ClusterHealth(status).problems.contains { $0.subject == "link from gw2 to gw3" })
+    }
+
+    @Test func runningNodeIsNotToldToStart() throws {
+        var status = try status("vvd")
+        status.nodes[2].remedy = "gwnode join-tokens create"
+        #expect(ClusterAvailability(status).failover().command == "gwnode join-tokens create")
+        #expect(!ClusterHealth(status).problems.contains { $0.command?.contains("systemctl") == true })
+    }
+
+    @Test func queuedDemotionCounts() throws {
+        var status = try status("vvv")
+        status.nodes[1].transition = .demoting
+        #expect(ClusterAvailability(status).failover().command == "gwnode members promote gw2")
+    }
+
+    @Test func peerIsCutOffOnlyIfAnotherNodeHearsIt() throws {
+        let (peer, start) = (NodeID(3), Instant(nanoseconds: 1))
+        var (tracker, own) = (UnreachablePeerTracker(startedAt: start), NodeReportExtension(pid: 1))
+        var other = own
+        other.unreachablePeers = UnreachablePeers(current: [], lasting: [])
+        for (seconds, isCutOff) in [(UInt64(2), false), (4, false), (5, true)] {
+            own.unreachablePeers = tracker.update(unreachable: [peer], at: start + .seconds(seconds))
+            #expect(try NodeReportExtension(decoding: own.encoded()).isCutOff(from: peer, unlike: [other]) == isCutOff)
+        }
+        other.unreachablePeers?.current = [peer]
+        #expect(!own.isCutOff(from: peer, unlike: [other]))
+    }
+
     @Test func votersWithoutFailoverAreAWarning() throws {
         func command(_ nodes: String, holds: Bool = false) throws -> String? {
             ClusterHealth(try status(nodes, holds: holds)).problems.first { $0.subject == "failover" }.map {
@@ -98,7 +136,7 @@ import gwnode
             }
         }
         #expect(try command("vv") == "gwnode members demote gw2")
-        #expect(try command("vw", holds: true) != nil)
+        #expect(try command("vw", holds: true) != nil && command("vvl") != nil)
         #expect(try command("vv", holds: true) == nil && command("vl") == nil && command("vvw") == nil)
     }
 

@@ -55,6 +55,7 @@ extension RaftNodeOptions {
         timing = RaftTiming(configuration.timing)
         previousLeaseWaitTime =
             LastTimingFile(dataDirectory: dataDirectory).load().map { RaftTiming($0).leaseWaitTime } ?? .zero
+        if RollbackFile(dataDirectory: dataDirectory).load() != nil { votePolicy = .only(for: nil) }
     }
 }
 

@@ -175,6 +175,9 @@ package final class WorkerPool: Sendable {
         }
         guard let id else {
             for descriptor in descriptors { close(descriptor) }
+            if state.withLock({ $0.isStopping || $0.isTransferredToNewProcess }) {
+                throw SystemError("listen on", "\(address): this process is stopping", code: ECANCELED)
+            }
             throw SystemError("listen on", "\(address): at most \(ListenerID.maximum) listeners", code: EMFILE)
         }
         return (id, bound)

@@ -22,11 +22,26 @@ struct ElectionCampaign: Hashable, Sendable {
     var newestLeaderTerm: Term? = .zero
 }
 
+/// A node whose data was rolled back may lack entries that it has acknowledged, so its vote does not show that the
+/// candidate has every committed entry.
+package enum VotePolicy: Hashable, Sendable {
+    case unrestricted
+    /// The node does not campaign, and votes only for the peer that has the newer data, if that is known.
+    case only(for: NodeID?)
+
+    func allows(_ candidate: NodeID) -> Bool { self == .unrestricted || self == .only(for: candidate) }
+}
+
 /// Leader election (Raft paper section 5.2) with pre-vote (Raft thesis section 9.6).
 extension Raft {
     /// Whether this node may start an election. A removed voter may do so until it knows that its removal is committed,
     /// because the others may need its log to commit that entry (Raft thesis section 4.2.2).
-    var mayCampaign: Bool { log.includesVoter(id: id, since: commit) }
+    var mayCampaign: Bool { log.includesVoter(id: id, since: commit) && votePolicy == .unrestricted }
+
+    package mutating func setVotePolicy(_ policy: VotePolicy) {
+        votePolicy = policy
+        if !mayCampaign { campaign = nil }
+    }
 
     mutating func tickElection() {
         if now >= electionDeadline {
@@ -95,7 +110,9 @@ extension Raft {
 
     /// Replies to a pre-vote without changing any local state, not even the election deadline (hashicorp/raft#609).
     mutating func handlePreVoteRequest(_ request: VoteRequest, from sender: NodeID) {
-        let granted = request.term >= term && request.last >= log.last && !mayHaveLiveLeader(given: request)
+        let granted =
+            request.term >= term && request.last >= log.last && !mayHaveLiveLeader(given: request)
+            && votePolicy.allows(sender)
         let isContested = contests(request, from: sender)
         let reply = VoteReply(
             term: term, attempt: request.attempt, granted: granted && !isContested, contact: contactAge)
@@ -103,7 +120,7 @@ extension Raft {
     }
 
     mutating func handleVoteRequest(_ request: VoteRequest, from sender: NodeID) {
-        guard request.term >= term, !mayHaveLiveLeader(given: request) else {
+        guard request.term >= term, !mayHaveLiveLeader(given: request), votePolicy.allows(sender) else {
             return rejectVote(request, from: sender)
         }
         if request.term > term { becomeFollower(in: request.term, of: nil) }

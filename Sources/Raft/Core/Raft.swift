@@ -45,6 +45,7 @@ package struct Raft: Hashable, Sendable {
     var promise: LongLeasePromise?
     /// Set while this node may be holding virtual addresses without a quorum.
     var loneHold: LoneHoldState?
+    var votePolicy = VotePolicy.unrestricted
     /// The nodes that should become leader only if no other voter can.
     var deprioritized: Set<NodeID> = []
     /// The newest term in which this node was leader or heard from one since it started.

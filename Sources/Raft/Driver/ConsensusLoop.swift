@@ -76,7 +76,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         }
         let boot = UInt64.random(in: 1...UInt64.max)
         now = Instant.now()
-        let raft = Raft(
+        var raft = Raft(
             RaftSettings(
                 id: options.id, timing: options.timing, previousLeaseWaitTime: options.previousLeaseWaitTime,
                 limits: options.limits, seed: boot),
@@ -84,6 +84,7 @@ final class ConsensusLoop<Host: RaftApplication> {
                 hardState: recovered.hardState, snapshot: recovered.snapshot, entries: recovered.entries,
                 commit: recovered.commit, initialMembership: options.initialMembership),
             resuming: options.inherited?.resumeState, at: now)
+        raft.setVotePolicy(options.votePolicy)
         if raft.isCommitUnknown { host.assumeCommitted(raft.unappliedEntries) }
         do throws(SystemError) {
             let helperEvents = try Mailbox<DiskOrResolverEvent>(capacity: Self.helperEventCapacity)
@@ -263,6 +264,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .connect(let peers, let removed):
             transport.connect(to: peers, removed: removed)
             raft.forgetTimings(of: removed)
+        case .setVotePolicy(let policy): raft.setVotePolicy(policy)
         case .secure(let update): transport.apply(update, at: now)
         case .didWithdrawLease(let term): raft.didWithdrawLease(term, at: now)
         case .leaderReleased(let node, let term, let processGone):

@@ -22,6 +22,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         case peerMessage([UInt8], NodeID, requiresTLS: Bool)
         case connect([PeerAddress], removed: Set<NodeID>)
         case secure(PeerSecurityUpdate)
+        case setVotePolicy(VotePolicy)
         case didWithdrawLease(Term)
         case leaderReleased(NodeID, Term, processGone: Bool)
         case handleBorrowerDeath(NodeID, boot: UInt64)
@@ -138,6 +139,9 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         post(.connect(peers, removed: removed))
     }
 
+    /// Returns false if the request could not be queued.
+    package func setVotePolicy(_ policy: VotePolicy) -> Bool { post(.setVotePolicy(policy)) }
+
     /// Replaces the node's certificate and its policy for peers. Open connections that the policy does not allow are
     /// replaced one at a time. Returns false if the request could not be queued.
     package func secure(with files: NodeCertificateFiles, _ policy: PeerPolicy) throws(TLSError) -> Bool {
@@ -243,7 +247,8 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
             case .read(_, let completion): completion(.failure(.stopping))
             case .transfer(_, let completion): completion(.notLeader(leader: nil))
             case .change(_, let completion): completion(.notLeader(leader: nil))
-            case .perform, .inspect, .publish, .peerMessage, .connect, .secure, .didWithdrawLease, .leaderReleased,
+            case .perform, .inspect, .publish, .peerMessage, .connect, .secure, .setVotePolicy, .didWithdrawLease,
+                .leaderReleased,
                 .handleBorrowerDeath,
                 .stepDown,
                 .deprioritize, .requestLongLease, .suspend, .stop:

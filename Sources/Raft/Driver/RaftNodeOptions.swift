@@ -21,6 +21,7 @@ package struct RaftNodeOptions: Sendable {
     package var timing = RaftTiming.lan
     /// See `RaftSettings.previousLeaseWaitTime`.
     package var previousLeaseWaitTime = Nanoseconds.zero
+    package var votePolicy = VotePolicy.unrestricted
     package var limits = RaftLimits()
     package var snapshot = SnapshotPolicy()
     /// The state inherited from the process that this one replaces, or nil for a normal start.

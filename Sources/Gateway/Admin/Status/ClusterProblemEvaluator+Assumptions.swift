@@ -57,7 +57,8 @@ extension ClusterProblemEvaluator {
         ]
     }
 
-    /// The clock that most nodes agree with counts as right, and the responding node's if there is none.
+    /// The clock that most nodes agree with counts as right, and the responding node's if there is none. Two nodes
+    /// cannot tell.
     @Sendable static func wrongClocks(_ status: StatusDocument) -> [Finding] {
         let nodes = status.nodes.filter { $0.alive && ($0.timing != nil || $0.clockOffsetSeconds != nil) }
         let offsets = nodes.map { $0.clockOffsetSeconds ?? 0 }
@@ -67,11 +68,19 @@ extension ClusterProblemEvaluator {
         let reference = offsets.first { agreeing(with: $0) > agreeing(with: 0) } ?? 0
         return zip(nodes, offsets.map { $0 - reference }).compactMap { node, offset in
             guard abs(offset) >= NodeReportExtension.minClockOffsetSeconds else { return nil }
+            let distance = roughly(seconds: abs(offset))
+            if nodes.count == 2 {
+                return Finding(
+                    subject: "clock of \(node.name)", severity: .warning,
+                    summary: "the clocks of \(nodes[0].name) and \(nodes[1].name) differ by \(distance)",
+                    effect: "the node with the wrong one misjudges when tokens and certificates expire",
+                    command: "timedatectl; \(node.remoteCommand("timedatectl"))")
+            }
             return Finding(
                 subject: "clock of \(node.name)",
                 severity: .warning,
                 summary:
-                    "the clock of \(node.name) is \(roughly(seconds: abs(offset))) \(offset > 0 ? "ahead of" : "behind") the cluster's",
+                    "the clock of \(node.name) is \(distance) \(offset > 0 ? "ahead of" : "behind") the cluster's",
                 effect: offset > 0
                     ? "it refuses tokens and certificates before they expire"
                     : "it accepts tokens and certificates after they have expired",

@@ -40,7 +40,10 @@ package enum ClusterProblemEvaluator {
         if status.quorum { return [] }
         let missing = status.nodes.filter { $0.member == .voter && !$0.alive }
         let needsNoQuorum = status.anycast == true || !status.loneHolders.isEmpty
-        let isServed = needsNoQuorum && status.virtualAddresses.allSatisfy { $0.holder != nil }
+        // A leader keeps its lease while a needed follower has a full disk.
+        let isServed =
+            (needsNoQuorum || !status.virtualAddresses.isEmpty)
+            && status.virtualAddresses.allSatisfy { $0.holder != nil }
         let effect =
             if isServed {
                 "changes are refused"

@@ -75,7 +75,10 @@ extension ClusterAvailability {
         let nodes = nodes(needing: remedy)
         let (first, names) = (nodes[0], nodes.map(\.name).joined(separator: ", "))
         switch remedy {
-        case .start: return ("it needs \(names)", first.startCommand)
+        case .start:
+            let helpsToRemove = hasQuorum && nodes.reduce(self) { $0.removing($1.id) }.toleratedFailures > 0
+            let alternative = helpsToRemove ? ", or `gwnode members remove \(first.name)`" : ""
+            return ("it needs \(names)\(alternative)", first.startCommand)
         case .connect:
             return ("\(names) cannot reach each other", first.remoteCommand(StatusDocument.Node.firewallCommand))
         case .promote:

@@ -22,6 +22,7 @@ final class RollbackController {
     private var intactNode: String?
     private var isSaved: Bool
     private var published: LoneHolder.Rollback?
+    private var votePolicy: VotePolicy?
     private var read = ReadResult()
     private var nextAttempt = Instant.zero
 
@@ -51,6 +52,10 @@ final class RollbackController {
         if rollback != published, context.raft.perform({ $0.loneHolder.setRollback(rollback) }) {
             published = rollback
         }
+        let policy =
+            intactNode.map { name in VotePolicy.only(for: directory.members.first { $0.name == name }?.id) }
+            ?? .unrestricted
+        if policy != votePolicy, context.raft.setVotePolicy(policy) { votePolicy = policy }
         if let intactNode, now >= nextAttempt {
             nextAttempt = now + Self.retryInterval
             if !isSaved { isSaved = (try? file.save(intactNode: intactNode)) != nil }

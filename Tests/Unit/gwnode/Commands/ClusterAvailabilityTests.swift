@@ -58,6 +58,7 @@ import gwnode
             ("vl", false, "it needs 1 more machine", "gwnode join-tokens create"),
             ("vw", true, "it needs 1 more machine", "gwnode join-tokens create"),
             ("vvd", false, "it needs gw3", "ssh 10.0.0.3 systemctl start gwnode"),
+            ("vvdv", false, "it needs gw3, or `gwnode members remove gw3`", "ssh 10.0.0.3 systemctl start gwnode"),
             ("vll", false, "gw2, gw3 do not vote", "gwnode members promote gw2"),
             (
                 "vr", true, "gw2 cannot hold addresses without a quorum: no router",
@@ -108,6 +109,12 @@ import gwnode
         status.nodes[2].remedy = "gwnode join-tokens create"
         #expect(ClusterAvailability(status).failover().command == "gwnode join-tokens create")
         #expect(!ClusterHealth(status).problems.contains { $0.command?.contains("systemctl") == true })
+    }
+
+    @Test func lostQuorumIsNoOutageWhileTheAddressIsHeld() throws {
+        var status = try status("vvd")
+        status.quorum = false
+        #expect(ClusterHealth(status).problems.first { $0.subject == "quorum" }?.effect == "changes are refused")
     }
 
     @Test func queuedDemotionCounts() throws {

@@ -28,6 +28,9 @@ package struct RaftStatus: Sendable {
         package var isRolledBack: Bool
         /// Whether the peer refuses this node because this node's data directory was rolled back.
         package var reportsRollback: Bool
+
+        /// A refusal outlasts the peer's process. While that runs, it sends something at least every two seconds.
+        package func isHeard(at now: Instant) -> Bool { lastReceived.map { now - $0 < .seconds(3) } ?? false }
     }
 
     init(at now: Instant, raft: RaftCoreStatus, transport: [PeerTransport.PeerState]) {

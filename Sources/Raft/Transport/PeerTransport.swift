@@ -332,9 +332,6 @@ package final class PeerTransport {
         package var isRolledBack: Bool
         /// Whether the peer refuses this node because this node's data directory was rolled back.
         package var reportsRollback: Bool
-
-        /// A refusal outlasts the peer's process. While that runs, it sends something at least every two seconds.
-        package func isHeard(at now: Instant) -> Bool { lastReceived.map { now - $0 < .seconds(3) } ?? false }
     }
 
     package func peers(at now: Instant) -> [PeerState] {

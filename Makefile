@@ -66,7 +66,7 @@ tool-%: setup-tools
 
 # A tool that cannot be installed makes its tests skip, which fails in CI.
 checkers: setup-test
-	for tool in debian api clients recipes minio; do .ci/install-tools $$tool || true; done
+	for tool in debian systemd-12 api clients recipes minio; do .ci/install-tools $$tool || true; done
 
 build: setup-build
 	@$(PRODUCT_IS_CURRENT) || echo "Building the release binary. From scratch, this takes about 7 minutes on two cores."

@@ -15,7 +15,8 @@ package struct SystemdNotifier: Sendable {
     }
 
     package func notifyReady() { send("READY=1\nSTATUS=serving") }
-    package func notifyStopping() { send("STOPPING=1") }
+    /// Also turns the watchdog off. systemd does so when a stop begins, but a later ping turns it on again.
+    package func notifyStopping() { send("STOPPING=1\nWATCHDOG_USEC=0") }
     /// Tells systemd that `pid` is now the main process of the service.
     func notifyMainProcess(_ pid: pid_t) { send("MAINPID=\(pid)\nSTATUS=serving") }
     package func pingWatchdog() { send("WATCHDOG=1") }

@@ -144,11 +144,12 @@ build-mutants: setup-build
 	$(QUICK)/release/write-mutants $(CURDIR) $(CURDIR)/.build-mutants
 	nice env $(BUILD) $(RELEASE) --package-path .build-mutants --product hunt
 
-build-released:
+build-released: setup-package
 	mkdir -p .build-released/$(RELEASED_COMMIT)
 	git archive $(RELEASED_COMMIT) | tar -x -C .build-released/$(RELEASED_COMMIT)
 	$(MAKE) -C .build-released/$(RELEASED_COMMIT) build
 	cp .build-released/$(RELEASED_COMMIT)/.build/release/gwnode .build-released/gwnode
+	cp "$$(.build-released/$(RELEASED_COMMIT)/packaging/debian/build .build-released/gwnode .build-released)" .build-released/gwnode.deb
 
 lint: setup-lint
 	$(SWIFT) format lint --strict --parallel --recursive Package.swift Sources Tests

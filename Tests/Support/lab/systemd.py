@@ -1,6 +1,6 @@
-"""Debian machines that have booted with systemd. Each is on the switch, so call `enter_namespaces` and `add_switch` first.
+"""Debian machines that have booted with systemd. They need root, and `enter_namespaces` and `add_switch` first.
 
-`.ci/install-tools systemd-12` makes the files of a container with Debian 12. They need root.
+`.ci/install-tools systemd-12` makes the files of a container with Debian 12.
 """
 
 import abc
@@ -38,6 +38,8 @@ def skip_unless_root(test: str) -> None:
 class Machine(abc.ABC):
     """It runs within a `with` statement. systemd-networkd gives eth0 its address, which has the prefix length 24."""
 
+    process: subprocess.Popen[bytes]
+
     def __init__(self, name: str, address: str, image: Path, router: str | None) -> None:
         self.name, self.address, self.folder = name, address, STAGE / name
         self.root = self.folder / "root"
@@ -68,8 +70,6 @@ class Machine(abc.ABC):
     @abc.abstractmethod
     def put(self, source: Path, path: str) -> None:
         """Copies a file to the machine."""
-
-    process: subprocess.Popen[bytes]
 
     def __enter__(self) -> Self:
         try:

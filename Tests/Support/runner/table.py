@@ -23,6 +23,10 @@ ROUTERS = [Requirement("nft", "setup-interop"), Requirement(".build/routers/comp
 # Only Debian's own Python, /usr/bin/python3, can import this package.
 PYTHON_H2 = Requirement("/usr/lib/python3/dist-packages/h2", "setup-interop")
 MIX = [*NAMESPACE_TOOLS, *(Requirement(f"/usr/lib/python3/dist-packages/{p}", "setup-test") for p in ("h2", "grpc"))]
+NSPAWN = [*NAMESPACE_TOOLS, Requirement("systemd-nspawn", "setup-systemd")]
+SYSTEMD_12 = [*NSPAWN, Requirement(".build/systemd-12", "tool-systemd-12")]
+SYSTEMD_13 = [*NSPAWN, Requirement(".build/systemd-13", "tool-systemd-13")]
+EMULATOR = [*NSPAWN, Requirement("qemu-system-x86_64", "setup-vm"), Requirement(".build/vm-12", "tool-vm-12")]
 
 SWIFT = '"$PROGRAM" --testing-library swift-testing "$@"'
 # A process runs one test for each core, and many tests block, so a single process would leave the cores half idle.
@@ -120,10 +124,11 @@ SYSTEM = [
         f"""Tests/System/Packaging/schemas "$PROGRAM"
         {DEBIAN_PACKAGE}
         archive=$(packaging/archive/build "$PROGRAM" .build/packages)
-        Tests/System/Packaging/run "$package"
+        lintian --fail-on error "$package"
+        python3 Tests/System/Packaging/service.py "$package"
         Tests/System/Packaging/quick-start "$package" "$@"
         Tests/System/Packaging/first-minute "$package" "$archive" """,
-        requires=[CHECKERS],
+        requires=[CHECKERS, *SYSTEMD_12, Requirement("lintian", "setup-test")],
         uses_ports=False,
     ),
     system("api", python("System/API/main.py", CHECKERS.name), requires=[CHECKERS], cores=0.5),
@@ -330,6 +335,24 @@ NIGHTLY = [
         requires=[Requirement("buildah", "setup-image"), Requirement(".build/debian-12.tar", "tool-debian")],
         # The image's build needs the machine's network to reach Debian's mirror.
         uses_ports=False,
+    ),
+    nightly(
+        "service-debian-13",
+        f"""{DEBIAN_PACKAGE}
+        Tests/System/Packaging/quick-start "$package" --debian 13
+        python3 Tests/System/Packaging/service.py "$package" --debian 13 "$@" """,
+        requires=SYSTEMD_13,
+    ),
+    nightly(
+        "service-debian-kernel",
+        f'{DEBIAN_PACKAGE}; python3 Tests/System/Packaging/service.py "$package" --vm "$@"',
+        requires=EMULATOR,
+    ),
+    nightly(
+        "service-upgrade",
+        f"""{DEBIAN_PACKAGE}
+        python3 Tests/System/Packaging/rolling_upgrade.py "$package" .build-released/gwnode.deb "$@" """,
+        requires=[*MIX, *SYSTEMD_12, Requirement(".build-released/gwnode.deb", "build-released")],
     ),
     nightly("acme-scale", python("Interop/ACME/scale.py"), requires=PEBBLE),
     nightly(

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from lab import ROOT
-from lab.checks import CheckError
 from lab.network import CLIENT, VIP, add_switch
 from lab.process import run, serving
 from lab.systemd import Machine
@@ -82,6 +81,6 @@ class Node:
     def showing_journal_on_failure(self) -> Iterator[None]:
         try:
             yield
-        except CheckError:
+        except Exception:
             print(f"the journal of {self.machine.name}:\n{self.machine.journal()}", flush=True)
             raise

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from lab.checks import check
 from lab.mix.driver import Mix
-from lab.mix.results import STREAMS, Kind, Outcome, time_of_day
+from lab.mix.results import MIGRATING, QUICK, STREAMS, Kind, Outcome, time_of_day
 from lab.network import CLIENT, VIP, Network, add_machine, add_switch, addresses_of, enter_namespaces, plug_in
 from lab.systemd import Container, skip_unless_root
 from lab.waiting import wait_for
@@ -88,6 +88,8 @@ def maintain(site, options):
     site.set_up(options.released, options.timing)
     data = site.data()
     site.on_each("upgrade", lambda node: upgrade(node, options.package))
+    # Until its restart, a node keeps the released guard, with which a move cuts what cannot migrate or end quickly.
+    site.on_each("first reboot", lambda node: node.machine.reboot(), lambda entry: entry.kind not in QUICK | MIGRATING)
     # Only streams outlast moveTimeout, after which a stopping node cuts them.
     site.on_each("reboot", lambda node: node.machine.reboot(), lambda entry: entry.kind in STREAMS)
     site.on_each("reload nftables", lambda node: node.run("systemctl reload nftables"))

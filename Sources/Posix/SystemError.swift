@@ -30,7 +30,7 @@ public struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
         switch code {
         case EADDRINUSE: "stop the program that uses it (see `ss -lxtnp`), or choose another address, port or path"
         case EADDRNOTAVAIL: "use an address of this machine (see `ip address`)"
-        case EACCES, EPERM: isPortBindError ? privilegedPortHint : "give this user permission to access it"
+        case EACCES, EPERM: isPortBindError ? privilegedPortHint : ProcessUser.current.permissionHint
         case EMFILE, ENFILE: "raise the limit of open files (`ulimit -n`)"
         case ENOTSOCK: "the file is not a socket: remove it, or choose another path"
         case ENOENT: "check the path"
@@ -39,7 +39,7 @@ public struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
         case ENOTDIR: "check the path: one of its components is not a directory"
         case EFBIG: "the file is too large; check the path"
         case ENOSPC, EDQUOT: "free some disk space"
-        case EROFS: "the file system is read-only; choose another location"
+        case EROFS: ProcessUser.current.readOnlyHint
         default: "check the kernel log (`dmesg`) and the limits of the process"
         }
     }

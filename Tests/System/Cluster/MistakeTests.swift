@@ -125,7 +125,7 @@ private let mistakes: [Mistake] = [
     ),
     Mistake("place of a snapshot missing", "snapshot save {dir}/none/s", exitCode: 1, "none/s", "check the path"),
     Mistake(
-        "file unreadable", "validate secret.json5", exitCode: 1, "secret.json5", "give this user permission",
+        "file unreadable", "validate secret.json5", exitCode: 1, "secret.json5", "permission to access it",
         at: .unprivileged),
 
     // Errors while starting a node exit with 1.
@@ -148,7 +148,7 @@ private let mistakes: [Mistake] = [
         "name another dataDirectory"),
     Mistake(
         "no right to the data directory", "run --config public/data.json5", exitCode: 1, "/root/", "Permission denied",
-        "give this user permission", at: .unprivileged),
+        "permission to access it", at: .unprivileged),
     Mistake(
         "forced while it runs", "force-new-cluster --config {dir}/gw1.json5 --yes", exitCode: 1, "in use by process"),
     Mistake(

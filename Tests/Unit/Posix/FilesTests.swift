@@ -102,6 +102,16 @@ import Testing
         #expect(error?.description == "open /nonexistent/x: No such file or directory")
         #expect(error?.hint == "check the path")
         #expect(SystemError("bind", "0.0.0.0:80", code: EACCES).hint.contains("CAP_NET_BIND_SERVICE"))
-        #expect(SystemError("open", "/etc/x", code: EACCES).hint == "give this user permission to access it")
+        let user = ProcessUser.name(of: geteuid()) ?? "\(geteuid())"
+        #expect(SystemError("open", "/etc/x", code: EACCES).hint.hasPrefix("give the user \(user) "))
+    }
+
+    @Test func hintsOfTheServiceNameItsGroupAndDirectories() {
+        let environment = ["STATE_DIRECTORY": "/var/lib/gwnode:/var/lib/more", "LOGS_DIRECTORY": "/var/log/gwnode"]
+        let service = ProcessUser(name: "gwnode") { environment[$0] }
+        #expect(service.permissionHint.hasPrefix("give the user gwnode or the group gwnode-keys permission"))
+        #expect(service.readOnlyHint.contains("writes only to /var/lib/gwnode, /var/lib/more, /var/log/gwnode;"))
+        let other = ProcessUser(name: "eva") { environment[$0] }
+        #expect(other.permissionHint == "give the user eva permission to access it")
     }
 }

@@ -4,6 +4,9 @@ import Raft
 /// Executes the decisions of `VirtualIPClaimStateMachine` synchronously in the calling process, through a `VirtualIPProvider`.
 package final class VirtualIPClaimDriver: VirtualIPController {
     package static let removalRetryInterval = Nanoseconds.milliseconds(10)
+    /// An address that is removed more often than this within `restorationPeriod` is left to another node.
+    package static let maxRestorations = 3
+    package static let restorationPeriod = Nanoseconds.seconds(10)
 
     private let provider: any VirtualIPProvider
     private var claim = VirtualIPClaimStateMachine()
@@ -19,6 +22,8 @@ package final class VirtualIPClaimDriver: VirtualIPController {
     /// Whether new connections are blocked because the lease is about to expire.
     private var isBlockingForExpiry = false
     private var isGated = true
+    /// The recent occasions on which an address was added again because another program had removed it.
+    private var restorations: [(address: IPAddress, time: Instant)] = []
     /// The virtual addresses that this machine should hold but does not, each with the reason.
     private var refusals: [IPAddress: VirtualIPProblem] = [:]
     package private(set) var problems: [VirtualIPProblem] = []
@@ -112,6 +117,7 @@ package final class VirtualIPClaimDriver: VirtualIPController {
         var resignation = execute(claim.turn(conditions), conditions)
         for address in claim.held.isEmpty ? [] : provider.lostAddresses(among: claim.held)
         where claim.held.contains(address) {
+            if restore(address, conditions) { continue }
             resignation =
                 refuse(
                     VirtualIPProblem(address, .removedExternally, "another program removed it"),
@@ -135,6 +141,24 @@ package final class VirtualIPClaimDriver: VirtualIPController {
             return nil
         }
         return claim.nextDeadline
+    }
+
+    /// Adds a held address again that another program has removed, as a network manager does when it restarts. That is
+    /// not done while traffic is blocked, because a claim opens the gate.
+    private func restore(_ address: IPAddress, _ conditions: VirtualIPClaimStateMachine.Conditions) -> Bool {
+        restorations.removeAll { conditions.now - $0.time >= Self.restorationPeriod }
+        guard let lease = conditions.lease, conditions.now < lease.validUntil, ingressBlock == .nothing,
+            !isBlockingForExpiry, restorations.count(where: { $0.address == address }) < Self.maxRestorations
+        else { return false }
+        restorations.append((address, conditions.now))
+        do throws(VirtualIPError) { try provider.claim(address, until: lease.validUntil) } catch {
+            Log.warning("vip: cannot add \(address) again: \(error)")
+            return false
+        }
+        Log.warning("vip: added \(address) again, which another program had removed")
+        extendedUntil = .zero
+        announce(address)
+        return true
     }
 
     private func refuse(

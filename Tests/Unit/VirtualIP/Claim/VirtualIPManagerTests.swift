@@ -262,9 +262,33 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(manager.held == [])
     }
 
-    @Test func lostAddressResigns() {
+    @Test func lostAddressIsAddedAgainUnlessItKeepsDisappearing() {
+        let manager = manager()
+        let long = LeaderLease(term: Term(3), validUntil: at(60_000), claimableFrom: .zero)
+        _ = manager.turn(now: at(100), lease: long)
+        provider.lost = [one]
+        for time in [101, 102, 103, 20_000, 20_001, 20_002] as [UInt64] {
+            (provider.present, provider.announcements) = ([], 0)
+            let turn = manager.turn(now: at(time), lease: long)
+            #expect(turn.resignation == nil && !turn.didHeldAddressesChange && manager.problems == [])
+            #expect(provider.present == [one] && provider.announcements > 0)
+        }
+        #expect(manager.turn(now: at(20_003), lease: long).resignation == .removedExternally)
+        #expect(provider.present == [])
+    }
+
+    @Test func lostAddressIsNotAddedAfterTheLease() {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
+        (provider.lost, provider.present) = ([one], [])
+        #expect(manager.turn(now: at(140), lease: lease).resignation == .leaseExpired)
+        #expect(provider.present == [])
+    }
+
+    @Test func lostAddressIsNotAddedDuringAMove() {
+        let manager = manager()
+        _ = manager.turn(now: at(100), lease: lease)
+        manager.blockIngress(.everything, for: [one])
         provider.lost = [one]
         #expect(manager.turn(now: at(101), lease: lease).resignation == .removedExternally)
         #expect(provider.present == [])
@@ -288,7 +312,7 @@ private final class FakeProvider: VirtualIPProvider {
     @Test func externallyRemovedAddressDoesNotAffectTheOthers() {
         let manager = manager([one, two])
         _ = manager.turn(now: at(100), lease: lease)
-        provider.lost = [one]
+        (provider.lost, provider.refused) = ([one], [one])
         #expect(manager.turn(now: at(101), lease: lease).resignation == nil)
         #expect(manager.held == [two] && manager.refused == [])
         #expect(manager.problems == [VirtualIPProblem(one, .removedExternally, "another program removed it")])

@@ -21,4 +21,7 @@ package protocol ConnectionForwardingDelegate: ConnectionMigrationDelegate {
     func drop(_ selection: ConnectionSelection)
 
     func report(_ status: ForwardingStatus)
+
+    /// Reports why forwarding rules that were in force cannot be repaired, or nil once they work again.
+    func reportForwardingRules(failure: SystemError?)
 }

@@ -28,6 +28,7 @@ final class ForwarderLoop {
     private var grants: [IPAddress: Instant] = [:]
     private var lastFallback: String?
     private var status: ForwardingStatus?
+    private var reportedRepairFailure: SystemError?
 
     init(
         _ forwarder: ConnectionForwarder, _ options: ConnectionForwarder.Options, _ filter: OutgoingTCPResetFilter,
@@ -237,6 +238,10 @@ final class ForwarderLoop {
     private var kernelObstacle: String? { kernel.failure.map { "its kernel has refused a change: \($0)" } }
 
     private func reportStatus() {
+        if kernel.repairFailure != reportedRepairFailure {
+            reportedRepairFailure = kernel.repairFailure
+            host.reportForwardingRules(failure: reportedRepairFailure)
+        }
         var current = forwarding.status
         (current.obstacle, current.lastFallback) = (current.obstacle ?? kernelObstacle, lastFallback)
         guard current != status else { return }

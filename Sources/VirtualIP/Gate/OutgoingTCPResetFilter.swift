@@ -4,8 +4,8 @@ import Synchronization
 /// Drops outgoing TCP RSTs, so that the kernel does not reset connections that have not been restored yet after their
 /// address moved here. It uses nftables output rules with self-expiring set elements.
 ///
-/// Only the set elements change; the table, rules and socket are permanent. Deleting a chain or closing the socket
-/// holds the nf_tables lock for up to tens of milliseconds, which would delay the gate's renewal and let leases expire.
+/// Only the set elements change while the node runs. Deleting a chain or closing the socket holds the nf_tables lock for
+/// up to tens of milliseconds, which would delay the gate's renewal and let leases expire.
 package final class OutgoingTCPResetFilter: Sendable {
     /// The netfilter socket, which is valid for the filter's lifetime. If another process holds a duplicate, this
     /// process exits without waiting for the kernel's slow close.
@@ -34,6 +34,8 @@ package final class OutgoingTCPResetFilter: Sendable {
     package func repair() throws(SystemError) {
         try table.withLock { table throws(SystemError) in _ = try table.repair() }
     }
+
+    func remove() { try? table.withLock { table throws(SystemError) in try table.remove() } }
 
     /// Drops RSTs from `addresses` until `timeout` elapses, replacing any earlier addresses.
     package func enable(_ addresses: [IPAddress], for timeout: Nanoseconds) throws(SystemError) {

@@ -10,6 +10,7 @@ package final class ConnectionMigration: Sendable {
     private let importer: ConnectionImporter
     /// Resets the clients of lost connections, and rebuilds those of a dead machine if that is enabled.
     private let recovery: DeadMachineConnectionRecovery
+    private let resetFilter: OutgoingTCPResetFilter?
 
     /// Starts the threads that move open client connections between nodes.
     ///
@@ -21,6 +22,7 @@ package final class ConnectionMigration: Sendable {
         resetFilter: OutgoingTCPResetFilter?, forwarding: ConnectionForwarder.Options?,
         moves: ConnectionMigrationStats, rebuilds: ConnectionRebuildStats
     ) throws(SystemError) {
+        self.resetFilter = resetFilter
         forwarder = forwarding == nil || resetFilter == nil ? nil : try ConnectionForwarder()
         let rebuilder = try ConnectionRebuilder(host, resetFilter: resetFilter, stats: rebuilds, forwarder: forwarder)
         if let forwarding, let resetFilter { try forwarder?.start(forwarding, resetFilter, rebuilder, stats: moves) }
@@ -34,6 +36,7 @@ package final class ConnectionMigration: Sendable {
         forwarder?.stop(isUpgrade: isUpgrade)
         importer.stop()
         recovery.stop()
+        if !isUpgrade { resetFilter?.remove() }
     }
 
     // MARK: Called on the consensus thread

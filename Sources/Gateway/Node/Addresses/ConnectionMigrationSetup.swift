@@ -111,6 +111,7 @@ struct ConnectionMigrationSetup {
         func adopt(tunnels: [MigratedTunnel]) { workers.adoptTunnels(tunnels) }
         func abandon(_ addresses: Set<IPAddress>) { workers.dropConnections(addresses) }
         func reportResetFilter(failure: SystemError?) { problems.reportResetFilter(failure: failure) }
+        func reportForwardingRules(failure: SystemError?) { problems.reportForwardingRules(failure: failure) }
 
         var forwardingPolicy: ConnectionForwarding.Policy {
             let view = cluster.current

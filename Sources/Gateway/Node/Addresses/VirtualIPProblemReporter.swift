@@ -50,6 +50,14 @@ final class VirtualIPProblemReporter: Sendable {
             command: "nft list ruleset")
     }
 
+    func reportForwardingRules(failure: SystemError?) {
+        let subject = "forwarding rules"
+        guard let failure else { return reportExtension.resolveProblem(subject) }
+        reportExtension.recordProblem(
+            subject, .warning, summary: "cannot restore its forwarding rules: \(failure)",
+            effect: "a move to or from \(node) ends the connections that cannot migrate", command: "nft list ruleset")
+    }
+
     /// Forgets earlier failures to claim virtual addresses that this node now holds or that are no longer configured.
     func update(held: [IPAddress], configured: [IPAddress]) {
         let hasChanged = refused.withLock { refused in

@@ -25,6 +25,8 @@ struct ForwardingKernel {
     private var routed: Set<IPAddress> = []
     /// The reason why the kernel's state may be wrong until the next check.
     private(set) var failure: SystemError?
+    /// The reason why the last check could not restore tables that had been installed.
+    private(set) var repairFailure: SystemError?
     private var hasWarnedOfResetFilter = false
     private var nextLinkCheck = Instant.zero
     private(set) var nextCheck = Instant.distantFuture
@@ -68,6 +70,7 @@ struct ForwardingKernel {
             }
             for address in routed where isFullCheck { try route(address) }
         } catch { failure = error }
+        repairFailure = tables.isEmpty ? nil : failure
         checkCarriers()
     }
 

@@ -45,11 +45,17 @@ final class LocalNodeProcess {
         guard let program = Self.readLink("/proc/\(pid)/exe"), let directory = Self.readLink("/proc/\(pid)/cwd") else {
             throw UnusableProcessError(reason: "belongs to another user")
         }
-        for namespace in ["net", "mnt"]
+        let environment = Self.readNullSeparated("/proc/\(pid)/environ")
+        // systemd sets SYSTEMD_EXEC_PID to the main process's pid (systemd.exec(5)). Comparing the pid rules out a
+        // value inherited from another service.
+        isManagedBySystemd = environment.contains {
+            $0 == "SYSTEMD_EXEC_PID=\(pid)" || (hasTakenOver && $0.hasPrefix("SYSTEMD_EXEC_PID="))
+        }
+        // A service has a mount namespace for its sandbox. That matters only if the drill must restart the process.
+        for namespace in isManagedBySystemd ? ["net"] : ["net", "mnt"]
         where Self.readLink("/proc/\(pid)/ns/\(namespace)") != Self.readLink("/proc/self/ns/\(namespace)") {
             throw UnusableProcessError(reason: "runs in its own container or network namespace; run the drill there")
         }
-        let environment = Self.readNullSeparated("/proc/\(pid)/environ")
         guard let file = Self.nodeFile(argv.dropFirst()),
             let bytes = try? CommandLineFileIO.readConfiguration(
                 Self.absolute(file, in: directory), in: { Self.variable($0, in: environment) }),
@@ -62,11 +68,6 @@ final class LocalNodeProcess {
         self.directory = directory
         arguments = Array(argv.dropFirst())
         self.environment = environment
-        // systemd sets SYSTEMD_EXEC_PID to the main process's pid (systemd.exec(5)). Comparing the pid rules out a
-        // value inherited from another service.
-        isManagedBySystemd = environment.contains {
-            $0 == "SYSTEMD_EXEC_PID=\(pid)" || (hasTakenOver && $0.hasPrefix("SYSTEMD_EXEC_PID="))
-        }
         let owner = Self.owner(of: pid)
         if owner != geteuid(), !isManagedBySystemd || geteuid() != 0 {
             throw UnusableProcessError(reason: "belongs to another user, and only a systemd service could be restarted")

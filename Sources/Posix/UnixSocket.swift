@@ -19,6 +19,13 @@ public enum UnixSocket {
             self.owner = owner
             self.group = group
         }
+
+        public func apply(to path: String) throws(SystemError) {
+            if owner != nil || group != nil, chown(path, owner ?? .max, group ?? .max) != 0 {
+                throw SystemError("change the owner of", path)
+            }
+            guard chmod(path, mode) == 0 else { throw SystemError("change the mode of", path) }
+        }
     }
 
     /// Creates the socket file and applies `permissions` before any client can connect. A stale socket left by a dead
@@ -33,12 +40,7 @@ public enum UnixSocket {
             guard bind(socket.raw, to: path) else { throw SystemError("bind", path) }
         }
         do throws(SystemError) {
-            if permissions.owner != nil || permissions.group != nil {
-                guard chown(path, permissions.owner ?? .max, permissions.group ?? .max) == 0 else {
-                    throw SystemError("change the owner of", path)
-                }
-            }
-            guard chmod(path, permissions.mode) == 0 else { throw SystemError("change the mode of", path) }
+            try permissions.apply(to: path)
             guard Glibc.listen(socket.raw, backlog) == 0 else { throw SystemError("listen on", path) }
         } catch {
             unlink(path)

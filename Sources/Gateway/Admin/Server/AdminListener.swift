@@ -15,15 +15,15 @@ final class AdminListener: Sendable {
         if let inherited {
             socket = FileDescriptor(owning: inherited)
             self.endpoint = endpoint
+            if case .unix(let path) = endpoint { permissions.apply(toExisting: path) }
             return
         }
         switch endpoint {
         case .unix(let path):
-            let permissions = UnixSocket.Permissions(
-                mode: permissions.mode, owner: try Self.user(permissions.owner),
-                group: try Self.group(permissions.group))
-            do throws(SystemError) { socket = try UnixSocket.listen(on: path, permissions: permissions) } catch {
-                throw .system(endpoint, error)
+            let resolved = try permissions.resolved()
+            do throws(SystemError) { socket = try UnixSocket.listen(on: path, permissions: resolved) } catch {
+                let setsOwner = resolved.owner != nil || resolved.group != nil
+                throw setsOwner && error.code == EPERM ? .ownershipRefused(permissions) : .system(endpoint, error)
             }
             self.endpoint = endpoint
         case .tcp(let hostPort):
@@ -76,19 +76,6 @@ final class AdminListener: Sendable {
 
     private static func name(ofUser id: UInt32?) -> String {
         guard let id else { return "a local user" }
-        guard let entry = getpwuid(id), let name = entry.pointee.pw_name else { return "user \(id)" }
-        return "user \(String(cString: name))"
-    }
-
-    private static func user(_ name: String?) throws(AdminServerError) -> UInt32? {
-        guard let name else { return nil }
-        guard let entry = getpwnam(name) else { throw .unknownUserOrGroup("user", name) }
-        return entry.pointee.pw_uid
-    }
-
-    private static func group(_ name: String?) throws(AdminServerError) -> UInt32? {
-        guard let name else { return nil }
-        guard let entry = getgrnam(name) else { throw .unknownUserOrGroup("group", name) }
-        return entry.pointee.gr_gid
+        return "user \(ProcessUser.name(of: id) ?? "\(id)")"
     }
 }

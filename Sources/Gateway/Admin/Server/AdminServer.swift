@@ -1,3 +1,4 @@
+import Glibc
 import HTTP
 import Model
 import Posix
@@ -68,6 +69,8 @@ package enum AdminServerError: Error, Equatable, Sendable, CustomStringConvertib
     case notAnIPAddress(HostPort)
     /// The user or group does not exist on this machine. The payload is `"user"` or `"group"`, followed by the name.
     case unknownUserOrGroup(String, String)
+    /// This process may not give the socket the configured owner or group.
+    case ownershipRefused(AdminSocketPermissions)
     case system(AdminAddress, SystemError)
 
     package var description: String {
@@ -78,6 +81,15 @@ package enum AdminServerError: Error, Equatable, Sendable, CustomStringConvertib
             "the admin API cannot listen on the host name \(hostPort); use an IP address"
         case .unknownUserOrGroup(let kind, let name):
             "adminSocket: this machine has no \(kind) \(name); use one that `getent \(kind == "user" ? "passwd" : "group")` lists"
+        case .ownershipRefused(let permissions):
+            if let group = permissions.group,
+                permissions.owner == nil || permissions.owner == ProcessUser.name(of: geteuid())
+            {
+                "adminSocket: this process is not in the group \(group); use a group that it is in, or add "
+                    + "SupplementaryGroups=\(group) with `systemctl edit gwnode` and restart the service"
+            } else {
+                "adminSocket: only root can give the socket to another owner; use group and mode instead"
+            }
         case .system(let address, let error):
             "cannot serve the admin API on \(address): \(SystemError.message(for: error.code)); \(error.hint)"
         }

@@ -1,3 +1,4 @@
+import Admin
 import Configuration
 import Glibc
 import Model
@@ -42,6 +43,9 @@ struct UpgradePreflight {
         if let problem = node.certificateProblem { return problem }
         if case .exec(let hook) = node.virtualAddress, access(hook.command, X_OK) != 0 {
             return "virtualAddress.command: \(SystemError("run", hook.command))"
+        }
+        if case .unix(let path) = node.admin {
+            do throws(AdminServerError) { try node.adminSocket.check(forExisting: path) } catch { return "\(error)" }
         }
         if wereCertificatesChecked { return nil }
         let served = LastKnownConfiguration(dataDirectory: node.dataDirectory).load().flatMap {

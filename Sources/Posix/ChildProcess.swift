@@ -23,7 +23,7 @@ public final class ChildProcess: Sendable {
     private let termination = Lock<Termination?>(nil)
 
     /// Spawns the program at `path` in a new process group. It inherits this process's environment, overridden by
-    /// `environment`.
+    /// `environment`, in which a name without `=` removes that variable.
     ///
     /// - Parameter arguments: The arguments without the program name.
     /// - Parameter input: The descriptor for standard input, or nil for /dev/null.
@@ -60,7 +60,8 @@ public final class ChildProcess: Sendable {
         posix_spawnattr_setflags(
             &attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP))
 
-        let variables = environment + ChildProcess.inheritedEnvironment(without: environment)
+        let variables =
+            environment.filter { $0.contains("=") } + ChildProcess.inheritedEnvironment(without: environment)
         var argumentPointers: [UnsafeMutablePointer<CChar>?] = ([path] + arguments).map { strdup($0) } + [nil]
         var variablePointers: [UnsafeMutablePointer<CChar>?] = variables.map { strdup($0) } + [nil]
         defer { (argumentPointers + variablePointers).forEach { free($0) } }

@@ -65,7 +65,7 @@ public enum Log {
 
     /// Whether standard error is connected to the systemd journal. JOURNAL_STREAM holds the device and inode of the
     /// journal's stream, so redirected output is not mistaken for it.
-    private static let isForJournal: Bool = {
+    public static let isForJournal: Bool = {
         guard let stream = getenv("JOURNAL_STREAM") else { return false }
         var status = stat()
         return fstat(STDERR_FILENO, &status) == 0 && String(cString: stream) == "\(status.st_dev):\(status.st_ino)"

@@ -84,6 +84,10 @@ bool clinux_is_signal_ignored(int signal);
 /// Forks and exits the parent, so that the caller continues as a child of init. Returns 0, or -1 and sets errno. The
 /// process must be single-threaded.
 int clinux_detach(void);
+/// Starts a child that shares this process's memory but none of its descriptors, and exits after this process. The kernel
+/// then closes this process's sockets without first freeing its memory. Call it at most once, on the main thread.
+/// Returns 0, or -1 and sets errno.
+int clinux_start_memory_holder(void);
 /// Calls pidfd_send_signal(2).
 int clinux_pidfd_signal(int pidfd, int number);
 /// The state of an idle TCP connection: the total payload bytes that the peer has acknowledged (`sent`) and that were

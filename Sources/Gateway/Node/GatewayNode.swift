@@ -1,4 +1,5 @@
 import Admin
+import CLinux
 import Configuration
 import Control
 import Model
@@ -35,6 +36,8 @@ package final class GatewayNode: Sendable {
     /// The path of the executable when this process started. An in-place upgrade runs whichever file is at this path by
     /// then.
     let programPath: String
+    /// The service's variables when this process started, or nil if they are unknown or do not apply.
+    let serviceEnvironment: ServiceEnvironment?
     /// Returns the state and descriptors with which the new process of an in-place upgrade takes over the guard
     /// process, which holds the virtual addresses. Nil if there is no guard process.
     let passGuard: (@Sendable () -> VirtualIPGuardUpgradeHandoff?)?
@@ -50,6 +53,7 @@ package final class GatewayNode: Sendable {
         oldProcess: UpgradePredecessorProcess?
     ) throws(StartupError) {
         programPath = installedPath() ?? ""
+        serviceEnvironment = try? ServiceEnvironment.read(forNodeFile: path)
         isProvenFlag = Atomic(oldProcess == nil)
         let events = try StartupError.wrap { () throws(SystemError) in
             try Mailbox<ControlLoop.Event>(capacity: ControlLoop.mailboxCapacity)
@@ -75,6 +79,7 @@ package final class GatewayNode: Sendable {
         let workers = try StartupError.wrap { [proxy] () throws(SystemError) in
             try WorkerPool(proxy, table: dataPlane.emptyTable())
         }
+        if workers.engine == .epoll, configuration.virtualAddress.guardTarget != nil { Self.startMemoryHolder() }
         let localOffer = UpgradeOffer(
             configuration, workers: workers.count, guardVersion: MessageToVirtualIPGuard.version)
         let inherited = try oldProcess?.takeOver(configuration, localOffer, version: gwnodeVersion)
@@ -198,6 +203,14 @@ package final class GatewayNode: Sendable {
     /// finish.
     package func drainRemainingConnections() { workers.stop(drainingUntil: .now() + GatewayNode.drainTimeout) }
 
+    /// The guard learns that this process was killed when the kernel closes its sockets. Without the memory holder, the
+    /// kernel first frees the AIO contexts of `EpollEngine`, which takes two RCU grace periods, or about 25 ms.
+    private static func startMemoryHolder() {
+        if clinux_start_memory_holder() == 0 { return }
+        let error = SystemError("start the memory holder")
+        Log.warning("vip: a failover takes about 25 ms longer if this process is killed: \(error)")
+    }
+
     private static func makeRaft(
         _ configuration: NodeConfiguration, inheriting inherited: InheritedRaftState?
     ) throws(StartupError) -> RaftNode<GatewayRaftApplication> {
@@ -230,6 +243,9 @@ package final class GatewayNode: Sendable {
     /// Releases the virtual addresses and leadership, lets in-flight requests finish, and stops all threads.
     package func stop(finishingWithin timeout: Nanoseconds = GatewayNode.drainTimeout) {
         Log.info("stopping: moving the virtual addresses, then finishing open requests")
+        // The old process of an unconfirmed upgrade must go on, and waits for this one to exit before it rolls back.
+        let replacedDeadline = isProven ? Instant.now() + timeout + .seconds(1) : .zero
+        if replacedDeadline != .zero { dataPlane.replacedProcesses.withLock { $0.terminate() } }
         mover.handOverBeforeShutdown()
         context.limits.stop()
         raft.perform { $0.shutDown() }
@@ -238,6 +254,9 @@ package final class GatewayNode: Sendable {
             raft.stop(graceful: true)
             migration?.stop(isUpgrade: false)
             workers.stop(drainingUntil: .now() + timeout)
+            sleep(until: replacedDeadline, checkingEvery: .milliseconds(20)) {
+                dataPlane.replacedProcesses.withLock { $0.running.isEmpty }
+            }
             mover.forwarder?.finish()
         }
         stopControl()

@@ -33,7 +33,11 @@ struct RunCommand: Command {
         defer { Log.flush() }
         let code: ExitCode
         do throws(StartupError) { code = try Self.run(configPath, in: nil) } catch {
-            throw CommandError(.failure, lines: error.description.split(separator: "\n").map(String.init))
+            let lines = error.description.split(separator: "\n").map(String.init)
+            guard Log.isForJournal else { throw CommandError(.failure, lines: lines) }
+            // Only the log gives its lines a priority.
+            for line in lines { Log.error(line) }
+            throw CommandError(.failure)
         }
         if code != .success { throw CommandError(code) }
     }
@@ -73,14 +77,14 @@ struct RunCommand: Command {
                 .event("node-started"), .node(configuration.node.id.number), .name(configuration.node.name),
                 .cluster(configuration.cluster), .version(gwnodeVersion), .pid(getpid()),
             ])
-        systemd.notifyReady()
+        if node.isMainProcess { systemd.notifyReady() }
         let failure = waitForStop(signalDescriptor, node, systemd, path)
         switch node.upgradeState.withLock({ $0 }) {
         case .done:
             Log.info("stopped: another process took over, and this one has finished its connections")
             return .success
         case .failed(let reason): throw StartupError("upgrade: \(reason)")
-        case .none, .inProgress: break
+        case .none, .inProgress, .draining: break
         }
         systemd.notifyStopping()
         node.stop()
@@ -121,7 +125,7 @@ struct RunCommand: Command {
             Poll.wait(for: signalDescriptor.raw, until: .now() + pollInterval)
             if let failure = node.failureReason { return failure }
             if node.isReplaced { return nil }
-            systemd.pingWatchdog()
+            if node.isMainProcess { systemd.pingWatchdog() }
             while let signal = signalDescriptor.next() {
                 switch signal {
                 case SIGHUP:

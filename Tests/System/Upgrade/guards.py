@@ -2,8 +2,10 @@
 
 import os
 import signal
+from pathlib import Path
 
 from lab.checks import check
+from lab.network import addresses_of, on
 from load import Load
 
 
@@ -43,3 +45,40 @@ async def guards(cluster):
     new = await cluster.guard(node)
     check("a gateway that is started again ends a guard that hangs",
           holds=new != guard and [new] == pids([cluster.installed[node], "guard", "eth0"]))
+
+
+async def leftovers(cluster):
+    """What a node restores while it runs, and what it leaves behind."""
+    node = await cluster.leader()
+    machine, releases = f"gw{node}", cluster.count_in_log(node, "vip: released")
+    on(machine, f"ip address delete {cluster.vip}/32 dev eth0")
+
+    async def has_address():
+        return cluster.vip in addresses_of(machine) and cluster.count_in_log(node, f"added {cluster.vip} again")
+
+    await cluster.wait(has_address, "the holder adds its address again")
+    check("a holder keeps an address that another program removes",
+          holds=cluster.count_in_log(node, "vip: released") == releases)
+
+    async def end(number):
+        os.kill(await cluster.pid(node), number)
+
+        async def is_gone():
+            return not pids([cluster.installed[node]])
+
+        await cluster.wait(is_gone, "all processes of the node end")
+
+    async def start(**settings):
+        cluster.write_node_file(node, **settings)
+        cluster.start_node(node)
+        await cluster.wait(cluster.is_serving, "all nodes serve")
+
+    await end(signal.SIGTERM)
+    check("a stop leaves no nftables table", holds=not on(machine, "nft list tables"))
+
+    await start(engine="epoll")
+    holders = [pid for pid in pids([cluster.installed[node]]) if "memory-holder" in Path(f"/proc/{pid}/comm").read_text()]
+    check("with epoll, a process without sockets holds the gateway's memory",
+          holds=[os.listdir(f"/proc/{pid}/fd") for pid in holders] == [["0"]])
+    await end(signal.SIGKILL)
+    await start()

@@ -15,12 +15,13 @@ from subprocess import TimeoutExpired
 
 from cutoffs import cutoffs
 from failures import failures
-from guards import guards
+from guards import guards, leftovers
 from lab.checks import CheckError
 from lab.network import Network, enter_namespaces
 from lab.process import ending_descendants
 from revocation import revocation
 from succession import succession
+from supervision import supervision
 from testbed import Testbed
 from upgrades import spread_upgrades, upgrades
 
@@ -45,9 +46,11 @@ async def run(cluster, options):
     try:
         await cluster.start()
         await succession(cluster)
+        await supervision(cluster)
         await upgrades(cluster, options.upgrades)
         if options.lab:
             await guards(cluster)
+            await leftovers(cluster)
         await spread_upgrades(cluster)
         if not options.no_failures:
             await failures(cluster)

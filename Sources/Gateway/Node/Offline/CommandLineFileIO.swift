@@ -14,16 +14,19 @@ package enum CommandLineFileIO {
         try read(path, limit: JSON5Parser.Limit.bytes)
     }
 
-    /// Reads a configuration file and substitutes its `${NAME}` references from `environment`.
+    /// Reads a configuration file and substitutes its `${NAME}` references from `environment`. The service's node file
+    /// also gets the service's variables, as far as this user can read them.
     ///
     /// - Parameter allowsPipes: Pass false if the path comes from another file rather than from the command line.
     package static func readConfiguration(
         _ path: String, allowsPipes: Bool = true, in environment: @escaping (String) -> String? = environmentVariable
     ) throws(CommandError) -> [UInt8] {
         let bytes = try read(path, limit: JSON5Parser.Limit.bytes, allowsPipes: allowsPipes)
+        let service = (try? ServiceEnvironment.read(forNodeFile: path))?.variables ?? [:]
         do throws(ConfigurationProblems) {
             return try EnvironmentExpander.resolve(
-                WideTextEncoding.convertedToUTF8(bytes), file: displayName(of: path), lookup: environment)
+                WideTextEncoding.convertedToUTF8(bytes), file: displayName(of: path),
+                lookup: { environment($0) ?? service[$0] })
         } catch {
             throw CommandError(.failure, lines: error.problems.map(\.description))
         }

@@ -15,6 +15,8 @@ extension GatewayNode {
     package enum UpgradeState: Equatable, Sendable {
         case none
         case inProgress
+        /// A new process has taken over, and this one serves the connections that could not move to it.
+        case draining
         /// The in-place upgrade is over: a new process has taken over, and this process has finished the connections
         /// that could not move to it.
         case done
@@ -24,12 +26,27 @@ extension GatewayNode {
 
     package var isReplaced: Bool {
         switch upgradeState.withLock({ $0 }) {
-        case .none, .inProgress: false
+        case .none, .inProgress, .draining: false
         case .done, .failed: true
         }
     }
 
-    package var isBeingReplaced: Bool { upgradeState.withLock { $0 } == .inProgress }
+    package var isBeingReplaced: Bool { upgradeState.withLock { $0 == .inProgress || $0 == .draining } }
+
+    /// Whether systemd regards this process as the service's main process, the only one that may notify it.
+    package var isMainProcess: Bool { isProven && upgradeState.withLock { $0 == .none || $0 == .inProgress } }
+
+    /// Returns what the new process of an upgrade needs in order to see the current variables of the service.
+    func environmentChanges() -> [String] {
+        do throws(SystemError) {
+            let current = try ServiceEnvironment.read(forNodeFile: context.configPath)
+            return current?.changes(since: serviceEnvironment ?? ServiceEnvironment(parsing: "")) ?? []
+        } catch {
+            Log.warning(
+                "upgrade: changes of \(ServiceEnvironment.path) wait for a restart: \(error); \(error.hint)")
+            return []
+        }
+    }
 
     /// Starts the executable that is now installed at this process's original path, and lets it take over. `done` is
     /// called when the upgrade has succeeded or failed, possibly on another thread.
@@ -100,6 +117,7 @@ extension GatewayNode {
     /// After an in-place upgrade, serves the remaining client connections until each has closed or has become idle and
     /// moved to the new process.
     private func drainAfterUpgrade(_ driver: UpgradeDriver) {
+        setUpgradeState(.draining)
         if let pid = driver.newProcessID { SystemdNotifier().notifyMainProcess(pid) }
         // The old process of an upgrade no longer needs health checks: its remaining requests end soon, or are streams
         // that already have a backend.

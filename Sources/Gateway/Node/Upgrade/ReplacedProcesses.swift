@@ -1,3 +1,4 @@
+import CLinux
 import Control
 import Glibc
 import Model
@@ -28,6 +29,19 @@ struct ReplacedProcesses {
     private var grants: [IPAddress: Instant] = [:]
 
     var running: [Link] { links.filter { !$0.hasExited } }
+
+    /// Asks the processes to finish their connections within the time of a stop. systemd signals only the main process.
+    func terminate() {
+        for link in running {
+            switch link {
+            case .channel(let channel):
+                // Each process creates its own channel, which makes it the peer of both ends.
+                let pid = clinux_peer_pid(channel.raw)
+                if pid > 0 { kill(pid, SIGTERM) }
+            case .process(let process): process.signal(SIGTERM)
+            }
+        }
+    }
 
     mutating func add(_ link: Link, _ schedule: TunnelClosingSchedule) {
         if Self.send(schedule.cutoffs, of: schedule, to: link) { links.append(link) }

@@ -164,7 +164,8 @@ final class UpgradeDriver {
         }
         do throws(SystemError) {
             newProcess = try UpgradeSuccessorProcess(
-                program: candidate == .new ? program : "/proc/self/exe", configPath: node.context.configPath)
+                program: candidate == .new ? program : "/proc/self/exe", configPath: node.context.configPath,
+                environment: candidate == .new ? node.environmentChanges() : [])
             events.append(.started)
         } catch { events.append(.startFailed("\(error)")) }
     }

@@ -25,11 +25,12 @@ package final class UpgradeSuccessorProcess {
     private(set) var pid: pid_t?
     private var process: ProcessHandle?
 
-    init(program: String, configPath: String) throws(SystemError) {
+    init(program: String, configPath: String, environment: [String]) throws(SystemError) {
         let ends = try DescriptorChannel.pair()
         channel = ends.near
         launcher = try ChildProcess(
-            program, [Self.command, configPath], input: ends.far.raw, environment: UpgradePreflight.environment)
+            program, [Self.command, configPath], input: ends.far.raw,
+            environment: UpgradePreflight.environment + environment)
     }
 
     func receive(until deadline: Instant) -> ReceiveResult {

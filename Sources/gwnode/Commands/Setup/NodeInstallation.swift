@@ -10,7 +10,6 @@ import State
 
 /// The place where `init` and `join` put a node: the systemd service, or a directory.
 struct NodeInstallation {
-    private static let serviceNodeFile = "/etc/gwnode/node.json5"
     private static let serviceDataDirectory = "/var/lib/gwnode"
     /// A node opens its ports and checks its routers a moment after it has caught up.
     private static let settlingTime = Nanoseconds.milliseconds(600)
@@ -33,7 +32,7 @@ struct NodeInstallation {
         }
     }
 
-    var nodeFile: String { directory.map { "\($0)/node.json5" } ?? Self.serviceNodeFile }
+    var nodeFile: String { directory.map { "\($0)/node.json5" } ?? ServiceEnvironment.nodeFile }
     var dataDirectory: String { directory.map { "\($0)/data" } ?? Self.serviceDataDirectory }
 
     /// This file exists while a command has written data that no node has used yet. It becomes the node file.
@@ -78,7 +77,7 @@ struct NodeInstallation {
     /// Creates the directories, and runs `body` while no other command or node can use them. The data directory is
     /// empty, unless an interrupted command has left files in it.
     func withExclusiveAccess<Value>(_ body: () throws(CommandError) -> Value) throws(CommandError) -> Value {
-        let parent = directory ?? String(Self.serviceNodeFile.dropLast("/node.json5".count))
+        let parent = directory ?? String(ServiceEnvironment.nodeFile.dropLast("/node.json5".count))
         try CommandError.wrap { () throws(SystemError) in
             // The service's user must be able to read the node file, whatever the umask is.
             if directory == nil, mkdir(parent, 0o755) == 0 { chmod(parent, 0o755) }

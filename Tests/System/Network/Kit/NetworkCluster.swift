@@ -91,7 +91,8 @@ final class NetworkCluster {
                 let status = (try? readFile("/proc/\(pid)/status", limit: 65536)).map {
                     String(decoding: $0, as: UTF8.self)
                 }
-                return status?.contains("\nPPid:\t\(gateway)\n") ?? false
+                return status.map { $0.contains("\nPPid:\t\(gateway)\n") && !$0.hasPrefix("Name:\tmemory-holder") }
+                    ?? false
             }
         }
         return try #require(found, "gw\(node) has a guard\n\(logs())")

@@ -66,7 +66,7 @@ tool-%: setup-tools
 
 # A tool that cannot be installed makes its tests skip, which fails in CI.
 checkers: setup-test
-	for tool in debian api clients recipes minio; do .ci/install-tools $$tool || true; done
+	for tool in debian systemd-12 api clients recipes minio; do .ci/install-tools $$tool || true; done
 
 build: setup-build
 	@$(PRODUCT_IS_CURRENT) || echo "Building the release binary. From scratch, this takes about 7 minutes on two cores."
@@ -144,11 +144,12 @@ build-mutants: setup-build
 	$(QUICK)/release/write-mutants $(CURDIR) $(CURDIR)/.build-mutants
 	nice env $(BUILD) $(RELEASE) --package-path .build-mutants --product hunt
 
-build-released:
+build-released: setup-package
 	mkdir -p .build-released/$(RELEASED_COMMIT)
 	git archive $(RELEASED_COMMIT) | tar -x -C .build-released/$(RELEASED_COMMIT)
 	$(MAKE) -C .build-released/$(RELEASED_COMMIT) build
 	cp .build-released/$(RELEASED_COMMIT)/.build/release/gwnode .build-released/gwnode
+	cp "$$(.build-released/$(RELEASED_COMMIT)/packaging/debian/build .build-released/gwnode .build-released)" .build-released/gwnode.deb
 
 lint: setup-lint
 	$(SWIFT) format lint --strict --parallel --recursive Package.swift Sources Tests

@@ -182,7 +182,7 @@ package enum ClusterProblemEvaluator {
                         + (availability.toleratedFailures == 0 ? "is an outage" : "stops all changes")
             return Finding(
                 subject: "node \(node.name)", severity: .degraded,
-                summary: "\(node.name) \(node.remedy == nil ? "is" : "runs, but is refused or") unreachable",
+                summary: "\(node.name) is \(node.remedy == nil ? "unreachable" : "refused, or cut off from this node")",
                 effect: effect,
                 command: node.remedy
                     ?? host(of: node.raft).map { "ssh \($0) 'systemctl start gwnode; journalctl -u gwnode -n 50'" })

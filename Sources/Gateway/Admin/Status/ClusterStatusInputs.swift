@@ -47,7 +47,7 @@ package struct ClusterStatusInputs: Sendable {
     /// The start times of problems that this node has seen before. If nil, derived problems are reported as starting
     /// now.
     package var problemStartTimes: ProblemStartTimeTracker?
-    /// The running peers that this node refuses, or that refuse it.
+    /// The peers that are rolled back, or that run while one of the two nodes refuses the other.
     package var refusedPeers: [NodeID] = []
 
     package init(
@@ -166,10 +166,10 @@ package struct ClusterStatusInputs: Sendable {
             cannotServe: reportExtension?.reasonNotToServe, cannotHoldAlone: reportExtension?.reasonNotToHoldAlone,
             timing: reportExtension?.timing, clockOffsetSeconds: reportExtension?.clockOffsetSeconds,
             cannotReach: reportExtension?.unreachablePeers?.lasting.map(\.number),
-            remedy: alive == nil ? remedy(forRunning: member) : nil)
+            remedy: alive == nil ? remedy(for: member) : nil)
     }
 
-    private func remedy(forRunning member: MemberDirectory.Entry) -> String? {
+    private func remedy(for member: MemberDirectory.Entry) -> String? {
         if refusedPeers.contains(member.id) {
             let subjects = [RollbackAdvice.subject, RollbackAdvice.subject(ofPeer: member.name)]
             return localExtension.problems.all.first { subjects.contains($0.subject) }?.command

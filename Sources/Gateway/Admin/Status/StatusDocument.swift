@@ -123,7 +123,7 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         /// The IDs of the members that the node has not heard for several seconds. Absent if the node is unreachable,
         /// has just started or runs an older version.
         package var cannotReach: [UInt64]?
-        /// The command that helps if the node runs, but is refused or cut off from the responding node. Absent otherwise.
+        /// The command that helps if the node is refused, or cut off from the responding node alone. Absent otherwise.
         package var remedy: String?
     }
 

@@ -85,8 +85,10 @@ struct NodeStatusReporter: Sendable {
             configuration: dataPlane.configuration,
             localBackends: includesLocalBackends ? dataPlane.localBackends(at: now) : [:])
         sources.problemStartTimes = problemStartTimes
-        sources.refusedPeers = (context.raft.status?.peers ?? []).filter { $0.refusal != nil && $0.isHeard(at: now) }
-            .map(\.id)
+        sources.refusedPeers = (context.raft.status?.peers ?? []).filter {
+            $0.isRolledBack || $0.refusal != nil && $0.isHeard(at: now)
+        }
+        .map(\.id)
         return sources
     }
 

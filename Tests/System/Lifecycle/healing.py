@@ -13,10 +13,13 @@ IN_FORCE_SECONDS = 5
 
 
 def advice(status):
-    """Returns the problems that have a command, and the line about failover unless it needs more machines."""
-    problems = [problem for problem in status["problems"] if "command" in problem]
-    command = status.get("failover", {}).get("command", "join-tokens")
-    return problems + ([] if "join-tokens" in command else [{"what": "failover", "command": command}])
+    """Returns the problems and the line about failover that have a command, unless they need more machines."""
+    entries = [*status["problems"], status.get("failover", {}) | {"what": "failover"}]
+    return [
+        entry
+        for entry in entries
+        if "command" in entry and ("join-tokens" not in entry["command"] or "rolled back" in entry["what"])
+    ]
 
 
 def rejoin(service, machine):

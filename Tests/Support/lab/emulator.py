@@ -48,7 +48,9 @@ class VirtualMachine(Machine):
         port = f"to-{self.name}"
         on(None, f"ip tuntap add {port} mode tap")
         on(None, f"ip link set {port} up master {SWITCH}")
-        command = f"""qemu-system-x86_64 -accel tcg -m 2G -nodefaults -display none -serial stdio -device virtio-rng-pci
+        # With -icount, the clock counts instructions, so that slow emulation causes no timeouts in the machine.
+        command = f"""qemu-system-x86_64 -accel tcg -icount shift=0 -m 2G -nodefaults -display none -serial stdio
+            -device virtio-rng-pci
             -kernel {IMAGE}/vmlinuz -initrd {IMAGE}/initrd.img -drive file=disk,format=raw,if=virtio
             -netdev tap,id=port,ifname={port},script=no,downscript=no
             -device virtio-net-pci,netdev=port,romfile=,mac=02:00:{socket.inet_aton(self.address).hex(":")}"""

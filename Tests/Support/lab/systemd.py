@@ -26,7 +26,8 @@ ENVIRONMENT = {
     "HOME": "/root",
     "DEBIAN_FRONTEND": "noninteractive",
 }
-TIMEOUT = 300
+# An emulated machine on a busy host needs minutes to boot.
+TIMEOUT = 900
 
 
 def skip_unless_root(test: str) -> None:
@@ -74,12 +75,14 @@ class Machine(abc.ABC):
     def __enter__(self) -> Self:
         try:
             self.boot()
-        except BaseException:
-            self.power_off()
+        except BaseException as error:
+            self.__exit__(type(error))
             raise
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, error: type[BaseException] | None, *_: object) -> None:
+        if error and (console := self.folder / "console").exists():
+            print(f"the console of {self.name}:\n{console.read_text(errors='replace')[-3000:]}", flush=True)
         self.power_off()
         run("umount", "--lazy", self.root)
         shutil.rmtree(self.folder)
@@ -87,7 +90,7 @@ class Machine(abc.ABC):
     def boot(self) -> None:
         def has_booted() -> bool:
             if self.process.poll() is not None:
-                raise CheckError(f"{self.name} does not boot:\n{(self.folder / 'console').read_text()[-3000:]}")
+                raise CheckError(f"{self.name} does not boot")
             return self.execute("systemctl is-system-running --wait").stdout.strip() in ("running", "degraded")
 
         self.power_on()

@@ -36,6 +36,7 @@ LEFT_OUT = {
     r"--token TOKEN": "it is for a further machine; ClusterTests restore three nodes",
     r"^gwnode address (hold|release)": "it needs real addresses and a lost quorum; NetworkTests run it",
     r"--kind cut": "it needs nodes on several machines; NetworkTests run it",
+    r"^usermod ": "it needs the service's group; Tests/System/Packaging runs it",
     r"^gwnode consumers (key|password)": "it needs a consumer; Tests/System/API makes keys and passwords",
     r"^gwnode route weight": "it needs a route with a split; GatewayTests change one",
     r"--ca ": "it needs nodes with adminTls; ClusterTests run it",

@@ -12,12 +12,6 @@ x-node: &node
   image: gwnode
   restart: on-failure
   stop_grace_period: 40s
-  # Docker's default seccomp profile blocks io_uring, so the nodes fall back to epoll automatically.
-  healthcheck:
-    test: ["CMD", "curl", "--fail", "--silent", "http://127.0.0.1:8091/readyz"]
-    interval: 5s
-    timeout: 2s
-    start_period: 10s
 
 services:
   gw1:
@@ -44,6 +38,8 @@ services:
   web:
     image: gwnode
     command: [demo-backend, --listen, "0.0.0.0:8080", --name, web]
+    # The image's health check asks a node.
+    healthcheck: { disable: true }
     deploy: { replicas: 2 }
 
 volumes: { data1: {}, data2: {}, data3: {} }

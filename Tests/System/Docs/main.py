@@ -30,7 +30,10 @@ NAMESPACES = unshare(unprivileged=True)
 SYSTEM_DIRECTORIES = ["/etc", "/home", "/opt", "/root", "/run", "/srv", "/usr", "/var"]
 
 # Another test runs the commands of these pages.
-ELSEWHERE = {"docs/quick-start.md": "Tests/System/Packaging/quick-start runs it on three machines"}
+ELSEWHERE = {
+    "docs/quick-start.md": "Tests/System/Packaging/quick-start runs it on three machines",
+    "docs/containers.md": "Tests/System/Packaging/image runs it on three machines",
+}
 # These commands cannot run here, for the reason given.
 LEFT_OUT = {
     r"--token TOKEN": "it is for a further machine; ClusterTests restore three nodes",
@@ -41,7 +44,7 @@ LEFT_OUT = {
     r"--ca ": "it needs nodes with adminTls; ClusterTests run it",
     r"^curl .*/v1/stream": "it never ends; Tests/System/API reads the stream",
     r"gwnode-[\d.]+-linux": "it needs the archive; Tests/System/Packaging unpacks it",
-    r"^(apt|install|systemctl|make|groupadd|scp|rm) ": "it changes the machine; Tests/System/Packaging does so",
+    r"^(apt|dnf|install|systemctl|make|groupadd|scp|rm) ": "it changes the machine; Tests/System/Packaging does so",
     r"^gwnode (init|join)\b|--config [ab]/": "it needs new machines; ClusterTests and Tests/System/Packaging run it",
     r"--passphrase-file|^gwnode (secrets|certificates) (set|add|remove)": "it needs a secret; ClusterTests run it",
     r"^gwnode encryption-key (import|rotate)": "it needs an encryption key; ClusterTests run it",

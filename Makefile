@@ -29,7 +29,7 @@ RELEASED_COMMIT = caa7796
 
 .PHONY: help deps checkers build demo check build-quick-tests build-tests test nightly interop mutants sanitize fuzz soak \
 	build-address build-thread build-forward-messages build-soak build-head-benchmark build-mutants build-released \
-	lint format docs/configuration.md deb dist image install clean
+	lint format docs/configuration.md deb rpm dist image install clean
 
 help:
 	@echo "make demo     a three-node cluster on this machine, with sample backends (BASE_PORT=8080)"
@@ -46,8 +46,8 @@ help:
 	@echo "make mutants  mutation tests: the simulators must find known bugs in Raft, address spreading and moves"
 	@echo "make interop  long runs, and real counterparts: Tomcat, Patroni, Consul, Kubernetes and more"
 	@echo "make deps     the Debian packages for tests, interop and benchmarks; other targets install their own"
-	@echo "make dist     the release files: a Debian package and an archive, in .build/packages"
-	@echo "make deb      the Debian package alone"
+	@echo "make dist     the release files: a Debian package, an RPM and an archive, in .build/packages"
+	@echo "make deb      the Debian package alone; make rpm, the RPM"
 	@echo "make image    a container image, with docker, podman or buildah"
 	@echo "make install  binary, systemd unit, manual page and completions below PREFIX (/usr/local)"
 
@@ -164,7 +164,10 @@ docs/configuration.md: build
 deb: setup-package build
 	packaging/debian/build $(PRODUCT) $(PACKAGES)
 
-dist: deb
+rpm: setup-rpm build
+	packaging/rpm/build $(PRODUCT) $(PACKAGES)
+
+dist: deb rpm
 	packaging/archive/build $(PRODUCT) $(PACKAGES)
 
 image: deb

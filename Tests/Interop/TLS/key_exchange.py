@@ -1,11 +1,13 @@
-"""Checks which key exchange a listener chooses for `openssl s_client`, and when it sends a HelloRetryRequest."""
+"""Checks which key exchange a listener chooses for `openssl s_client`, and when it sends a HelloRetryRequest.
 
-import ssl
+It needs OpenSSL 3.5 or newer, so the script on-debian-13 runs it.
+"""
+
 import sys
 from pathlib import Path
 
 from echo_gateway import Gateway, echo_gateway
-from lab.checks import check, skip
+from lab.checks import check
 from lab.process import run
 
 HYBRID = "X25519MLKEM768"
@@ -41,9 +43,6 @@ def check_groups(gateway: Gateway, groups: str, group: str, hellos: int) -> None
 
 
 if __name__ == "__main__":
-    if ssl.OPENSSL_VERSION_INFO < (3, 5):
-        skip("key exchange", "needs OpenSSL 3.5 or newer")
-        sys.exit(0)
     with echo_gateway(sys.argv[1]) as node:
         for offer, result in CASES.items():
             check_groups(node, offer, *result)

@@ -127,8 +127,14 @@ SYSTEM = [
         lintian --fail-on error "$package"
         python3 Tests/System/Packaging/service.py "$package"
         Tests/System/Packaging/quick-start "$package" "$@"
-        Tests/System/Packaging/first-minute "$package" "$archive" """,
-        requires=[CHECKERS, *SYSTEMD_12, Requirement("lintian", "setup-test")],
+        Tests/System/Packaging/first-minute "$package" "$archive"
+        Tests/System/Packaging/installers "$(packaging/rpm/build "$PROGRAM" .build/packages)" "$archive"
+        LC_ALL=C.UTF-8 ansible-playbook --syntax-check -i cluster-configs/ansible/{{inventory,playbook}}.yml""",
+        requires=[
+            CHECKERS,
+            *SYSTEMD_12,
+            *(Requirement(name, "setup-test") for name in ("lintian", "rpmbuild", "rpmlint", "ansible-playbook")),
+        ],
         uses_ports=False,
     ),
     system("api", python("System/API/main.py", CHECKERS.name), requires=[CHECKERS], cores=0.5),
@@ -331,11 +337,25 @@ NIGHTLY = [
     ),
     nightly(
         "image",
-        f'{DEBIAN_PACKAGE}; Tests/System/Packaging/image "$package"',
-        requires=[Requirement("buildah", "setup-image"), Requirement(".build/debian-12.tar", "tool-debian")],
+        f'{DEBIAN_PACKAGE}; unshare --mount Tests/System/Packaging/image "$package"',
+        requires=[
+            *NAMESPACE_TOOLS,
+            *(Requirement(name, "setup-image") for name in ("podman", "crun")),
+            Requirement(".build/debian-12.tar", "tool-debian"),
+        ],
         # The image's build needs the machine's network to reach Debian's mirror.
         uses_ports=False,
     ),
+    nightly(
+        "ansible",
+        f'{DEBIAN_PACKAGE}; Tests/System/Packaging/playbook .build-released/gwnode.deb "$package"',
+        requires=[
+            *SYSTEMD_12,
+            *(Requirement(name, "setup-ansible") for name in ("ansible-playbook", "ssh")),
+            Requirement(".build-released/gwnode.deb", "build-released"),
+        ],
+    ),
+    nightly("post-quantum", 'Tests/Interop/TLS/on-debian-13 "$PROGRAM"', requires=SYSTEMD_13),
     nightly(
         "service-debian-13",
         f"""{DEBIAN_PACKAGE}

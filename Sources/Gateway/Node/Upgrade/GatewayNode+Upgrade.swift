@@ -151,8 +151,15 @@ extension GatewayNode {
         setUpgradeState(.none)
     }
 
+    /// The minimal init of `docker run --init` and the like ends the container when its first child exits.
+    private static var isMainProcessOfContainer: Bool {
+        if getpid() == 1 { return true }
+        guard getppid() == 1, let name = try? readFile("/proc/1/comm", limit: 64) else { return false }
+        return ["docker-init", "podman-init", "tini", "catatonit", "dumb-init"].contains { name.starts(with: $0.utf8) }
+    }
+
     private var upgradeBlocker: String? {
-        if getpid() == 1 {
+        if Self.isMainProcessOfContainer {
             return "this is the main process of a container; replace the container instead"
         }
         if !isProven { return "the previous upgrade is not complete; try again in a few seconds" }

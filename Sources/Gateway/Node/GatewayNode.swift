@@ -246,6 +246,9 @@ package final class GatewayNode: Sendable {
         // The old process of an unconfirmed upgrade must go on, and waits for this one to exit before it rolls back.
         let replacedDeadline = isProven ? Instant.now() + timeout + .seconds(1) : .zero
         if replacedDeadline != .zero { dataPlane.replacedProcesses.withLock { $0.terminate() } }
+        // `members remove` on this node learns of its success when the admin API is gone.
+        let isRemoved = failureReason == .removed
+        if isRemoved { admin.stop() }
         mover.handOverBeforeShutdown()
         context.limits.stop()
         raft.perform { $0.shutDown() }
@@ -264,7 +267,7 @@ package final class GatewayNode: Sendable {
         context.names.stop()
         notices?.stop()
         context.requests.stop()
-        admin.stop()
+        if !isRemoved { admin.stop() }
     }
 
     package func reloadCertificates() { _ = context.events.post(.reloadCertificates) }

@@ -108,8 +108,8 @@ extension ClusterTests {
             let kept = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/b/data/previous")
             #expect(kept.map { cluster.text(of: "b/data/previous/\($0)/identity") } == [identity])
             cluster.kill("b")
-            let stopped = joining(
-                cluster, "b", host: 2, JoinedCluster.token(in: try cluster.ask("a", ["join-tokens", "create"])))
+            let another = try JoinedCluster.token(in: cluster.ask("a", ["join-tokens", "create"]))
+            let stopped = joining(cluster, "b", host: 2, another)
             #expect(try cluster.run(stopped.dropLast() + ["192.0.2.1", "--rejoin"]).output.contains("cannot listen"))
             #expect(try cluster.expectSuccess(stopped + ["--rejoin"]).contains("has joined"))
         }

@@ -14,6 +14,7 @@ package struct NodeFitnessComparison {
     private(set) var voters: Set<NodeID> = []
     /// The voters that are eligible to become the leader.
     package var candidates: Set<NodeID> { voters.subtracting(eligibility.ineligible) }
+    var leaving: [NodeID] { directory.members.filter { $0.transition == .leaving }.map(\.id) }
     private var withoutCarrier: Set<NodeID> = []
     private let eligibility: LeaderEligibility
     private let directory: MemberDirectory

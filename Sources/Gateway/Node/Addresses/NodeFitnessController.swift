@@ -14,7 +14,7 @@ final class NodeFitnessController {
     private let node: NodeConfiguration
     private let view: SharedClusterStateView
     private let dataPlane: DataPlaneState
-    /// Tells the consensus thread which nodes serve clients worse than others, so that it avoids making them leader or
+    /// Tells the consensus thread which nodes are leaving or serve clients worse than others, so that it avoids making them leader or
     /// lending them virtual addresses.
     private let avoid: (Set<NodeID>) -> Void
     private let mover: VirtualIPMover
@@ -76,8 +76,9 @@ final class NodeFitnessController {
         reportingEvaluator.evaluate(fitness.nodes, candidates: fitness.voters, leader: view.raft.leader, at: now)
         reportUnreachableUpstreams(view)
         anycast.update(view, fitness, hasCheckedBackends: !reach.nodes.hasPendingChecks(on: node.node.id), at: now)
-        if evaluator.unfit != avoided {
-            avoided = evaluator.unfit
+        // A node that is being removed returns its borrowed addresses in a planned move first.
+        if case let nodes = evaluator.unfit.union(fitness.leaving), nodes != avoided {
+            avoided = nodes
             avoid(avoided)
         }
         let isLogFull = dataPlane.reportExtension.current.storage.isLogFull

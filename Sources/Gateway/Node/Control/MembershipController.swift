@@ -28,7 +28,8 @@ final class MembershipController {
 
     private var nextHandover = Instant.zero
     private var leaving: (nodes: [NodeID], since: Instant) = ([], .zero)
-    private var lastTerm: (term: Term, since: Instant) = (.zero, .zero)
+    private var lastTerm = Term.zero
+    private var lastHandover = Instant.zero
 
     private static let forgetTimeout = Nanoseconds.seconds(2)
     /// The minimum interval between leadership transfers, so that repeated transfers do not further destabilize a
@@ -73,7 +74,10 @@ final class MembershipController {
         guard !isStepInFlight.isSet else { return }
         let leavingNodes = directory.members.filter(\.losesVote).map(\.id)
         if leavingNodes != leaving.nodes { leaving = (leavingNodes, now) }
-        if view.raft.role == .leader, view.raft.term != lastTerm.term { lastTerm = (view.raft.term, now) }
+        if view.raft.role == .leader, view.raft.term != lastTerm { (lastTerm, lastHandover) = (view.raft.term, now) }
+        if leavingNodes.contains(where: { view.lastReports[$0]?.report.heldAddresses.isEmpty == false }) {
+            lastHandover = now
+        }
         // A voter that died just before a removal was requested must not count towards the remaining majority.
         let responsive = view.raft.peers.filter {
             now - $0.lastContact < Self.contactTimeout && $0.lastContact >= leaving.since
@@ -86,7 +90,7 @@ final class MembershipController {
         if case .change(.remove(let node)) = step, heard.contains(node),
             RemovalDelay.applies(
                 ownedConnections: view.lastReports[node]?.reportExtension.forwarding?.ownedConnections,
-                sinceRequest: now - leaving.since, sinceElection: now - lastTerm.since)
+                sinceRequest: now - leaving.since, sinceHandover: now - lastHandover)
         {
             return
         }

@@ -5,12 +5,14 @@ import Posix
 package enum RemovalDelay {
     /// This is the default `moveTimeout` of a drain.
     package static let limit = Nanoseconds.seconds(10)
-    /// The previous leader reports its connections a moment after the transfer.
+    /// The previous holder reports its connections a moment after the move.
     private static let reportDelay = Nanoseconds.milliseconds(300)
 
-    /// - Parameter ownedConnections: Nil if the node does not forward connections.
-    package static func applies(ownedConnections: Int?, sinceRequest: Nanoseconds, sinceElection: Nanoseconds) -> Bool {
+    /// - Parameters:
+    ///   - ownedConnections: Nil if the node does not forward connections.
+    ///   - sinceHandover: The time since the last election, or since the node last held an address.
+    package static func applies(ownedConnections: Int?, sinceRequest: Nanoseconds, sinceHandover: Nanoseconds) -> Bool {
         guard let ownedConnections, sinceRequest < limit else { return false }
-        return ownedConnections > 0 || sinceElection < reportDelay
+        return ownedConnections > 0 || sinceHandover < reportDelay
     }
 }

@@ -8,10 +8,10 @@ import Testing
             (3, 9000, 9000, true), (3, 10_000, 9000, false), (0, 100, 100, true), (0, 400, 400, false),
             (nil, 0, 0, false),
         ] as [(Int?, UInt64, UInt64, Bool)])
-    func removalWaitsForOwnedConnections(owned: Int?, sinceRequest: UInt64, sinceElection: UInt64, waits: Bool) {
+    func removalWaitsForOwnedConnections(owned: Int?, sinceRequest: UInt64, sinceHandover: UInt64, waits: Bool) {
         let applies = RemovalDelay.applies(
             ownedConnections: owned, sinceRequest: .milliseconds(sinceRequest),
-            sinceElection: .milliseconds(sinceElection))
+            sinceHandover: .milliseconds(sinceHandover))
         #expect(applies == waits)
     }
 }

@@ -71,8 +71,10 @@ def broken_link(service, machine):
     return repair
 
 
-def cut_cable(_, machine):
+def cut_cable(service, machine):
     machine.network.cable(machine.number, "down").wait()
+    if machine.is_running and not machine.is_witness:
+        wait_for_report(service, "no carrier")
     return lambda: machine.network.cable(machine.number, "up").wait()
 
 

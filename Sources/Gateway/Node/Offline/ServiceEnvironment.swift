@@ -7,6 +7,7 @@ import Posix
 package struct ServiceEnvironment: Equatable, Sendable {
     package static let nodeFile = "/etc/gwnode/node.json5"
     static let path = "/etc/default/gwnode"
+    private static let lineEnds: Set<Unicode.Scalar> = ["\n", "\r"]
 
     package private(set) var variables: [String: String] = [:]
 
@@ -30,7 +31,7 @@ package struct ServiceEnvironment: Equatable, Sendable {
             rest = rest.drop { $0.properties.isWhitespace }
             guard let first = rest.first else { return }
             let isComment = first == "#" || first == ";"
-            let key = rest.prefix { $0 != "\n" && (isComment || $0 != "=") }
+            let key = rest.prefix { !Self.lineEnds.contains($0) && (isComment || $0 != "=") }
             rest = rest[key.endIndex...]
             guard rest.popFirst() == "=" else { continue }
             let (words, value) = (String(key).split(whereSeparator: \.isWhitespace), Self.takeValue(from: &rest))
@@ -49,9 +50,9 @@ package struct ServiceEnvironment: Equatable, Sendable {
 
     /// Quotes count only at the start of a value, and after other quotes.
     private static func takeValue(from rest: inout Substring.UnicodeScalarView) -> String {
-        let blanks: Set<Unicode.Scalar> = [" ", "\t", "\r"]
+        let blanks: Set<Unicode.Scalar> = [" ", "\t"]
         var (value, trailing, isUnquoted) = ("", "", false)
-        while let next = rest.popFirst(), next != "\n" {
+        while let next = rest.popFirst(), !lineEnds.contains(next) {
             if blanks.contains(next) {
                 if isUnquoted { trailing.unicodeScalars.append(next) }
             } else if !isUnquoted, next == "\"" || next == "'" {
@@ -60,7 +61,7 @@ package struct ServiceEnvironment: Equatable, Sendable {
                 value += trailing
                 (trailing, isUnquoted) = ("", true)
                 let literal = next == "\\" ? rest.popFirst() : next
-                if let literal, literal != "\n" { value.unicodeScalars.append(literal) }
+                if let literal, !lineEnds.contains(literal) { value.unicodeScalars.append(literal) }
             }
         }
         return value

@@ -48,8 +48,10 @@ extension NodeAdminServices {
         uses: Int, lifetimeSeconds: Int, author: String,
         _ completion: @escaping AdminCompletion<NewJoinTokenDocument>
     ) {
-        // Checking this first spares a cluster that was set up by hand a feature level that it has no use for.
-        guard view.current?.raft.hasQuorum != true || view.current?.state.trust.authority != nil else {
+        // Checking this first spares a cluster that was set up by hand a feature level that it has no use for. A node
+        // that has just joined lists no peers, and may not have applied the CA yet.
+        guard node.peers.isEmpty || view.current?.raft.hasQuorum != true || view.current?.state.trust.authority != nil
+        else {
             return completion(.failure(.refused(.trust(.noAuthority))))
         }
         withEncryptionKey(by: author) { result in

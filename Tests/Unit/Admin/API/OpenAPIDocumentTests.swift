@@ -82,7 +82,7 @@ import Testing
         #expect(schemas["Revision"]?["required"] == ["revision"])
         let node = try #require(schemas["Status"]?["properties"]?["nodes"]?["items"])
         #expect(node["properties"]?["role"]?["enum"] == ["leader", "follower", "candidate", "unreachable"])
-        #expect(node["properties"]?["transition"]?["enum"] == ["joining", "leaving", .null])
+        #expect(node["properties"]?["transition"]?["enum"] == ["joining", "demoting", "leaving", .null])
         #expect(node["properties"]?["alive"]?["type"] == "boolean")
     }
 

@@ -165,7 +165,7 @@ import Testing
         sources.connected = [NodeID(1)]
         disable([Self.first, Self.second], &sources)
         #expect(sources.currentProblems().all.map(\.severity) == [.outage, .degraded])
-        sources.hasQuorum = false
+        (sources.hasQuorum, sources.connected, sources.localReport.heldAddresses) = (false, [], [])
         #expect(sources.document().problems?.first?.subject == "quorum")
     }
 

@@ -165,6 +165,12 @@ import gwnode
         #expect(ClusterHealth(status).problems.map(\.what) == ["the clock of \(expected) the cluster's"])
     }
 
+    @Test func neitherOfTwoClocksIsBlamed() throws {
+        var status = try status("vv", holds: true)
+        (status.nodes[0].timing, status.nodes[1].clockOffsetSeconds) = ("lan", -1200)
+        #expect(ClusterHealth(status).problems.map(\.what) == ["the clocks of gw1 and gw2 differ by 20 minutes"])
+    }
+
     @Test func mixedTimingAndFailedScalingAreProblems() throws {
         var status = try status("vvv")
         (status.nodes[0].timing, status.nodes[1].timing) = ("lan", "wan")

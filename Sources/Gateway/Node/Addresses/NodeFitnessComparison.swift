@@ -10,6 +10,8 @@ import VirtualIP
 /// necessary data and are left out.
 package struct NodeFitnessComparison {
     private(set) var nodes: [NodeID: NodeImpairments] = [:]
+    /// The nodes that have health-checked the backends.
+    private(set) var checked: Set<NodeID> = []
     /// The voters that are not drained and have health-checked the backends.
     private(set) var voters: Set<NodeID> = []
     /// The voters that are eligible to become the leader.
@@ -41,8 +43,9 @@ package struct NodeFitnessComparison {
                 withoutCarrier.insert(id)
                 nodes[id]?.refusedAddresses = dataPlane.configuration?.virtualAddresses.count ?? 0
             }
+            if !reach.hasPendingChecks(on: id) { checked.insert(id) }
             guard let member = directory[id], member.votingRole == .voter, !member.losesVote else { return }
-            if !member.isDrained && !reach.hasPendingChecks(on: id) { voters.insert(id) }
+            if !member.isDrained && checked.contains(id) { voters.insert(id) }
         }
         record(node.node.id, local)
         for id in view.reachable(at: now) {

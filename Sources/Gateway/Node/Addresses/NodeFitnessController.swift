@@ -22,7 +22,7 @@ final class NodeFitnessController {
     let succession: LeaderEligibilityController
     private let anycast: AnycastController
     private var evaluator = NodeFitnessEvaluator()
-    /// Compares how well the nodes can serve clients, for problem reports only. It includes witness nodes, which cannot
+    /// Compares how well the nodes can serve clients, for problem reports only. It includes witnesses and learners, which cannot
     /// take over the virtual addresses but show that an upstream is reachable.
     private var reportingEvaluator = NodeFitnessEvaluator()
     private var bgp: BGPConnectionMonitor?
@@ -73,7 +73,7 @@ final class NodeFitnessController {
         evaluator.evaluate(
             fitness.nodes, candidates: fitness.candidates, servingNothing: Set(servingNothing.keys),
             leader: view.raft.leader, at: now)
-        reportingEvaluator.evaluate(fitness.nodes, candidates: fitness.voters, leader: view.raft.leader, at: now)
+        reportingEvaluator.evaluate(fitness.nodes, candidates: fitness.checked, leader: view.raft.leader, at: now)
         reportUnreachableUpstreams(view)
         anycast.update(view, fitness, hasCheckedBackends: !reach.nodes.hasPendingChecks(on: node.node.id), at: now)
         // A node that is being removed returns its borrowed addresses in a planned move first.

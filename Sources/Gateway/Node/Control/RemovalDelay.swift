@@ -5,8 +5,8 @@ import Posix
 package enum RemovalDelay {
     /// This is the default `moveTimeout` of a drain.
     package static let limit = Nanoseconds.seconds(10)
-    /// The previous holder reports its connections a moment after the move.
-    private static let reportDelay = Nanoseconds.milliseconds(300)
+    /// The previous holder reports its connections a moment after the move, and later on a busy machine.
+    private static let reportDelay = Nanoseconds.seconds(1)
 
     /// - Parameters:
     ///   - ownedConnections: Nil if the node does not forward connections.

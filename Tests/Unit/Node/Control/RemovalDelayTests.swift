@@ -5,7 +5,7 @@ import Testing
 @Suite struct RemovalDelayTests {
     @Test(
         arguments: [
-            (3, 9000, 9000, true), (3, 10_000, 9000, false), (0, 100, 100, true), (0, 400, 400, false),
+            (3, 9000, 9000, true), (3, 10_000, 9000, false), (0, 100, 100, true), (0, 1100, 1100, false),
             (nil, 0, 0, false),
         ] as [(Int?, UInt64, UInt64, Bool)])
     func removalWaitsForOwnedConnections(owned: Int?, sinceRequest: UInt64, sinceHandover: UInt64, waits: Bool) {

@@ -182,6 +182,7 @@ def is_purged(node):
     node.run("rmdir /var/{lib,cache}/gwnode")
     left = node.run("find /etc /usr /var /run -name '*gwnode*'")
     check(f"a purge leaves no file {left}", holds=not left)
+    check("no other group can get the ID that private keys have", holds=node.succeeds("getent group gwnode-keys"))
 
 
 def operates(node, package):

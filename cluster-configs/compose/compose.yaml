@@ -10,7 +10,7 @@
 # other by service name.
 x-node: &node
   image: gwnode
-  restart: on-failure
+  restart: always
   stop_grace_period: 40s
 
 services:

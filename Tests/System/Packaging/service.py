@@ -147,6 +147,11 @@ def comes_back_after_a_crash(node):
     node.wait_until_served()
 
 
+def starts_after_a_run_as_root(node):
+    node.run(f"systemctl stop gwnode; chown root: {ACCESS_LOG} /var/lib/gwnode/*; systemctl start gwnode")
+    node.wait_until_served()
+
+
 def runs_hooks(node):
     node.write("/etc/gwnode/move-address", HOOK, "755")
     provider = example("hooks.md", 'provider: "exec"').strip()
@@ -196,6 +201,7 @@ def operates(node, package):
     ends_replaced_processes(node)
     retries_a_failed_start_slowly(node)
     comes_back_after_a_crash(node)
+    starts_after_a_run_as_root(node)
     runs_hooks(node)
     recovers_offline(node)
     is_removed_and_installed_again(node, package)

@@ -5,7 +5,7 @@ The program is the current one, so that this needs no release. rolling_upgrade.p
 
 from lab.checks import check
 from lab.waiting import wait_for
-from packaged import ACCESS_LOG, example
+from packaged import ACCESS_LOG, NODE_FILE, example
 
 UNIT = "/lib/systemd/system/gwnode.service"
 FORMER_UNIT = (
@@ -44,7 +44,12 @@ def check_static_user(node):
 def keeps_its_user_until_the_restart(node, package):
     uid, invocation = node.uid(), node.show("InvocationID")
     node.run("gwnode consumers add before")
-    node.install(package)
+    node.write("/etc/systemd/system/gwnode.service.d/paths.conf", "[Service]\nReadWritePaths=/mnt\n")
+    node.run(f"systemctl daemon-reload; sed -i s,/var/log/,/var/log/private/, {NODE_FILE}")
+    output = node.install(package)
+    for warning in "files in /mnt", "a path with /private/":
+        check(f"the installation warns of {warning}", holds=warning in output)
+    node.run(f"sed -i s,/private/,/, {NODE_FILE}")
     node.run("systemctl daemon-reload; systemctl reload gwnode; gwnode consumers add between")
     check("the node was upgraded in place", holds=(node.uid(), node.show("InvocationID")) == (uid, invocation))
     pid = node.pid()

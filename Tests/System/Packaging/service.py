@@ -83,11 +83,17 @@ def reads_keys_of_its_group(node):
 def upgrades_in_place(node, package):
     node.run("echo '// mine' >> /etc/gwnode/gateway.json5.example")
     pid, invocation = node.pid(), node.show("InvocationID")
-    node.install(package)
+    check("the installation has no warning", holds="gwnode: warning" not in node.install(package))
     node.wait_until_served()
     check("another process is the main one", holds=node.pid() not in (0, pid))
     check("the service was not restarted", holds=node.show("InvocationID") == invocation)
     check("an edited example stays", holds=node.succeeds("grep mine /etc/gwnode/gateway.json5.example"))
+
+
+def notices_another_installation(node):
+    node.run("mkdir /opt/lib; cp -r /usr/lib/gwnode /opt/lib; mkdir /opt/bin")
+    output = node.run("/opt/lib/gwnode/after-install true; rm -r /opt/{bin,lib}")
+    check("an installation elsewhere says what the service runs", holds="still runs /usr/bin/gwnode" in output)
 
 
 def keeps_serving_if_the_upgrade_is_refused(node):
@@ -195,6 +201,7 @@ def operates(node, package):
     starts_on_its_own_disks(node)
     shares_only_its_logs(node)
     upgrades_in_place(node, package)
+    notices_another_installation(node)
     reads_keys_of_its_group(node)
     keeps_serving_if_the_upgrade_is_refused(node)
     restarts_if_the_versions_are_incompatible(node)

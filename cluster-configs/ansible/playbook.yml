@@ -11,8 +11,10 @@
     - name: Remember the nodes
       ansible.builtin.set_fact: { is_node: "{{ node_file.stat.exists }}" }
 
+    # --check needs the file too, or it would judge the package of the previous run.
     - name: Copy the package
       ansible.builtin.copy: { src: "{{ gwnode_package }}", dest: /var/cache/gwnode.deb, mode: "0644" }
+      check_mode: false
 
 - name: Install or upgrade one machine at a time
   hosts: gwnode

@@ -45,12 +45,18 @@ struct FirewallTests {
                 } == count
             }
         }
+        func ruleset() throws -> String {
+            try Program.run("nsenter", launcher.arguments + ["nft", "list ruleset"]).output
+        }
+        // Only a table that the node has installed can be lost.
+        let isInstalled = try becomesTrue(every: 50) { try ruleset().contains("gwnode-forward-eth0") }
+        try #require(isInstalled)
         let owner = try ChildProcess(launcher.path, launcher.arguments + ["sh", "-c", script])
         #expect(reports(3), "\(cluster.logs())")
         owner.signalGroup(SIGKILL)
         _ = owner.wait()
         #expect(reports(0), "\(cluster.logs())")
-        let rules = try Program.run("nsenter", launcher.arguments + ["nft", "list ruleset"]).output
+        let rules = try ruleset()
         #expect(rules.contains("@muted4") && rules.contains("elements = { \(NetworkCluster.virtualAddress)"))
     }
 

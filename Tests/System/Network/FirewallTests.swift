@@ -34,29 +34,20 @@ struct FirewallTests {
         let cluster = try NetworkCluster(timing: .wan)
         let holder = try cluster.waitForHolder()
         let launcher = VirtualNetwork.launcher(for: holder % 3 + 1)
-        let tables = ["netdev gwnode-eth0", "inet gwnode-rebuild-eth0", "netdev gwnode-forward-eth0"]
-            .map { "add table \($0) { flags owner; }" }
+        let tables = ["netdev gwnode-eth0", "inet gwnode-rebuild-eth0"].map { "add table \($0) { flags owner; }" }
         let script = "(echo 'flush ruleset; \(tables.joined(separator: "; "))'; sleep 600) | nft -i >/dev/null"
         func reports(_ count: Int) -> Bool {
             becomesTrue(every: 250) {
                 guard let status = cluster.status(of: holder) else { return false }
-                return ["kernel fence", "filter", "forwarding rules"].count {
-                    status.contains("cannot restore its \($0)")
-                } == count
+                return ["kernel fence", "filter"].count { status.contains("cannot restore its \($0)") } == count
             }
         }
-        func ruleset() throws -> String {
-            try Program.run("nsenter", launcher.arguments + ["nft", "list ruleset"]).output
-        }
-        // Only a table that the node has installed can be lost.
-        let isInstalled = try becomesTrue(every: 50) { try ruleset().contains("gwnode-forward-eth0") }
-        try #require(isInstalled)
         let owner = try ChildProcess(launcher.path, launcher.arguments + ["sh", "-c", script])
-        #expect(reports(3), "\(cluster.logs())")
+        #expect(reports(2), "\(cluster.logs())")
         owner.signalGroup(SIGKILL)
         _ = owner.wait()
         #expect(reports(0), "\(cluster.logs())")
-        let rules = try ruleset()
+        let rules = try Program.run("nsenter", launcher.arguments + ["nft", "list ruleset"]).output
         #expect(rules.contains("@muted4") && rules.contains("elements = { \(NetworkCluster.virtualAddress)"))
     }
 

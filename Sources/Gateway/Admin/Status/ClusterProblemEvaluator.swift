@@ -72,7 +72,7 @@ package enum ClusterProblemEvaluator {
                 effect:
                     "it serves configuration \(status.revision); consumers, tokens, registrations, ACME renewals and "
                     + "TLS ticket keys are frozen\(expiry). If the other nodes are lost for good, make it a cluster of one",
-                command: "gwnode force-new-cluster --config NODEFILE")
+                command: node.commandWithNodeFile("force-new-cluster"))
         }
     }
 
@@ -128,7 +128,7 @@ package enum ClusterProblemEvaluator {
                 summary: "\(node.name) is too old: it supports feature level \(level), and the cluster is at \(needed)",
                 effect: "it skips newer changes, so it serves clients with outdated routes and access rules; "
                     + "install the current version on \(node.name) and upgrade it",
-                command: "gwnode upgrade --config NODEFILE")
+                command: node.commandWithNodeFile("upgrade"))
         }
     }
 

@@ -107,9 +107,14 @@ extension StatusDocument.Node {
     }
 
     /// Nodes on loopback addresses share a machine, so they are not its service.
+    private var isService: Bool { ClusterProblemEvaluator.host(of: raft) != nil }
+
     var startCommand: String {
-        let isRemote = ClusterProblemEvaluator.host(of: raft) != nil
-        return remedy ?? (isRemote ? remoteCommand("systemctl start gwnode") : "gwnode run --config NODEFILE")
+        remedy ?? (isService ? remoteCommand("systemctl start gwnode") : commandWithNodeFile("run"))
+    }
+
+    func commandWithNodeFile(_ name: String) -> String {
+        remoteCommand("gwnode \(name) --config \(isService ? "/etc/gwnode/node.json5" : "NODEFILE")")
     }
 }
 

@@ -56,10 +56,8 @@ final class ForwarderLoop {
             messages += forwarder.mailbox.drain()
             for case .stop(let isUpgrade) in messages { return stop(isUpgrade: isUpgrade) }
             if host.view == nil { continue }
-            for (packet, bytes) in probes.takePackets() {
-                guard let nonce = PathProbe.nonce(of: bytes, to: packet.destination) else { continue }
-                messages.append(.event(.probeArrived(nonce: nonce, for: packet.destination)))
-            }
+            // Frames go first, because their probes could time out while the kernel follows the other messages.
+            handle(takeProbeFrames())
             if firewall.dropsPackets(under: grants, on: kernel.links, of: forwarding.ownedFlows) {
                 turn([.inputFiltered])
             }
@@ -69,6 +67,14 @@ final class ForwarderLoop {
             turn(exporter.nextAddress().map { [.released($0)] } ?? [])
             if !isCapturingProbes { probes.close() }
             reportStatus()
+        }
+    }
+
+    private func takeProbeFrames() -> [ConnectionForwarder.Message] {
+        probes.takePackets().compactMap { packet, bytes in
+            PathProbe.nonce(of: bytes, to: packet.destination).map {
+                .event(.probeArrived(nonce: $0, for: packet.destination))
+            }
         }
     }
 

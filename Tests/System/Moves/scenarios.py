@@ -148,6 +148,16 @@ class Scenarios:
             self.settle()
         return lambda entry: entry.kind is not Kind.TCP or "reset" in entry.reason.lower()
 
+    def reloaded_owners(self, count):
+        """The new process must get a grant for the old one's connections before it knows its paths."""
+        for _ in range(count):
+            n = self.transfer()
+            time.sleep(self.dice.choice([0, self.dice.random()]))
+            self.say(f"reload of gw{n}")
+            self.cluster.upgrade(n)
+            self.settle()
+        return self.is_excused_in_move
+
     def filtered_owners(self, count):
         """The previous holder's firewall drops its clients' packets. They must not hang, and `status` must say why."""
         for _ in range(count):

@@ -172,6 +172,10 @@ final class UpgradeDriver {
 
     private func requestLongLease() {
         node.mover.request { $0.isUpgrading = true }
+        // The forwarder's thread could be too late, because consensus stops within milliseconds.
+        for peer in node.view.current?.connected ?? [] where node.migration?.forwarder != nil {
+            node.raft.send(peerMessage: ConnectionMigrationMessage.forwarding(.upgrading).encoded(), to: peer)
+        }
         node.raft.requestLongLease()
         let deadline = Instant.now() + (node.timing.longLeaseDuration - Self.minRemainingGrant)
         while Instant.now() < deadline {

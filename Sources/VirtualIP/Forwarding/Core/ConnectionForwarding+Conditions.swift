@@ -83,10 +83,10 @@ extension ConnectionForwarding {
         /// The workers have released connections to this address.
         case released(IPAddress)
 
-        /// Each address has its own reports, and each turn visits all addresses.
+        /// Each address has its own reports and probes, and each turn visits all addresses.
         package var canShareTurn: Bool {
             switch self {
-            case .message(.report, _), .message(.reply, _): true
+            case .message(.report, _), .message(.reply, _), .probeArrived: true
             default: false
             }
         }

@@ -22,6 +22,7 @@ package struct ConnectionForwarding {
     private static let sharedSlots = ConnectionRebuildRecord.placeholderSlots
 
     private let grantDuration: Nanoseconds
+    private let upgradePause: Nanoseconds
     private var isUpgrade: Bool
     private var nextTenure: UInt64
     private var owned: [OwnedConnections] = []
@@ -45,6 +46,7 @@ package struct ConnectionForwarding {
     /// - Parameter seed: A random number, which tells this process's messages from those of an earlier one.
     package init(timing: RaftTiming, isUpgrade: Bool, seed: UInt64) {
         grantDuration = max(Self.minGrantDuration, timing.leaseDuration)
+        upgradePause = timing.longLeaseDuration
         self.isUpgrade = isUpgrade
         nextTenure = seed
         paths = ForwardingPaths(nonce: UInt32(truncatingIfNeeded: seed))
@@ -202,7 +204,7 @@ package struct ConnectionForwarding {
                 others.gain(conditions, &actions)
                 others.didRebuild([], remaining: [], &actions)
             } else if isUpgrade {
-                own.inherit(at: conditions.now)
+                own.inherit(at: conditions.now, findingPathsFor: upgradePause)
             }
             if isUpgrade { others.inherit(at: conditions.now) }
             owned.append(own)
@@ -245,6 +247,8 @@ package struct ConnectionForwarding {
         case .hello: paths.handleHello(from: node)
         case .probeRequest(let nonce, let targets): paths.handleRequest(nonce, targets, from: node, &actions)
         case .probeSent(let nonce): paths.handleSent(nonce, by: node, at: now)
+        case .upgrading:
+            for index in forwarded.indices { forwarded[index].expectSilence(of: node, until: now + upgradePause) }
         case .report(let report):
             guard let index = index(of: report.address) else { return }
             macs[report.address, default: [:]][node] = report.mac

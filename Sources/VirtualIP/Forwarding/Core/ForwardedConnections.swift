@@ -12,6 +12,8 @@ struct ForwardedConnections {
         var mac: EthernetAddress
         var role = ConnectionReport.Role.none
         var heardAt = Instant.zero
+        /// The end of an upgrade's pause, in which the silence of an owner does not count.
+        var upgradesUntil = Instant.zero
         /// Nil if the list has to start afresh.
         var nextSequence: UInt32?
         var flows: Set<TCPFlow> = []
@@ -33,7 +35,7 @@ struct ForwardedConnections {
         {
             if tenure != report.tenure {
                 (tenure, nextSequence, isAfterRestart) = (report.tenure, nil, true)
-                (isRevoked, isAccountedFor) = (false, false)
+                (isRevoked, isAccountedFor, upgradesUntil) = (false, false, .zero)
             }
             // Of two holders without a quorum, this node may have been the one that yielded.
             if isRevoked, report.role == .holder, !isHeld { (isRevoked, nextSequence) = (false, nil) }
@@ -148,8 +150,13 @@ struct ForwardedConnections {
         for node in peers.keys.sorted() { refuse(restored, of: node, &actions) }
     }
 
+    mutating func expectSilence(of node: NodeID, until end: Instant) { peers[node]?.upgradesUntil = end }
+
     /// The guard hands over or resets the connections of a killed holder, but knows nothing of an owner's.
-    mutating func handleDeath(of node: NodeID) { if peers[node] != nil, !isForwarding(to: node) { revoke(node) } }
+    mutating func handleDeath(of node: NodeID) {
+        peers[node]?.upgradesUntil = .zero
+        if peers[node] != nil, !isForwarding(to: node) { revoke(node) }
+    }
 
     mutating func didImport(_ flows: [TCPFlow], from node: NodeID, _ actions: inout [Action]) {
         change(node, added: [], removed: flows, &actions)
@@ -265,7 +272,7 @@ struct ForwardedConnections {
                 let isListing = peer.role != .holder && peer.heardAt > heldSince
                 end =
                     peer.isForwarded || peer.isAwaited && isListing
-                    ? max(peer.heardAt, heldSince) + maxSilence
+                    ? max(peer.heardAt, heldSince, peer.upgradesUntil) + maxSilence
                     : peer.isAwaited ? heldSince + policy.pauseTolerance : .distantFuture
             } else {
                 let isHeldByAnother = peers.contains {

@@ -77,6 +77,8 @@ package enum ForwardingMessage: Equatable, Sendable {
     case batchAborted(UInt64)
     /// The holder serves the connections, so their captured packets can be relayed.
     case batchAdopted(UInt64)
+    /// An upgrade is about to replace the sender's process, which sends no reports meanwhile.
+    case upgrading
 }
 
 extension ForwardingMessage: BinaryCodable {
@@ -112,6 +114,7 @@ extension ForwardingMessage: BinaryCodable {
         case .batchAdopted(let batch):
             writer.write(UInt8(9))
             writer.write(batch)
+        case .upgrading: writer.write(UInt8(10))
         }
     }
 
@@ -132,6 +135,7 @@ extension ForwardingMessage: BinaryCodable {
         case 7: self = .batchCommitted(try reader.read())
         case 8: self = .batchAborted(try reader.read())
         case 9: self = .batchAdopted(try reader.read())
+        case 10: self = .upgrading
         case _: throw .invalid(label: "forwarding message kind", offset: reader.offset - 1)
         }
     }

@@ -87,7 +87,7 @@ struct ForwardingPaths {
         for node in peers where !links.isEmpty {
             var path = paths[node] ?? Path()
             if let end = path.probe?.deadline { path.probe?.deadline = max(end, conditions.graceEnd) }
-            endProbe(&path, at: conditions.now)
+            endProbe(&path, isInUse: isInUse, at: conditions.now)
             if isInUse { path.nextAt = min(path.nextAt, conditions.now + Self.inUseInterval) }
             if path.probe == nil, conditions.now >= path.nextAt {
                 requests.append(.send(startProbe(&path, at: conditions.now), to: node))
@@ -112,12 +112,14 @@ struct ForwardingPaths {
         return .probeRequest(nonce: nonce, targets: links)
     }
 
-    private func endProbe(_ path: inout Path, at now: Instant) {
+    private func endProbe(_ path: inout Path, isInUse: Bool, at now: Instant) {
         guard let probe = path.probe, probe.missing.isEmpty || now >= probe.deadline else { return }
         path.probe = nil
+        // The new process of an upgrade has connections before it has results.
+        let mayBeNeeded = path.result == .open || path.result == nil && isInUse
         if probe.missing.isEmpty {
             (path.result, path.unanswered, path.nextAt) = (.open, 0, now + Self.openInterval)
-        } else if probe.isSent, path.result != .open || path.unanswered > 0 {
+        } else if probe.isSent, !mayBeNeeded || path.unanswered > 0 {
             (path.result, path.unanswered, path.nextAt) = (.blocked, 0, now + Self.blockedInterval)
         } else {
             // One failure may be a moment's outage, and must not end the connections that depend on this path.

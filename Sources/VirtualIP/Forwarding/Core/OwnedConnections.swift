@@ -51,6 +51,8 @@ struct OwnedConnections {
     private var nextListing = Instant.zero
     /// Whether peers are told to wait for this node if it falls silent.
     private var canResume = false
+    /// Until then, a peer without an open path may merely not have been probed by this process yet.
+    private var pathsKnownAt = Instant.zero
 
     /// The term of a leader that takes the address directly from this node.
     private var successorTerm: Term?
@@ -170,9 +172,9 @@ struct OwnedConnections {
     }
 
     /// Continues the connections that the old process of an upgrade served without their address.
-    mutating func inherit(at now: Instant) {
+    mutating func inherit(at now: Instant, findingPathsFor time: Nanoseconds) {
         enter(.owning, at: now)
-        grantedUntil = now
+        (grantedUntil, pathsKnownAt) = (now, now + time)
     }
 
     mutating func remove(at now: Instant, _ actions: inout [Action]) {
@@ -351,7 +353,8 @@ struct OwnedConnections {
         if flows.isEmpty, !isHandingOver, !awaitsCommit { return clear(entering: .none, at: now, &actions) }
         let lastContact = max(grantedUntil, stateSince)
         let isHeldByOutsider = conditions.cluster.reports.contains {
-            !peers.contains($0.key) && $0.value.at > lastContact && $0.value.heldAddresses.contains(address)
+            !peers.contains($0.key) && $0.value.at > max(lastContact, pathsKnownAt)
+                && $0.value.heldAddresses.contains(address)
         }
         // While nobody else holds the address, it may yet return to a suspended owner.
         let waitingSince = state == .owning ? lastContact : successorSeenAt

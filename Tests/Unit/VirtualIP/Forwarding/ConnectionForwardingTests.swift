@@ -18,6 +18,7 @@ private let address = IPAddress("10.0.0.100")!
     private var obstacles: [ConnectionForwarding.MoveObstacle?] = []
     private var losesCommits = false
     private var adoptions: [Bool] = []
+    private var reports: [NodeID: AddressView.Report] = [:]
 
     init() {
         for index in 0...1 { handle(.configured([address]), on: index) }
@@ -33,7 +34,7 @@ private let address = IPAddress("10.0.0.100")!
         let raft = Raft(RaftSettings(id: ids[index], timing: .lan, seed: 1), recovered: recovered, at: .zero).status
         let view = AddressView(
             raft: raft, loans: VirtualIPLoanTable(), isDrained: false, connectedPeers: [ids[1 - index]],
-            heldAddresses: [], isAnycast: false, ingressBlock: .nothing, fence: .kernel, reports: [:])
+            heldAddresses: [], isAnycast: false, ingressBlock: .nothing, fence: .kernel, reports: reports)
         let policy = ConnectionForwarding.Policy(
             pauseTolerance: .seconds(1), ownerTimeout: .seconds(60), stopTimeout: .seconds(10), isStale: false)
         return ConnectionForwarding.Conditions(
@@ -132,6 +133,37 @@ private let address = IPAddress("10.0.0.100")!
         losesCommits = false
         pass(milliseconds: 200)
         #expect(adoptions == [afterLossOfAddress])
+    }
+
+    private mutating func makeOwner() {
+        sockets[0] = [Self.flow(1)]
+        move(from: 0)
+        handle(.held([]), on: 0)
+        gain(on: 1)
+        pass(milliseconds: 100)
+    }
+
+    @Test mutating func newProcessOfAnOwnerKeepsItsConnectionsWhileItProbes() {
+        makeOwner()
+        nodes[0] = ConnectionForwarding(timing: .lan, isUpgrade: true, seed: 3 << 40)
+        _ = nodes[0].turn([.configured([address])], conditions(of: 0))
+        now = now + .milliseconds(20)
+        reports = [ids[1]: ([address], now)]
+        handle(.message(.hello, from: ids[1]), on: 0)
+        pass(milliseconds: 3000)
+        #expect(drops == [] && forwarded[1] == [Self.flow(1)])
+    }
+
+    @Test(arguments: [false, true]) mutating func holderWaitsLongerForAnOwnerThatUpgrades(upgrades: Bool) {
+        makeOwner()
+        if upgrades { handle(.message(.upgrading, from: ids[0]), on: 1) }
+        var rebuilt: Set<TCPFlow> = []
+        for milliseconds in stride(from: 20, through: 3500, by: 20) {
+            now = now + .milliseconds(20)
+            for case .rebuild(let flows, _) in nodes[1].turn([], conditions(of: 1)) { rebuilt.formUnion(flows) }
+            if milliseconds == 2000 { #expect(rebuilt.isEmpty == upgrades) }
+        }
+        #expect(rebuilt == [Self.flow(1)])
     }
 
     @Test mutating func stoppingNodeWithoutASuccessorDropsItsConnections() {

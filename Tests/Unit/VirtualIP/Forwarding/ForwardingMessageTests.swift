@@ -9,6 +9,7 @@ import VirtualIP
     @Test(arguments: [
         ForwardingMessage.hello, .probeRequest(nonce: 7, targets: [address: mac, IPAddress("fd00::100")!: mac]),
         .probeSent(nonce: 7), .batchReply(8, isAccepted: true), .batchCommitted(8), .batchAborted(8), .batchAdopted(8),
+        .upgrading,
     ])
     func messageSurvivesEncoding(message: ForwardingMessage) throws {
         let bytes = ConnectionMigrationMessage.forwarding(message).encoded()

@@ -36,6 +36,8 @@ Environment={" ".join(f"{name}={value}" for name, value in ENVIRONMENT.items())}
 
 
 class VirtualMachine(Machine):
+    slowdown = 15
+
     def __init__(self, name: str, address: str) -> None:
         super().__init__(name, address, IMAGE, router=None)
         (self.root / "etc/lab-shell").write_text(SHELL)

@@ -40,6 +40,8 @@ class Machine(abc.ABC):
     """It runs within a `with` statement. systemd-networkd gives eth0 its address, which has the prefix length 24."""
 
     process: subprocess.Popen[bytes]
+    # How many seconds of this host a second of the busy machine can take.
+    slowdown = 1
 
     def __init__(self, name: str, address: str, image: Path, router: str | None) -> None:
         self.name, self.address, self.folder = name, address, STAGE / name

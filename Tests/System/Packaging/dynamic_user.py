@@ -4,7 +4,6 @@ The program is the current one, so that this needs no release. rolling_upgrade.p
 """
 
 from lab.checks import check
-from lab.waiting import wait_for
 from packaged import ACCESS_LOG, NODE_FILE, example
 
 UNIT = "/lib/systemd/system/gwnode.service"
@@ -22,7 +21,7 @@ def start_with_dynamic_user(node, package):
     node.init()
     node.add_setting(example("access-log.md", "accessLog:"))
     node.run("systemctl reload gwnode; touch /var/cache/private/gwnode/kept")
-    wait_for("a line", lambda: node.wait_until_served("/?first") or node.succeeds(f"grep first {ACCESS_LOG}"))
+    node.wait_for("a line", lambda: node.wait_until_served("/?first") or node.succeeds(f"grep first {ACCESS_LOG}"))
 
 
 def check_data(node, *consumers):
@@ -54,7 +53,7 @@ def keeps_its_user_until_the_restart(node, package):
     check("the node was upgraded in place", holds=(node.uid(), node.show("InvocationID")) == (uid, invocation))
     pid = node.pid()
     node.run(f"kill -KILL {pid}")
-    wait_for("a new process", lambda: node.pid() not in (0, pid))
+    node.wait_for("a new process", lambda: node.pid() not in (0, pid))
     check_data(node, "before", "between")
     check("a crash changes no user", holds=node.uid() == uid)
     node.run("systemctl restart gwnode")

@@ -4,14 +4,14 @@ import contextlib
 import re
 import shlex
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from lab import ROOT
 from lab.network import CLIENT, VIP, add_switch
 from lab.process import run, serving
 from lab.systemd import Machine
-from lab.waiting import wait_for
+from lab.waiting import TIMEOUT, wait_for
 
 NODE_FILE = "/etc/gwnode/node.json5"
 ACCESS_LOG = "/var/log/gwnode/access.log"
@@ -66,12 +66,15 @@ class Node:
     def uid(self) -> int:
         return int(self.run(f"ps -o uid= -p {self.pid()}"))
 
+    def wait_for(self, what: str, poll: Callable[[], object]) -> None:
+        wait_for(what, poll, TIMEOUT * self.machine.slowdown, interval=0.2 * self.machine.slowdown)
+
     def wait_until(self, script: str) -> None:
-        wait_for(f"`{script}` on {self.machine.name}", lambda: self.succeeds(script), interval=0.2)
+        self.wait_for(f"`{script}` on {self.machine.name}", lambda: self.succeeds(script))
 
     def wait_until_served(self, path: str = "/") -> None:
         command = ["curl", "--silent", "--max-time", "5", f"http://{VIP}{path}"]
-        wait_for("a response at the virtual address", lambda: run(*command, check=False).stdout == GREETING)
+        self.wait_for("a response at the virtual address", lambda: run(*command, check=False).stdout == GREETING)
 
     def rotate_logs(self) -> None:
         self.write("/etc/logrotate.d/gwnode", example("access-log.md", "postrotate"))

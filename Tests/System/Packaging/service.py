@@ -11,7 +11,7 @@ from lab.checks import check
 from lab.emulator import VirtualMachine
 from lab.network import CLIENT, VIP, Network, enter_namespaces
 from lab.systemd import Container, skip_unless_root
-from lab.waiting import TIMEOUT, wait_for
+from lab.waiting import TIMEOUT
 from packaged import ACCESS_LOG, BACKEND_PORT, NODE_FILE, Node, example, network_with_backend
 
 STREAM_PORT = 8081
@@ -55,7 +55,7 @@ def shares_only_its_logs(node):
     for path in "/?before", "/?after":
         if path == "/?after":
             node.rotate_logs()
-        wait_for(
+        node.wait_for(
             f"the line for {path}",
             lambda path=path: node.wait_until_served(path) or node.succeeds(f"grep -F '{path}' {ACCESS_LOG}"),
         )
@@ -130,7 +130,7 @@ def ends_replaced_processes(node):
         check("the old process keeps its connection", holds=node.succeeds(f"kill -0 {pid}"))
         node.run("systemctl --no-block stop gwnode")
         # A stop can take longer than the watchdog allows.
-        wait_for("the watchdog to be off", lambda: node.show("WatchdogUSec") == "0")
+        node.wait_for("the watchdog to be off", lambda: node.show("WatchdogUSec") == "0")
         node.wait_until("! pgrep -u gwnode")
     node.run("systemctl stop gwnode")
     check("the stop succeeds", holds=node.show("Result") == "success")
@@ -139,7 +139,7 @@ def ends_replaced_processes(node):
 def retries_a_failed_start_slowly(node):
     began = time.monotonic()
     node.run(f"cp {NODE_FILE} correct; echo mistake >> {NODE_FILE}; systemctl --no-block start gwnode")
-    wait_for("a third start", lambda: int(node.show("NRestarts")) >= 2, interval=0.2)
+    node.wait_for("a third start", lambda: int(node.show("NRestarts")) >= 2)
     # A busy machine only makes this longer.
     check("each failed start is followed by a pause", holds=time.monotonic() - began >= 4)
     node.run(f"cp correct {NODE_FILE}")
@@ -149,7 +149,7 @@ def retries_a_failed_start_slowly(node):
 def comes_back_after_a_crash(node):
     pid = node.pid()
     node.run(f"kill -KILL {pid}")
-    wait_for("a new process", lambda: node.pid() not in (0, pid))
+    node.wait_for("a new process", lambda: node.pid() not in (0, pid))
     node.wait_until_served()
 
 

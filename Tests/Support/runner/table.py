@@ -176,7 +176,7 @@ SYSTEM = [
     mixed(
         "mix",
         arguments=[
-            "--transfers 5 --returns 1 --reloaded-owners 2 --pauses 3 --seed 49 --timing cautious",
+            "--transfers 5 --returns 1 --reloads 2 --pauses 3 --seed 49 --timing cautious",
             "--flushes 1 --bans 1 --killed-owners 1 --filtered-owners 1 --seed 49 --timing cautious",
         ],
     ),
@@ -389,7 +389,7 @@ NIGHTLY = [
         arguments=[*["--steps 100"] * 10, *(f"--released {program} --steps 50" for program in LAST_RELEASES[-1:])],
         requires=[*MIX, *LAST_RELEASE_BUILD],
     ),
-    mixed("mix-transfers", arguments=["--transfers 100 --returns 20 --flushes 10 --reloaded-owners 10"]),
+    mixed("mix-transfers", arguments=["--transfers 100 --returns 20 --flushes 10 --reloads 10"]),
     mixed("mix-maintenance", arguments=["--restarts 2 --drains 2 --waiting-drains 2"]),
     mixed("mix-pauses", arguments=["--pauses 50"] * 2),
     mixed("mix-random", arguments=[*["--random-events 100"] * 3, "--cut-offs 10"]),

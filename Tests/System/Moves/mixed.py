@@ -31,7 +31,7 @@ SCENARIOS = {
     "flushes": (Scenarios.flushes, "transfers, after which the holder's firewall is flushed"),
     "bans": (Scenarios.bans, "transfers, after which the previous holder's firewall drops its clients for a while"),
     "killed-owners": (Scenarios.killed_owners, "transfers, after which the previous holder is killed"),
-    "reloaded-owners": (Scenarios.reloaded_owners, "transfers, after which the previous holder is reloaded"),
+    "reloads": (Scenarios.reloads, "transfers, after which the previous or the new holder is reloaded"),
     "filtered-owners": (Scenarios.filtered_owners, "transfers from a node whose firewall accepts only local addresses"),
     "restarts": (Scenarios.restarts, "rolling restarts of all nodes"),
     "drains": (Scenarios.drains, "times `node drain`, after which the machine is switched off"),

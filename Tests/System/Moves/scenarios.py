@@ -148,11 +148,12 @@ class Scenarios:
             self.settle()
         return lambda entry: entry.kind is not Kind.TCP or "reset" in entry.reason.lower()
 
-    def reloaded_owners(self, count):
-        """The new process must get a grant for the old one's connections before it knows its paths."""
-        for _ in range(count):
-            n = self.transfer()
+    def reloads(self, count):
+        """The previous holder and the new one take turns. Their new processes know neither paths nor owners."""
+        for is_owner in itertools.islice(itertools.cycle([True, False]), count):
+            previous = self.transfer()
             time.sleep(self.dice.choice([0, self.dice.random()]))
+            n = previous if is_owner else self.cluster.wait_until("a leader", self.cluster.leader)
             self.say(f"reload of gw{n}")
             self.cluster.upgrade(n)
             self.settle()

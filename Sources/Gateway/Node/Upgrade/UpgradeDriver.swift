@@ -51,6 +51,7 @@ final class UpgradeDriver {
     var newProcessID: pid_t? { newProcess?.pid }
 
     func run() -> UpgradeStateMachine.Outcome {
+        announceToForwarders()
         performAll(sequence.start())
         while !sequence.isFinished {
             let event = events.isEmpty ? nextEvent() : events.removeFirst()
@@ -170,12 +171,17 @@ final class UpgradeDriver {
         } catch { events.append(.startFailed("\(error)")) }
     }
 
+    /// This thread tells the peers itself, because consensus could stop before the forwarder's thread has run.
+    private func announceToForwarders() {
+        guard let forwarder = node.migration?.forwarder else { return }
+        forwarder.handle(.upgrading)
+        let message = ConnectionMigrationMessage.forwarding(.upgrading).encoded()
+        for peer in node.view.current?.connected ?? [] { node.raft.send(peerMessage: message, to: peer) }
+    }
+
     private func requestLongLease() {
         node.mover.request { $0.isUpgrading = true }
-        // The forwarder's thread could be too late, because consensus stops within milliseconds.
-        for peer in node.view.current?.connected ?? [] where node.migration?.forwarder != nil {
-            node.raft.send(peerMessage: ConnectionMigrationMessage.forwarding(.upgrading).encoded(), to: peer)
-        }
+        announceToForwarders()
         node.raft.requestLongLease()
         let deadline = Instant.now() + (node.timing.longLeaseDuration - Self.minRemainingGrant)
         while Instant.now() < deadline {

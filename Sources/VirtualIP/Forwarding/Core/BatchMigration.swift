@@ -53,6 +53,9 @@ struct BatchMigration {
 
     mutating func resetFailures() { failures = 0 }
 
+    /// A batch whose owner or holder is replaced between the erasure and the commit would be lost.
+    mutating func postpone(until end: Instant) { retryAt = max(retryAt, end) }
+
     mutating func export(_ address: IPAddress, to holder: NodeID, _ actions: inout [Action]) {
         guard outgoing == nil else { return }
         nextID &+= 1
@@ -126,7 +129,7 @@ struct BatchMigration {
         case .exporting: break
         case .offered:
             guard now >= deadline || !isWanted(batch) else { return }
-            (outgoing, failures, retryAt) = (nil, failures + 1, now + Self.retryDelay)
+            (outgoing, failures, retryAt) = (nil, failures + 1, max(retryAt, now + Self.retryDelay))
             actions.append(.send(.batchAborted(batch.id), to: batch.peer))
             actions.append(.resume(batch, replaysPackets: mayReceive(batch.address)))
         case .committed where now >= deadline:

@@ -65,6 +65,8 @@ extension ConnectionForwarding {
         case probeArrived(nonce: UInt32, for: IPAddress)
         /// This machine's firewall drops the packets of connections whose address has left.
         case inputFiltered
+        /// An upgrade is about to replace this process.
+        case upgrading
         /// A guard has reported that its gateway has exited.
         case gatewayDied(NodeID)
         /// Another node has shared records of connections to these addresses.

@@ -153,6 +153,7 @@ package struct ConnectionForwarding {
         case .message(let message, let node): handle(message, from: node, conditions, &actions)
         case .probeArrived(let nonce, let address): paths.handleFrame(nonce, for: address)
         case .inputFiltered: isInputFiltered = true
+        case .upgrading: batches.postpone(until: now + upgradePause)
         case .gatewayDied(let node): for index in forwarded.indices { forwarded[index].handleDeath(of: node) }
         case .conceded(let addresses):
             for index in addresses.compactMap(index(of:)) { owned[index].didSeeHolder(nil, at: now, &actions) }
@@ -249,6 +250,7 @@ package struct ConnectionForwarding {
         case .probeSent(let nonce): paths.handleSent(nonce, by: node, at: now)
         case .upgrading:
             for index in forwarded.indices { forwarded[index].expectSilence(of: node, until: now + upgradePause) }
+            if owned.contains(where: { $0.holder?.node == node }) { batches.postpone(until: now + upgradePause) }
         case .report(let report):
             guard let index = index(of: report.address) else { return }
             macs[report.address, default: [:]][node] = report.mac

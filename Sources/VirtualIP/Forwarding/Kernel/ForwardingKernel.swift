@@ -38,8 +38,13 @@ struct ForwardingKernel {
 
     /// Removes the policy routes that a killed process may have left, unless an upgrade continues with them.
     mutating func configure(_ addresses: [IPAddress], isUpgrade: Bool) {
-        for address in addresses where !self.addresses.contains(address) && !isUpgrade {
-            try? LocalRoutes.accept(packetsTo: address, on: nil)
+        for address in addresses where !self.addresses.contains(address) {
+            if isUpgrade {
+                // The old process's rules are replaced before the first turn, and owners' clients must not be reset.
+                rules.append(Rules(address: address, suppressesResets: true, isOwner: false, owners: [], peers: []))
+            } else {
+                try? LocalRoutes.accept(packetsTo: address, on: nil)
+            }
         }
         (self.addresses, nextLinkCheck, nextCheck) = (addresses, .zero, .zero)
     }

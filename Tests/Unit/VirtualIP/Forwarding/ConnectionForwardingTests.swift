@@ -166,6 +166,17 @@ private let address = IPAddress("10.0.0.100")!
         #expect(rebuilt == [Self.flow(1)])
     }
 
+    @Test(arguments: [ConnectionForwarding.Event.upgrading, .message(.upgrading, from: NodeID(2))])
+    mutating func noBatchStartsWhileEitherEndUpgrades(event: ConnectionForwarding.Event) {
+        makeOwner()
+        handle(event, on: 0)
+        handle(.released(address), on: 0)
+        #expect(adoptions == [])
+        pass(milliseconds: 2100)
+        handle(.released(address), on: 0)
+        #expect(adoptions == [false])
+    }
+
     @Test mutating func stoppingNodeWithoutASuccessorDropsItsConnections() {
         sockets[0] = [Self.flow(1)]
         handle(.held([]), on: 0)

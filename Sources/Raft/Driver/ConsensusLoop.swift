@@ -449,7 +449,6 @@ final class ConsensusLoop<Host: RaftApplication> {
             "raft: installed a snapshot through index \(snapshot.index) (\(snapshot.state.count) bytes)",
             [.event("snapshot-installed"), .index(snapshot.index.number), .bytes(snapshot.state.count)])
         raft.didRestore(snapshot, at: now)
-        proposals.handleSnapshotInstall()
     }
 
     private func takeSnapshot() {

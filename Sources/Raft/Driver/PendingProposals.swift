@@ -1,6 +1,8 @@
 import Posix
 
 /// Tracks this node's proposals until they complete, including their retries and timeouts.
+///
+/// A snapshot from the leader ends none of them, because their entries usually follow it. One that it covers times out.
 package struct PendingProposals<Outcome: Sendable>: ~Copyable {
     package typealias Completion = @Sendable (Result<Outcome, ProposalError>) -> Void
 
@@ -80,17 +82,6 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
         case .diskFull: finish(id, .failure(.diskFull))
         case .tooLarge: finish(id, .failure(.beyondLimit(.commandTooLong(limit: limit))))
         case .superseded: finish(id, .failure(.unknownOutcome))
-        }
-    }
-
-    /// Fails the submitted proposals with an unknown outcome after a snapshot was installed, because entries that the
-    /// snapshot covers are never applied individually.
-    package mutating func handleSnapshotInstall() {
-        for (id, proposal) in pending {
-            switch proposal.state {
-            case .proposed: finish(id, .failure(.unknownOutcome))
-            case .refused, .applied: break
-            }
         }
     }
 

@@ -42,7 +42,7 @@ package enum ProposalError: Error, Equatable, Sendable {
     case beyondLimit(BinaryDecodingError)
     /// The proposal timed out. It may still be committed.
     case timedOut
-    /// Another leader took over, or this node installed a snapshot. The proposal may or may not be committed.
+    /// Another leader took over. The proposal may or may not be committed.
     case unknownOutcome
     /// The node is stopping. The proposal may or may not be committed.
     case stopping

@@ -37,7 +37,6 @@ struct PendingProposalsTests {
         for index in 1...3 {
             pending.handleApplied(add(&pending, UInt64(index) * 100), index, awaitingRecordOf: LogIndex(UInt64(index)))
         }
-        pending.handleSnapshotInstall()
         #expect(results.values.isEmpty)
         pending.handleDurableCommit(through: LogIndex(1))
         #expect(results.values == [.success(1)])
@@ -78,15 +77,5 @@ struct PendingProposalsTests {
         }
         let tooLarge = ProposalError.beyondLimit(.tooLong(label: "change", limit: 9, offset: 0))
         #expect(results.values == [.failure(.overloaded), .failure(tooLarge), .failure(.unknownOutcome)])
-    }
-
-    @Test func snapshotRestoreFailsOnlyProposalsInFlight() {
-        var pending = makePending()
-        _ = add(&pending)
-        let refused = add(&pending)
-        pending.handleFailure(refused, .notLeader(leader: nil), retryAt: start + Nanoseconds(10), limit: 9)
-        pending.handleSnapshotInstall()
-        #expect(results.values == [.failure(.unknownOutcome)])
-        #expect(pending.takeDue(at: start + Nanoseconds(10)).map(\.id) == [refused])
     }
 }

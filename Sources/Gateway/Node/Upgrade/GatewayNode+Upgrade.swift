@@ -11,6 +11,7 @@ import VirtualIP
 /// The old process's side of an upgrade, in which a new process takes over from this one.
 extension GatewayNode {
     private static let certificateReloadTimeout = Nanoseconds.seconds(10)
+    private static let maxWaitForMove = Nanoseconds.seconds(5)
 
     package enum UpgradeState: Equatable, Sendable {
         case none
@@ -62,6 +63,14 @@ extension GatewayNode {
     }
 
     private func runUpgrade(_ done: UpgradeTrigger.Completion) {
+        // Spread addresses move by themselves, so a script that reloads cannot know when to expect a move.
+        let isReserved = sleep(until: .now() + Self.maxWaitForMove, checkingEvery: .milliseconds(5)) {
+            mover.request { $0.reserve() }
+        }
+        guard isReserved else {
+            setUpgradeState(.none)
+            return done(.failure(.upgrade("virtual addresses are moving; try again in a moment")))
+        }
         // Once the new process has reported its own key, other nodes reject the packets that this one forwards.
         mover.forwarder?.finish()
         Log.info("upgrade: starting \(programPath) to replace this process", [.event("upgrade-begun")])
@@ -138,12 +147,7 @@ extension GatewayNode {
             state = .inProgress
             return true
         }
-        guard isFree else { return "an upgrade is already in progress" }
-        guard mover.request({ $0.reserve() }) else {
-            setUpgradeState(.none)
-            return "a leadership transfer is in progress; try again in a moment"
-        }
-        return nil
+        return isFree ? nil : "an upgrade is already in progress"
     }
 
     private func releaseReservation() {

@@ -62,6 +62,12 @@ STREAMS = [
 ]
 OK = [(b":status", b"200")]
 # To the five requests of FuzzHTTP2Backend.swift, whose streams are 1, 3, 5, 7 and 9.
+DATABASE_REPLIES = [
+    b"\x10\x03\0\0\0\x0a8\0" + b"\x10\0\0\2\xfeclient_ed25519\0" + b"\2\0\0\4\1\3" + b"\3\0\0\5\0\0\0",
+    b"\x10\x03\0\0\0\x0a8\0" + b"\x0b\0\0\2\xff\x15\x04#28000no",
+    b"\x10R\0\0\0\x08\0\0\0\0" + b"S\0\0\0\x08a\0b\0" + b"Z\0\0\0\5I",
+    b"\x10E\0\0\0\x10C57P03\0Mno\0\0",
+]
 REPLIES = [
     b"\x11" + SETTINGS + frame(1, 4, 9, block(*OK, (b"sec-websocket-accept", b"x"))) + frame(0, 1, 9, b"abc"),
     b"\xff" + frame(4, 0, 0, b"\0\6\0\0\1\0\0\x08\0\0\0\1") + frame(4, 1, 0) + frame(7, 0, 0, b"\0\0\0\1\0\0\0\x0d"),
@@ -152,7 +158,7 @@ def main():
     target, folder = sys.argv[1], pathlib.Path(sys.argv[2])
     folder.mkdir(parents=True, exist_ok=True)
     made = {"proxy-header": INTRODUCTIONS, "dns": ANSWERS, "http2-frontend": STREAMS, "http2-backend": REPLIES,
-            "probes": REPLIES, "json5": JSON5, "regex": REGEXES, "state-commands": state_commands(),
+            "probes": REPLIES + DATABASE_REPLIES, "json5": JSON5, "regex": REGEXES, "state-commands": state_commands(),
             "frames": released("frame"), "migration": released("note", "records", "legacy"),
             "tunnel-handover": tunnel_handovers(), "guard-messages": guard_messages(),
             "records": RECORDS, "jwt": TOKENS, "client-hello": [client_hello(name) for name in ("db.Example.org", None)]}

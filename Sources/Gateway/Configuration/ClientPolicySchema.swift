@@ -85,16 +85,16 @@ extension Schema where Value == ClientLimits {
 extension Schema where Value == ClientTimeouts {
     fileprivate static let clientTimeouts = object(
         timeoutField(
-            "head", upTo: .seconds(600), default: Value.standard.requestHead,
+            "head", releasedMaximum: .seconds(600), default: Value.standard.requestHead,
             "Timeout for receiving the request headers, including the TLS handshake."),
         timeoutField(
-            "body", upTo: .seconds(3600), default: Value.standard.requestBody,
+            "body", releasedMaximum: .seconds(3600), default: Value.standard.requestBody,
             "Period over which minimumBytesPerSecond is measured for request bodies."),
         timeoutField(
-            "keepAlive", upTo: .seconds(86_400), default: Value.standard.keepAlive,
+            "keepAlive", releasedMaximum: .seconds(86_400), default: Value.standard.keepAlive,
             "How long an idle client connection stays open. Behind a load balancer, set it above that idle timeout."),
         timeoutField(
-            "write", upTo: .seconds(3600), default: Value.standard.write,
+            "write", releasedMaximum: .seconds(3600), default: Value.standard.write,
             "Period over which minimumBytesPerSecond is measured for responses."),
         tunnelTimeout,
         .optional(
@@ -113,9 +113,11 @@ extension Schema where Value == ClientTimeouts {
     }
 
     private static func timeoutField(
-        _ key: String, upTo maximum: Nanoseconds, default defaultValue: Nanoseconds, _ documentation: String
+        _ key: String, releasedMaximum: Nanoseconds, default defaultValue: Nanoseconds, _ documentation: String
     ) -> SchemaField<Nanoseconds> {
-        .optional(key, .duration(from: .milliseconds(100), to: maximum), default: defaultValue, documentation)
+        .optional(
+            key, .longTimeout(from: .milliseconds(100), releasedMaximum: releasedMaximum, since: .fourth),
+            default: defaultValue, documentation)
     }
 }
 

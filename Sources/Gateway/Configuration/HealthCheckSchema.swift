@@ -8,6 +8,9 @@ private enum HealthCheckKind: String, CaseIterable {
     case tcp
     case http
     case grpc
+    case mysql
+    case postgresql
+    case program
     case none
 }
 
@@ -17,6 +20,9 @@ extension Schema where Value == HealthCheck? {
         case .tcp: tcp
         case .http: http
         case .grpc: grpc
+        case .mysql: mysql
+        case .postgresql: postgresql
+        case .program: program
         case .none: Schema.object(kindField, make: { _ in nil })
         }
     }.orShorthand(Schema<String>.requestTarget.shape) { path in
@@ -29,15 +35,28 @@ extension Schema where Value == HealthCheck? {
             send == nil && expect == nil ? .tcp : .sendExpect(.init(send: send ?? .binary([]), expect: expect ?? []))
         })
 
-    private static let http = check(
-        SchemaFieldGroup(path, host, statuses) { path, host, statuses in
-            .http(HealthCheck.HTTPProbe(path: path, host: host, statuses: statuses))
-        })
+    private static let http = check(HTTPHealthCheckSchema.group)
+        .rule(
+            at: "expect", { !HTTPHealthCheckSchema.expectsBodyOfHEAD($0) },
+            message: "the response to HEAD has no body", hint: "use the method \"GET\"")
 
     private static let grpc = check(SchemaFieldGroup(service) { .grpc(HealthCheck.GRPCProbe(service: $0)) })
         .requiring(.second)
 
-    private static func check(_ probe: SchemaFieldGroup<HealthCheck.Probe>) -> Schema {
+    private static let mysql = check(SchemaFieldGroup(mysqlUser) { .mysql(user: $0) }).requiring(.fourth)
+
+    private static let postgresql = check(
+        SchemaFieldGroup(postgresqlUser, database) { .postgresql(user: $0, database: $1) }
+    ).requiring(.fourth)
+
+    private static let program = check(SchemaFieldGroup(programName) { .program($0) }, defaultTimeout: .seconds(5))
+        .requiring(.fourth)
+        .rule(at: "tls", { $0?.security == nil }, message: "the program makes its own connections", hint: "remove it")
+
+    private static func check(
+        _ probe: SchemaFieldGroup<HealthCheck.Probe>, defaultTimeout: Nanoseconds = HealthCheck.standard.timeout
+    ) -> Schema {
+        let timeout = timeout(default: defaultTimeout)
         let common = SchemaFieldGroup<HealthCheck>(kindField, interval, timeout, rise, fall, port, tls) {
             _, interval, timeout, rise, fall, port, security in
             HealthCheck(interval: interval, timeout: timeout, rise: rise, fall: fall, port: port, security: security)
@@ -46,21 +65,26 @@ extension Schema where Value == HealthCheck? {
             var check = common
             check.probe = probe
             return check
-        }.requiringTimeoutWithinInterval
+        }.requiring(.fourth) { check in check.map { $0.timeout > $0.interval } ?? false }
     }
 
-    private static var path: SchemaField<String> {
-        .optional("path", .requestTarget, default: defaultProbe.path, "Path and query of the health check request.")
-    }
-
-    private static var host: SchemaField<String?> {
+    private static var mysqlUser: SchemaField<String?> {
         .optional(
-            "host", .hostField,
-            "Host header of the request. Default: tls.serverName, otherwise the backend's DNS name or address.")
+            "user", Schema<String>.databaseName,
+            "User without a password that must be able to log in. Default: the server only has to offer a login."
+        ).example("\"gwnode\"")
     }
 
-    private static var statuses: SchemaField<ClosedRange<Int>> {
-        .optional("statuses", .statuses, default: defaultProbe.statuses, "Status codes that count as healthy.")
+    private static var postgresqlUser: SchemaField<String> {
+        .optional("user", .databaseName, default: "postgres", "User to name. The check does not need to log in.")
+    }
+
+    private static var database: SchemaField<String> {
+        .optional("database", .databaseName, default: "postgres", "Database to name.")
+    }
+
+    private static var programName: SchemaField<String> {
+        .required("name", .name, "Name of a program in the node file's checks.").example("\"galera\"")
     }
 
     private static var service: SchemaField<String> {
@@ -86,14 +110,13 @@ extension Schema where Value == HealthCheck? {
         ).since(.third).documentedElsewhere.example("{ authority: \"/etc/gwnode/backends-ca.crt\" }")
     }
 
-    private static let defaultProbe = HealthCheck.HTTPProbe()
-
     private static var kindField: SchemaField<HealthCheckKind> {
         .optional(
             "type", .choice, default: .tcp,
             "Type of health check. \"tcp\": open a connection, and optionally send and expect bytes. "
-                + "\"http\": send a GET request. "
-                + "\"grpc\": call the gRPC health service. \"none\": disable health checks."
+                + "\"http\": send a request. \"grpc\": call the gRPC health service. "
+                + "\"mysql\", \"postgresql\": begin to log in. \"program\": run a program. "
+                + "\"none\": disable health checks."
         )
     }
 
@@ -103,10 +126,10 @@ extension Schema where Value == HealthCheck? {
             "Time between the starts of two health checks.")
     }
 
-    private static var timeout: SchemaField<Nanoseconds> {
+    private static func timeout(default value: Nanoseconds) -> SchemaField<Nanoseconds> {
         .optional(
-            "timeout", .duration(from: .milliseconds(10), to: .seconds(60)), default: HealthCheck.standard.timeout,
-            "Timeout for one health check. Must not exceed interval.")
+            "timeout", .duration(from: .milliseconds(10), to: .seconds(60)), default: value,
+            "Timeout for one health check. The next one waits for its end.")
     }
 
     private static var rise: SchemaField<Int> {
@@ -129,15 +152,19 @@ extension Schema where Value == HealthCheck? {
             return self.read(node, &reader)
         }
     }
-
-    private var requiringTimeoutWithinInterval: Schema {
-        rule(
-            at: "timeout", { $0.map { $0.timeout <= $0.interval } ?? true },
-            message: "longer than the interval", hint: "use at most the interval")
-    }
 }
 
 extension Schema where Value == String {
+    fileprivate static var databaseName: Schema {
+        let expected = "a string of 1 to 128 bytes without control characters"
+        return text(expected) { text throws(SchemaValueError) in
+            guard 1...128 ~= text.utf8.count, text.utf8.allSatisfy({ $0 >= 0x20 }) else {
+                throw SchemaValueError(message: "\(quoted(text)) is not a name", hint: "use \(expected)")
+            }
+            return text
+        }
+    }
+
     fileprivate static var grpcServiceName: Schema {
         let expected = "the name of a gRPC service, up to 100 letters, digits, \"_\" or \".\""
         return text(expected) { text throws(SchemaValueError) in

@@ -97,11 +97,16 @@ extension Schema where Value == TLSServerSettings.ClientCertificates {
 extension Schema where Value == ListenerTLS.HSTSPolicy {
     fileprivate static let strictTransport = object(
         .required(
-            "maximumAge", .duration(from: Nanoseconds.seconds(1), to: Nanoseconds.seconds(63_072_000)),
+            "maximumAge", maximumAge,
             "How long browsers remember the policy (max-age)."),
         .optional("includeSubdomains", .boolean, default: false, "Apply the policy to subdomains too."),
         .optional("preload", .boolean, default: false, "Allow browser vendors to add the site to their preload lists."),
         make: Value.init)
+
+    private static var maximumAge: Schema<Nanoseconds> {
+        let year = Nanoseconds.seconds(365 * 86_400)
+        return Schema<Nanoseconds>.duration(from: .seconds(1), to: year * 100).requiring(.fourth, above: year * 2)
+    }
 }
 
 extension Schema where Value == String {

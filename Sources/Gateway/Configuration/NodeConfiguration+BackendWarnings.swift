@@ -4,10 +4,18 @@ import Posix
 import TLS
 
 extension NodeConfiguration {
-    /// Returns warnings about backends that this node refuses, or that expose its admin API. Each is formatted as
+    /// Returns warnings about backends that this node refuses or cannot check, or that expose its admin API. Each is formatted as
     /// `path: problem; hint`.
     func backendWarnings(for gateway: GatewayConfiguration) -> [String] {
-        refusedSocketWarnings(gateway) + adminRouteWarnings(gateway)
+        refusedSocketWarnings(gateway) + adminRouteWarnings(gateway) + missingProgramWarnings(gateway)
+    }
+
+    private func missingProgramWarnings(_ gateway: GatewayConfiguration) -> [String] {
+        let names = Set(gateway.upstreams.compactMap(\.health?.probe.programName))
+        return names.filter { !isWitness && checkPrograms[$0] == nil }.sorted().map { name in
+            "health.name: \(node.name) has no program \(quoted(name)), so it does not check those backends; "
+                + "add it to checks in every node file"
+        }
     }
 
     private func refusedSocketWarnings(_ gateway: GatewayConfiguration) -> [String] {

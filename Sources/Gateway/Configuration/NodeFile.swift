@@ -25,6 +25,7 @@ extension NodeConfiguration {
             configuration.scalingHook?.path = resolve(hook.path, relativeTo: file)
         }
         if let hook = configuration.dnsHook { configuration.dnsHook?.path = resolve(hook.path, relativeTo: file) }
+        configuration.checkPrograms = configuration.checkPrograms.mapValues { resolve($0, relativeTo: file) }
         if let path = configuration.kubeconfig?.path {
             configuration.kubeconfig?.path = resolve(path, relativeTo: file)
         }
@@ -53,10 +54,8 @@ extension NodeConfiguration {
         adminTlsField, remoteAdminField, peersField, joinField, nodeCertificateField, encryptionKeyField,
         virtualAddressField, witnessField, timingField, moveTimeoutField, upgradeTimeoutField, moveConnectionsField,
         forwardConnectionsField, rebuildConnectionsField, gatewayFileField, workersField, engineField, limitsField,
-        bufferingField, accessLogField, scalingHookField, dnsHookField, nameServersField, socketRootsField,
-        logLevelField,
-        logFormatField,
-        fileRootsField, .kubernetes,
+        bufferingField, accessLogField, scalingHookField, dnsHookField, checksField, nameServersField,
+        socketRootsField, logLevelField, logFormatField, fileRootsField, .kubernetes,
         make: NodeConfiguration.assemble)
 
     private static let clusterField: SchemaField<String> = .required(
@@ -219,6 +218,10 @@ extension NodeConfiguration {
         "Program that sets TXT records for listeners with acme.dns: \"hook\". The leader runs it with present or "
             + "cleanup, the record's name and its value as arguments. Use the same program on every node.")
 
+    private static let checksField: SchemaField<[String: String]> = .optional(
+        "checks", .dictionary(of: .checkProgram, maximumCount: 64), default: [:],
+        "Programs that health checks of the type \"program\" may run, keyed by name. Use the same names on every node.")
+
     private static let encryptionKeyField: SchemaField<String?> = .optional(
         "encryptionKey", .filePath,
         "File with the key that encrypts secrets and private keys in the Raft log, snapshots and backups. The first node "
@@ -267,8 +270,8 @@ extension NodeConfiguration {
         forwardsConnections: Bool?, rebuildsConnections: Bool,
         gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits,
         buffering: NodeBufferingSettings, accessLog: AccessLogOptions?,
-        scalingHook: Hook?, dnsHook: Hook?, nameServers: [SocketAddress], socketRoots: [String]?,
-        logLevel: LogLevelKeyword,
+        scalingHook: Hook?, dnsHook: Hook?, checkPrograms: [String: String], nameServers: [SocketAddress],
+        socketRoots: [String]?, logLevel: LogLevelKeyword,
         logFormat: LogFormat, fileRoots: [String], kubeconfig: KubeconfigSettings?
     ) -> NodeConfiguration {
         NodeConfiguration(
@@ -283,7 +286,7 @@ extension NodeConfiguration {
             forwardsConnections: forwardsConnections,
             rebuildsConnections: rebuildsConnections, gatewayFile: gatewayFile,
             workers: workers, engine: engine, limits: limits, buffering: buffering, accessLog: accessLog,
-            scalingHook: scalingHook, dnsHook: dnsHook,
+            scalingHook: scalingHook, dnsHook: dnsHook, checkPrograms: checkPrograms,
             nameServers: nameServers, socketRoots: socketRoots, logLevel: logLevel.level,
             logFormat: logFormat, fileRoots: fileRoots, kubeconfig: kubeconfig)
     }
@@ -310,6 +313,15 @@ extension Schema where Value == NodeConfiguration.Hook {
         return object(
             .required("path", .filePath, "Path of the program. It runs without a shell."),
             timeout, make: NodeConfiguration.Hook.init)
+    }
+}
+
+extension Schema where Value == String {
+    fileprivate static var checkProgram: Schema {
+        let path: SchemaField<String> = .required(
+            "path", .filePath,
+            "Path of the program. It runs without a shell, with the backend's address and port as arguments.")
+        return object(path) { (path: String) in path }
     }
 }
 

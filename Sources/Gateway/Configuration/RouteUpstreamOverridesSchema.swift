@@ -3,7 +3,7 @@ import Posix
 
 extension Schema where Value == RouteUpstreamOverrides.Timeouts {
     static let routeTimeouts = object(
-        timeoutField("connect", .duration(from: .milliseconds(10), to: .seconds(60))),
+        timeoutField("connect", .connectTimeout),
         timeoutField("response", .longTimeout(releasedMaximum: .seconds(3600))),
         timeoutField("idle", .longTimeout(releasedMaximum: .seconds(3600))),
         timeoutField("total", .longTimeout(releasedMaximum: .seconds(86_400))),

@@ -15,19 +15,21 @@ extension SchemaField where Value == HealthCheck.Payload? {
 extension SchemaField where Value == [UInt8]? {
     static var healthCheckExpect: SchemaField {
         .optional(
-            "expect", Schema<[UInt8]>.binary.orShorthand(Schema<[UInt8]>.utf8) { $0 },
+            "expect", Schema<[UInt8]>.expectedBytes,
             "Text or bytes that the first 16 KiB of the reply must contain. Default: no reply is needed."
         ).since(.third).example(#""+PONG""#)
     }
 }
 
 extension Schema where Value == [UInt8] {
+    static var expectedBytes: Schema { binary.orShorthand(utf8) { $0 } }
+
     fileprivate static var binary: Schema {
         let hex = SchemaField<[UInt8]>.required("hex", hexadecimal, "Bytes as pairs of hexadecimal digits.")
         return object(hex.example(#""00 0a ff""#)) { (bytes: [UInt8]) in bytes }
     }
 
-    fileprivate static var utf8: Schema {
+    private static var utf8: Schema {
         let expected = "a string of 1 to \(payloadBytes.upperBound) bytes"
         return text(expected) { text throws(SchemaValueError) in
             guard payloadBytes.contains(text.utf8.count) else {

@@ -142,6 +142,7 @@ extension Schema where Value == GatewayConfiguration {
                     }
                 }
             }
+            reader.warnAboutEmptyChecks(gateway, listeners: node["listeners"]?.elements ?? [])
             if gateway.httpListeners.isEmpty, !gateway.routes.isEmpty, let routes = node["routes"] {
                 reader.inside(key: "routes") {
                     $0.warn(
@@ -169,6 +170,35 @@ extension SchemaReadingContext {
                 "the upstream uses TLS, but a listener passes its clients' own TLS through to it",
                 "remove tls, and write backends as host and port; health checks have a tls key of their own")
         }
+        let isBackup = upstream.backends.map(\.isBackup) + upstream.names.map(\.isBackup)
+        if upstream.algorithm != .failover, isBackup.count > 2, isBackup.count(where: { !$0 }) == 1 {
+            warn(
+                at: (node["backends"] ?? node).offset,
+                "if the backend fails, its connections are spread over all backups",
+                "to use one at a time, as a database needs, set algorithm: \"failover\"")
+        }
+    }
+
+    /// These servers count a connection that does not log in against the host that made it.
+    fileprivate mutating func warnAboutEmptyChecks(_ gateway: GatewayConfiguration, listeners: [JSON5Value]) {
+        let warnings: [(port: UInt16, message: String, hint: String)] = [
+            (
+                3306, "MySQL and MariaDB block a node after max_connect_errors health checks that only connect",
+                "give the upstream health: { type: \"mysql\" }"
+            ),
+            (
+                22, "OpenSSH 9.8 and later penalise a node for its health checks, which can lock all clients out",
+                "list the nodes in PerSourcePenaltyExemptList, and give the upstream health: { expect: \"SSH-\" }"
+            ),
+        ]
+        let upstreams = Dictionary(gateway.upstreams.map { ($0.name, $0) }) { first, _ in first }
+        for (index, (listener, element)) in zip(gateway.listeners, listeners).enumerated() {
+            let ports = (listener.forwarding?.upstreams ?? []).flatMap { upstreams[$0]?.portsWithEmptyChecks ?? [] }
+            guard let warning = warnings.first(where: { ports.contains($0.port) }) else { continue }
+            inside(key: "listeners") { reader in
+                reader.inside(index: index) { $0.warn(at: element.offset, warning.message, warning.hint) }
+            }
+        }
     }
 
     fileprivate mutating func warnAboutHTTPSettings(in upstream: JSON5Value) {
@@ -186,6 +216,13 @@ extension SchemaReadingContext {
                 inside(key: object) { $0.inside(key: key) { $0.warn(at: value.offset, message, hint) } }
             }
         }
+    }
+}
+
+extension Upstream {
+    fileprivate var portsWithEmptyChecks: [UInt16] {
+        guard let health, health.probe == .tcp else { return [] }
+        return health.port.map { [$0] } ?? backends.compactMap(\.address.socketAddress?.port) + names.map(\.port)
     }
 }
 

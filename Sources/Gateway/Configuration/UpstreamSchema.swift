@@ -121,7 +121,7 @@ extension Schema where Value == UpstreamTimeouts {
 
     private static var connect: SchemaField<Nanoseconds> {
         .optional(
-            "connect", .duration(from: .milliseconds(10), to: .seconds(60)), default: Value.standard.connect,
+            "connect", .connectTimeout, default: Value.standard.connect,
             "Timeout for connecting, including the TLS handshake.")
     }
 

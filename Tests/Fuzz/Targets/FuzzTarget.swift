@@ -25,7 +25,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         case .http2Frontend: input.withUnsafeBytes(fuzzHTTP2Frontend)
         case .http2Backend: input.withUnsafeBytes(fuzzHTTP2Backend)
         case .records: input.withUnsafeBytes(fuzzTLSRecords)
-        case .probes: input.withUnsafeBytes(fuzzHTTP2Probe)
+        case .probes: input.withUnsafeBytes(fuzzHealthProbes)
         case .dns: fuzzDNS(input)
         case .jwt: fuzzJWT(input)
         case .json5: fuzzJSON5(input)

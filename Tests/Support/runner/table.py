@@ -220,6 +220,14 @@ INTEROP = [
     nightly("server-failures", debian_python("Interop/Servers/failures.py"), requires=[PYTHON_H2]),
     nightly("ntlm", debian_python("Interop/Servers/ntlm.py"), requires=[Requirement("apache2", "setup-interop")]),
     nightly(
+        "databases",
+        python("Interop/Servers/databases.py"),
+        requires=[
+            *NAMESPACE_TOOLS,
+            *(Requirement(name, "setup-interop") for name in ("mariadb-install-db", "pg_ctlcluster")),
+        ],
+    ),
+    nightly(
         "traces",
         python("Interop/Servers/traces.py", ".build/opentelemetry/bin/python"),
         requires=[

@@ -14,7 +14,7 @@ import Testing
         ),
         (
             "timeouts: {head: '1ms'}",
-            "clients.timeouts.head: \"1ms\" is out of range; use a duration from 100ms to 10m"
+            "clients.timeouts.head: \"1ms\" is out of range; use a duration from 100ms to 168h"
         ),
         (
             "trustedProxies: ['10.0.0.1/8']",

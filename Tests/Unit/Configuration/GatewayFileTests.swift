@@ -79,7 +79,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
                 },
             }
             """
-        let probe = HealthCheck.HTTPProbe(path: "/health?full=1", host: "api.example.org", statuses: 200...204)
+        let probe = HealthCheck.HTTPProbe(path: "/health?full=1", host: "api.example.org", statuses: [200...204])
         let expected = GatewayConfiguration(
             virtualAddresses: [IPAddress("192.0.2.1")!, IPAddress("2001:db8::1")!],
             listeners: [Listener(name: "web", port: 80)],
@@ -282,12 +282,13 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
             "upstreams[0].health.type: \"htp\" is unknown; did you mean \"http\"?"
         ),
         (
-            upstream("backends: [{address: '10.0.0.1:80'}], health: {interval: '100ms'}"),
-            "upstreams[0].health.timeout: longer than the interval; use at most the interval"
+            upstream("backends: [{address: '10.0.0.1:80'}], health: {command: '/bin/check'}"),
+            "upstreams[0].health.command: unknown key; "
+                + "use { type: \"program\", name: NAME }, and give its path in the node file's checks"
         ),
         (
-            upstream("backends: [{address: '10.0.0.1:80'}], timeouts: {connect: '2m'}"),
-            "upstreams[0].timeouts.connect: \"2m\" is out of range; use a duration from 10ms to 1m"
+            upstream("backends: [{address: '10.0.0.1:80'}], timeouts: {connect: '200h'}"),
+            "upstreams[0].timeouts.connect: \"200h\" is out of range; use a duration from 10ms to 168h"
         ),
         (
             upstream("backends: [{address: '10.0.0.1:80'}], health: {type: 'http', statuses: '399-200'}"),

@@ -23,6 +23,27 @@ import Testing
         #expect(try load("forwardTo: 'db'", upstream: "algorithm: 'random'").value.upstreams[0].algorithm == .random)
     }
 
+    @Test(arguments: [
+        ("forwardTo: 'db.internal:3306'", "", "max_connect_errors"),
+        ("forwardTo: 'db'", "health: { port: 3306 }", "max_connect_errors"),
+        ("forwardTo: 'db'", "health: { type: 'mysql', port: 3306 }", ""),
+        ("forwardTo: '10.0.0.1:22'", "", "OpenSSH"),
+    ])
+    func warnsOfChecksThatLockNodesOut(listener: String, upstream: String, word: String) throws {
+        let warnings = try load(listener, upstream: upstream).warnings
+        #expect(warnings.map { "\($0)".contains(word) } == (word.isEmpty ? [] : [true]))
+    }
+
+    @Test(arguments: [("least-connections", 1), ("failover", 0)])
+    func warnsOfBackupsThatWouldShareTheWrites(algorithm: String, count: Int) throws {
+        let text = """
+            { listeners: [{ name: "db", port: 5432, forwardTo: "db" }],
+              upstreams: [{ name: "db", algorithm: "\(algorithm)", backends: ["10.0.0.1:5432",
+                { address: "10.0.0.2:5432", backup: true }, { address: "10.0.0.3:5432", backup: true }] }] }
+            """
+        #expect(try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new).warnings.count == count)
+    }
+
     @Test func readsServerNamesAndAddresses() throws {
         let gateway = try load("forwardTo: { 'DB.example.org': 'db', '*.example.org': 'web', '*': '10.0.0.9:443' }")
             .value

@@ -40,7 +40,11 @@ enum ForeignConfigurationKeyHints {
             hint: "the nodes elect the holder of the addresses; `gwnode leader transfer` moves them"),
         Entry("virtualrouterid", beside: "adminToken", hint: "name the cluster in cluster"),
         Entry("advertint", beside: "adminToken", hint: "set timing"),
-        Entry("path host statuses", beside: "expect", hint: "add type: \"http\""),
+        Entry("path host statuses method headers", beside: "rise", hint: "add type: \"http\""),
+        Entry("user database", beside: "rise", hint: "add type: \"postgresql\"; \"mysql\" takes only a user"),
+        Entry(
+            "command script exec externalcheck", beside: "rise",
+            hint: "use { type: \"program\", name: NAME }, and give its path in the node file's checks"),
         Entry("onmarkeddown shutdownsessions", hint: "set an upstream's closeConnectionsAfter"),
         Entry("url server host ip port target", beside: "backup", hint: "set address, such as \"192.0.2.10:8080\""),
         Entry(

@@ -94,15 +94,15 @@ extension Schema {
     }
 
     /// Returns a schema that accepts a single value or an array of distinct values. Older gwnode versions cannot read
-    /// the array form, so it requires feature level 2.
+    /// the array form, so it requires `level`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func oneOrMore<Element: Sendable & CustomStringConvertible>(
-        _ element: Schema<Element>, upTo maximumCount: Int
+        _ element: Schema<Element>, upTo maximumCount: Int, since level: FeatureLevel = .second
     ) -> Schema where Value == [Element] {
         let list = Schema.array(of: element.distinct(), count: 1...maximumCount)
         return Schema(.shorthand(element.shape, full: list.shape), write: { element.write($0[0]) }) { node, reader in
             guard case .array = node.content else { return element.read(node, &reader).map { [$0] } }
-            reader.requireLevel(.second)
+            reader.requireLevel(level)
             return list.read(node, &reader)
         }
     }

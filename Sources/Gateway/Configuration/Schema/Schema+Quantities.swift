@@ -70,8 +70,12 @@ extension Schema where Value == Nanoseconds {
     }
 
     /// Returns the schema of a timeout of up to a week, for streams and long polls. Values above `releasedMaximum`
-    /// require feature level 3.
-    static func longTimeout(from minimum: Nanoseconds = .milliseconds(10), releasedMaximum: Nanoseconds) -> Schema {
-        duration(from: minimum, to: .seconds(7 * 86_400)).requiring(.third, above: releasedMaximum)
+    /// require `level`.
+    static func longTimeout(
+        from minimum: Nanoseconds = .milliseconds(10), releasedMaximum: Nanoseconds, since level: FeatureLevel = .third
+    ) -> Schema {
+        duration(from: minimum, to: .seconds(7 * 86_400)).requiring(level, above: releasedMaximum)
     }
+
+    static var connectTimeout: Schema { longTimeout(releasedMaximum: .seconds(60), since: .fourth) }
 }

@@ -1,12 +1,9 @@
 import HTTP
 import Model
 
-/// The client side of a health check over HTTP/2, without I/O: bytes go in and bytes come out. The connection has a
-/// single stream.
-package struct HTTP2HealthProbe {
+/// The client side of a health check over HTTP/2. The connection has a single stream.
+package struct HTTP2HealthProbe: HealthProbeExchange {
     private static let stream: Int32 = 1
-    /// The maximum number of response body bytes that are retained for inspection.
-    private static let maxBodyBytes = 1024
     private static let maxHeaderBlockBytes = 64 << 10
 
     private let check: HealthCheck.Probe
@@ -27,12 +24,14 @@ package struct HTTP2HealthProbe {
         self.check = check
         var fields = [
             (":method", "GET"), (":scheme", isSecure ? "https" : "http"), (":authority", host), (":path", "/"),
-            ("user-agent", "gwnode-health"),
+            ("user-agent", HealthCheck.HTTPProbe.defaultUserAgent),
         ]
         var body: [UInt8] = []
         switch check {
-        case .tcp, .sendExpect: break
-        case .http(let probe): fields[3].1 = probe.path
+        case .tcp, .sendExpect, .mysql, .postgresql, .program: break
+        case .http(let probe):
+            (fields[0].1, fields[3].1, fields[4].1) = (probe.method.token, probe.path, probe.userAgent)
+            fields += probe.otherFields.map { ($0.name.lowercased(), $0.value) }
         case .grpc(let probe):
             (fields[0].1, fields[3].1) = ("POST", "/grpc.health.v1.Health/Check")
             fields += [("content-type", "application/grpc"), ("te", "trailers")]
@@ -93,13 +92,11 @@ package struct HTTP2HealthProbe {
         output += payload
     }
 
-    /// Removes and returns the bytes that are ready to be sent.
     package mutating func takeOutput() -> [UInt8] {
         defer { output = [] }
         return output
     }
 
-    /// Processes bytes from the backend. Returns the result of the health check, or nil if more bytes are needed.
     package mutating func receive(_ bytes: [UInt8]) -> HealthProbeResult? {
         input += bytes
         while result == nil, input.count >= HTTP2FrameHeader.byteCount {
@@ -129,7 +126,7 @@ package struct HTTP2HealthProbe {
         case .headers, .continuation: return handleHeaders(kind, frame, payload)
         case .data:
             guard let data = frame.content(of: payload) else { return false }
-            responseBody += data.prefix(Self.maxBodyBytes - responseBody.count)
+            responseBody += data.prefix(HealthCheck.maxReplyBytes - responseBody.count)
             if frame.flags.contains(.endStream) { isEnded = true }
         case .rstStream: isEnded = true
         case .priority, .pushPromise, .goAway, .windowUpdate, .priorityUpdate, nil: break
@@ -179,8 +176,8 @@ package struct HTTP2HealthProbe {
     private var result: HealthProbeResult? {
         guard let status else { return isEnded ? .closedWithoutResponse : nil }
         switch check {
-        case .tcp, .sendExpect: return .connected
-        case .http(let probe): return .status(status, isExpected: probe.statuses.contains(status))
+        case .tcp, .sendExpect, .mysql, .postgresql, .program: return .connected
+        case .http(let probe): return probe.result(status: status, body: responseBody, isComplete: isEnded)
         case .grpc:
             guard isEnded else { return nil }
             guard status == 200 else { return .status(status, isExpected: false) }

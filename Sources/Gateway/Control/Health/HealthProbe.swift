@@ -7,24 +7,25 @@ import TLS
 /// One health check in flight: a connection, a TLS handshake if the backend uses TLS, and possibly a request and the
 /// start of its response.
 struct HealthProbe: ~Copyable {
+    /// This leaves room for a long head and for the framing of small chunks.
+    private static let maxResponseBytes = 256 << 10
+
     private let socket: HTTPClientSocket
     private let kind: HealthCheck.Probe
     private let address: BackendAddress
     private let version: BackendHTTPVersion
     private var hasSentRequest = false
-    /// The HTTP/2 state, if the health check request uses HTTP/2.
-    private var http2Probe: HTTP2HealthProbe?
+    private var exchange: (any HealthProbeExchange)?
 
     /// Starts a non-blocking connect to the backend.
     init(_ target: HealthProbeTarget) throws(HTTPClientError) {
         let address = target.address
-        let proxyHeader = target.proxyProtocol.map(ProxyHeaderWriter.localHeader) ?? []
         let socket =
             switch address {
-            case .tcp(let address): try HTTPClientSocket(to: address, proxyHeader: proxyHeader)
-            case .unix(let socket):
-                try HTTPClientSocket(toUnix: socket.path, under: target.socketPolicy, proxyHeader: proxyHeader)
+            case .tcp(let address): try HTTPClientSocket(to: address)
+            case .unix(let socket): try HTTPClientSocket(toUnix: socket.path, under: target.socketPolicy)
             }
+        if let version = target.proxyProtocol { try socket.send(Self.proxyHeader(version, on: socket, to: address)) }
         if case .tls(let client) = target.security {
             let offer = target.check.probe.alpnOffer(target.version)
             let session: InMemoryTLSConnection
@@ -40,7 +41,21 @@ struct HealthProbe: ~Copyable {
         version = target.version
     }
 
-    deinit { http2Probe?.deallocate() }
+    deinit { exchange?.deallocate() }
+
+    /// Version 1 has no command for the gateway's own connections, and some servers refuse its `UNKNOWN`.
+    private static func proxyHeader(
+        _ version: ProxyHeaderVersion, on socket: HTTPClientSocket, to address: BackendAddress
+    ) -> [UInt8] {
+        guard version == .v1, let server = address.socketAddress,
+            let client = Socket.localAddress(of: socket.descriptor)
+        else { return ProxyHeaderWriter.localHeader(version) }
+        var bytes = [UInt8](repeating: 0, count: ProxyHeaderWriter.maxBytes)
+        let count = bytes.withUnsafeMutableBytes {
+            ProxyHeaderWriter.write(version, client: client, server: server, into: $0)
+        }
+        return Array(bytes[..<count])
+    }
 
     var descriptor: Int32 { socket.descriptor }
 
@@ -73,37 +88,45 @@ struct HealthProbe: ~Copyable {
 
     /// Builds the health check's request, or returns nil if the check only tests the TCP connection.
     private mutating func request() -> [UInt8]? {
-        let host: String
+        let isSecure = socket.session != nil
         switch kind {
-        case .tcp: return nil
+        case .tcp, .program: return nil
         case .sendExpect(let probe): return probe.send.bytes
         case .http(let probe):
-            host = probe.host ?? address.description
-            let isHTTP2 = socket.session?.applicationProtocol.map { $0 == .http2 } ?? (version == .http2)
-            if isHTTP2 { break }
-            return HTTPClientRequest.serialized(
-                .get, probe.path, host: host, userAgent: "gwnode-health", fields: [("Accept", "*/*")])
-        case .grpc(let probe): host = probe.host ?? address.description
+            let host = probe.host ?? address.description
+            guard socket.session?.applicationProtocol.map({ $0 == .http2 }) ?? (version == .http2) else {
+                return HTTPClientRequest.serialized(
+                    probe.method, probe.path, host: host, userAgent: probe.userAgent, fields: probe.otherFields)
+            }
+            exchange = HTTP2HealthProbe(kind, host: host, isSecure: isSecure)
+        case .grpc(let probe):
+            exchange = HTTP2HealthProbe(kind, host: probe.host ?? address.description, isSecure: isSecure)
+        case .mysql(let user): exchange = MySQLHealthProbe(user: user)
+        case .postgresql(let user, let database): exchange = PostgreSQLHealthProbe(user: user, database: database)
         }
-        http2Probe = HTTP2HealthProbe(kind, host: host, isSecure: socket.session != nil)
-        return http2Probe?.takeOutput()
+        return exchange?.takeOutput()
     }
 
     /// Parses the received bytes and returns the probe's result, or nil if more bytes are needed.
     private mutating func parseResult(_ fields: borrowing HeaderFieldTable) throws(HTTPClientError)
         -> HealthProbeResult?
     {
-        if http2Probe != nil {
-            defer { socket.input = [] }
-            if let result = http2Probe?.receive(socket.input) { return result }
-            try socket.send(http2Probe?.takeOutput() ?? [])
-            return nil
+        if exchange != nil {
+            let result = exchange?.receive(socket.input)
+            socket.input = []
+            do throws(HTTPClientError) { try socket.send(exchange?.takeOutput() ?? []) } catch {
+                if result == nil { throw error }
+            }
+            return result
         }
         if case .sendExpect(let probe) = kind { return probe.result(of: socket.input, isComplete: false) }
         guard case .http(let probe) = kind else { return nil }
         do throws(HTTPError) {
             guard let code = try ResponseParser.finalStatus(in: &socket.input, fields: fields) else { return nil }
-            return .status(code, isExpected: probe.statuses.contains(code))
+            if let result = probe.result(status: code) { return result }
+            guard let body = try ResponseParser.body(in: socket.input, fields: fields) else { return nil }
+            let isComplete = body.isComplete || socket.isAtEOF || socket.input.count > Self.maxResponseBytes
+            return probe.result(status: code, body: body.bytes, isComplete: isComplete)
         } catch { return .notHTTP }
     }
 }
@@ -137,7 +160,7 @@ extension HealthProbeResult {
 extension HealthCheck.Probe {
     fileprivate func alpnOffer(_ version: BackendHTTPVersion) -> ApplicationProtocol.Offer {
         switch (self, version) {
-        case (.tcp, _), (.sendExpect, _), (.http, .http1): .none
+        case (.tcp, _), (.sendExpect, _), (.mysql, _), (.postgresql, _), (.program, _), (.http, .http1): .none
         case (.grpc, _), (.http, .http2): .http2
         case (.http, .auto): .both
         }

@@ -15,6 +15,11 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     case grpcHealth(isServing: Bool)
     /// The call to the gRPC health service failed with this gRPC status.
     case grpcFailed(Int)
+    case loggedIn
+    /// The check's program has ended after writing this last line.
+    case programEnded(ChildProcess.Termination, output: String)
+    /// This node cannot run the check's program, for the given reason, so the probe says nothing about the backend.
+    case unusableProgram(String)
     /// Connecting or reading failed with this errno.
     case failed(Int32)
     case unixConnectFailed(UnixConnectFailure)
@@ -35,6 +40,15 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     static let statusPrefix = "status "
     static let unexpectedReplyPrefix = "unexpected reply"
     static let notServing = "not serving"
+    static let exitStatusPrefix = "exit status "
+    private static let maxQuotedBytes = 100
+
+    /// Returns the start of a backend's or a program's text, in a form that is safe to show.
+    static func firstLine(of bytes: some Sequence<UInt8>) -> String {
+        let line = bytes.prefix(maxQuotedBytes).prefix { $0 != 0x0d && $0 != 0x0a }
+        let printable = line.map { (byte: UInt8) in (0x20..<0x7f).contains(byte) ? byte : UInt8(ascii: ".") }
+        return String(decoding: printable, as: UTF8.self)
+    }
 
     /// Classifies the errno of a failed system call on a probe's socket.
     package init(failure code: Int32) {
@@ -47,14 +61,15 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     /// Whether the probe succeeded, or nil if it was inconclusive.
     package var isSuccess: Bool? {
         switch self {
-        case .connected, .expectedReply: true
+        case .connected, .expectedReply, .loggedIn: true
+        case .programEnded(let termination, _): termination == .unknown ? nil : termination == .exited(status: 0)
         case .unexpectedReply: false
         case .status(_, let isExpected): isExpected
         case .grpcHealth(let isServing): isServing
         case .grpcFailed, .failed, .unixConnectFailed, .tlsFailed, .unusableTLSFiles, .timedOut, .closedWithoutResponse,
             .notHTTP:
             false
-        case .inconclusive, .missingSecret: nil
+        case .inconclusive, .missingSecret, .unusableProgram: nil
         }
     }
 
@@ -65,7 +80,9 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
         case .status(let code, _): "\(Self.statusPrefix)\(code)"
         case .expectedReply: "expected reply"
         case .unexpectedReply(let line): Self.unexpectedReplyPrefix + (line.map { " \"\($0)\"" } ?? "")
-        case .missingSecret: "a secret in health.send is not available"
+        case .missingSecret: "a secret in health.send or health.headers is not available"
+        case .loggedIn: "logged in"
+        case .programEnded(let termination, let output): termination.description + (output.isEmpty ? "" : ": \(output)")
         case .grpcHealth(let isServing): isServing ? "serving" : Self.notServing
         case .grpcFailed(12): "no gRPC health service"
         case .grpcFailed(5): "gRPC service unknown"
@@ -75,7 +92,7 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
         case .failed(let code), .inconclusive(let code): SystemError.message(for: code).lowercased()
         case .unixConnectFailed(let failure): failure.description
         case .tlsFailed(let fault): fault.description
-        case .unusableTLSFiles(let reason): reason
+        case .unusableTLSFiles(let reason), .unusableProgram(let reason): reason
         case .timedOut(let limit): "timed out after \(limit.count / 1_000_000) ms"
         case .closedWithoutResponse: "closed without a response"
         case .notHTTP: "no HTTP response"

@@ -37,6 +37,8 @@ package struct HealthProbeScheduler: Sendable {
 
     /// The maximum number of probes in flight. Further probes wait until one finishes.
     package static let maximumRunning = 256
+    /// The maximum number of programs that run at once, in addition.
+    package static let maximumPrograms = 32
     /// The window over which the first probes of new targets are spread uniformly.
     package static let initialJitter = Nanoseconds.seconds(1)
     private static let firstEarlyRetryDelay = Nanoseconds.milliseconds(500)
@@ -53,6 +55,7 @@ package struct HealthProbeScheduler: Sendable {
         var earlyRetryDelay: Nanoseconds?
         /// Whether the target has been given its random position within the interval.
         var isStaggered = false
+        var isWaitingToRun = false
     }
 
     private var targets: [HealthProbeTarget] = []
@@ -63,6 +66,8 @@ package struct HealthProbeScheduler: Sendable {
     /// The deadlines of the probes in flight. Entries of finished probes are removed lazily.
     private var timeouts = DeadlineQueue<HealthProbeID>()
     private var running: [HealthProbeID: HealthProbeTarget] = [:]
+    /// The programs that are due, in that order, so that slow ones cannot keep the others from running.
+    private var waitingPrograms: ArraySlice<HealthProbeTarget> = []
     private var random: RandomSource
     private var lastNumber: UInt64 = 0
 
@@ -151,15 +156,36 @@ package struct HealthProbeScheduler: Sendable {
         }
         while running.count < HealthProbeScheduler.maximumRunning, let key = starts.popDue(at: now) {
             guard let state = targetStates[key], state.running == nil, state.nextStart <= now else { continue }
-            lastNumber += 1
-            let probe = HealthProbeID(lastNumber)
-            targetStates[key]?.running = probe
-            targetStates[key]?.nextStart = now + state.target.check.interval
-            running[probe] = key
-            timeouts.insert(probe, at: now + state.target.check.timeout)
-            actions.append(.start(probe, state.target))
+            if key.check.probe.programName == nil {
+                actions.append(start(key, state.target, at: now))
+            } else if !state.isWaitingToRun {
+                targetStates[key]?.isWaitingToRun = true
+                waitingPrograms.append(key)
+            }
+        }
+        return actions + startPrograms(at: now)
+    }
+
+    private mutating func startPrograms(at now: Instant) -> [Action] {
+        if waitingPrograms.isEmpty { return [] }
+        var actions: [Action] = []
+        let room = Self.maximumPrograms - running.values.count { $0.check.probe.programName != nil }
+        while actions.count < room, let key = waitingPrograms.popFirst() {
+            guard let state = targetStates[key], state.isWaitingToRun else { continue }
+            targetStates[key]?.isWaitingToRun = false
+            actions.append(start(key, state.target, at: now))
         }
         return actions
+    }
+
+    private mutating func start(_ key: HealthProbeTarget, _ target: HealthProbeTarget, at now: Instant) -> Action {
+        lastNumber += 1
+        let probe = HealthProbeID(lastNumber)
+        targetStates[key]?.running = probe
+        targetStates[key]?.nextStart = now + target.check.interval
+        running[probe] = key
+        timeouts.insert(probe, at: now + target.check.timeout)
+        return .start(probe, target)
     }
 
     /// Records a probe's result and returns one observation for each backend that shares the probe. Returns none if the

@@ -12,6 +12,8 @@ package struct HealthProbeTarget: Hashable, Sendable {
     package var security: BackendTLSMode
     package var version: BackendHTTPVersion
     package var socketPolicy: UnixSocketPolicy
+    /// The path of the check's program, or nil if it has none or the node file does not name it.
+    package var program: String?
     /// Whether this node last reported the backend as up. One failed check after a restart or an upgrade must not close
     /// its connections.
     package var wasUp = false
@@ -52,7 +54,8 @@ package struct HealthProbeTarget: Hashable, Sendable {
 extension GatewayConfiguration {
     /// Returns a probe target for every backend that has a health check.
     package func probeTargets(
-        _ securities: UpstreamTLSClientTable = .none, socketPolicy: UnixSocketPolicy = .unrestricted
+        _ securities: UpstreamTLSClientTable = .none, socketPolicy: UnixSocketPolicy = .unrestricted,
+        programs: [String: String] = [:]
     ) -> [HealthProbeTarget] {
         upstreams.flatMap { upstream -> [HealthProbeTarget] in
             guard let check = upstream.health else { return [] }
@@ -65,6 +68,7 @@ extension GatewayConfiguration {
                     security: securities.security(for: tls, named: backend.serverName),
                     version: isOwnPort ? upstream.version : .http1,
                     socketPolicy: socketPolicy)
+                target.program = check.probe.programName.flatMap { programs[$0] }
                 target.retriesEarly = !upstream.kubernetes.isEmpty
                 return target
             }
@@ -77,7 +81,7 @@ extension HealthCheck {
     fileprivate func defaultingHost(to name: String?) -> HealthCheck {
         var check = self
         switch probe {
-        case .tcp, .sendExpect: break
+        case .tcp, .sendExpect, .mysql, .postgresql, .program: break
         case .http(var probe):
             probe.host = probe.host ?? name
             check.probe = .http(probe)

@@ -70,6 +70,7 @@ private final class HealthProberEventLoop {
     private let poller: Poller
     private let timer: TimerDescriptor
     private let fields = HeaderFieldTable()
+    private let programs = HealthCheckPrograms()
     private var schedule: HealthProbeScheduler
     /// The probes in flight, indexed by probe number, which is also the poller token.
     private var probes: [UInt64: RunningProbe] = [:]
@@ -94,6 +95,7 @@ private final class HealthProberEventLoop {
     }
 
     func run() {
+        defer { programs.killAll() }
         while true {
             timer.arm(at: schedule.nextDeadline)
             guard let count = wait() else { return }
@@ -126,17 +128,21 @@ private final class HealthProberEventLoop {
         for action in actions {
             switch action {
             case .start(let id, let target): start(id, target)
-            case .abandon(let id): probes[id.number] = nil
+            case .abandon(let id):
+                probes[id.number] = nil
+                programs.kill(id.number)
             case .report(let observation): observe(observation)
             }
         }
     }
 
     private func start(_ id: HealthProbeID, _ target: HealthProbeTarget) {
-        if case .unusable(let reason) = target.security { return finish(id, .unusableTLSFiles(reason)) }
-        if case .sendExpect(let probe) = target.check.probe, probe.send.bytes == nil {
-            return finish(id, .missingSecret)
+        if let name = target.check.probe.programName {
+            if let failure = programs.start(id.number, name, target, on: poller) { finish(id, failure) }
+            return
         }
+        if case .unusable(let reason) = target.security { return finish(id, .unusableTLSFiles(reason)) }
+        if target.check.probe.lacksSecret { return finish(id, .missingSecret) }
         let running: RunningProbe
         do throws(HTTPClientError) { running = RunningProbe(try HealthProbe(target)) } catch {
             return finish(id, HealthProbeResult(error, connectingTo: target.backend.address))
@@ -157,7 +163,7 @@ private final class HealthProberEventLoop {
     }
 
     private func advance(_ number: UInt64) {
-        guard let result = probes[number]?.probe.advance(fields: fields) else { return }
+        guard let result = probes[number]?.probe.advance(fields: fields) ?? programs.advance(number) else { return }
         finish(HealthProbeID(number), result)
     }
 

@@ -6,6 +6,7 @@ extension HealthVerdict {
     package var isDeclining: Bool {
         let prefixes = [
             HealthProbeResult.statusPrefix, HealthProbeResult.unexpectedReplyPrefix, HealthProbeResult.notServing,
+            HealthProbeResult.exitStatusPrefix,
         ]
         return status == .down && prefixes.contains(where: reason.hasPrefix)
     }

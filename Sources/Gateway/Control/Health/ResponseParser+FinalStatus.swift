@@ -19,6 +19,20 @@ extension ResponseParser {
         }
     }
 
+    /// Returns what has arrived of the body of the response at the start of `input`, or nil if its head is incomplete.
+    package static func body(in input: [UInt8], fields: borrowing HeaderFieldTable) throws(HTTPError)
+        -> (bytes: [UInt8], isComplete: Bool)?
+    {
+        guard let head = try head(of: input, fields) else { return nil }
+        var decoder = BodyDecoder(head.traits.framing, from: .backend)
+        var bytes = Array(input[head.byteCount...])
+        let decoded = bytes.withUnsafeMutableBytes { bytes in
+            Result { () throws(HTTPError) in try decoder.decode(bytes) }
+        }
+        let progress = try decoded.get()
+        return (Array(bytes[progress.data]), progress.isComplete)
+    }
+
     /// Parses the version and status code at the start of `input` as a head without a reason phrase or fields.
     private static func leadingStatus(of input: [UInt8], _ fields: borrowing HeaderFieldTable) throws(HTTPError) -> Int?
     {

@@ -76,10 +76,13 @@ package struct TunnelClosingSchedule: Sendable {
                     drained[upstream.name, default: []].insert(address)
                 }
                 guard isDown || isReplaced || record.mode == .disabled else { continue }
+                let isLastResort = availability.usable.contains(key)
+                // Its clients would only reconnect to it, and it may merely be too slow for its checks.
+                if isLastResort, upstream.tunnelClosing == nil { continue }
                 let since = previous[key]?.since ?? now
                 lost[key] = LostBackend(
                     since: since, deadline: since + delay, closesWebSockets: upstream.closesWebSockets,
-                    isLastResort: availability.usable.contains(key))
+                    isLastResort: isLastResort)
             }
         }
     }

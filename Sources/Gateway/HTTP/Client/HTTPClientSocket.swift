@@ -27,13 +27,8 @@ public final class HTTPClientSocket {
     private(set) var eof: EOFKind?
 
     /// Starts a non-blocking connect.
-    ///
-    /// - Parameter proxyHeader: A PROXY protocol header to send first, before any TLS handshake.
-    public init(to address: SocketAddress, from source: IPAddress? = nil, proxyHeader: [UInt8] = [])
-        throws(HTTPClientError)
-    {
+    public init(to address: SocketAddress, from source: IPAddress? = nil) throws(HTTPClientError) {
         peerName = "\(address)"
-        unsent = proxyHeader[...]
         do throws(SystemError) { socket = try Socket.startConnecting(to: address, from: source) } catch {
             throw .unreachable("\(address)", error.code)
         }
@@ -47,9 +42,8 @@ public final class HTTPClientSocket {
     }
 
     /// Connects to a Unix socket that someone else has named, if `policy` allows it.
-    public init(toUnix path: String, under policy: UnixSocketPolicy, proxyHeader: [UInt8]) throws(HTTPClientError) {
+    public init(toUnix path: String, under policy: UnixSocketPolicy) throws(HTTPClientError) {
         peerName = path
-        unsent = proxyHeader[...]
         do throws(SystemError) { socket = try policy.connect(to: path) } catch { throw .unreachable(path, error.code) }
     }
 
@@ -59,7 +53,7 @@ public final class HTTPClientSocket {
 
     public var isAtEOF: Bool { eof != nil }
 
-    /// Starts the TLS handshake. Call this before sending anything.
+    /// Starts the TLS handshake. What was sent before, such as a PROXY header, precedes it in plain text.
     public func startTLS(_ session: InMemoryTLSConnection) throws(HTTPClientError) {
         self.session = session
         do throws(TLSError) { try session.startHandshake() } catch { throw .tlsSetupFailed(error) }

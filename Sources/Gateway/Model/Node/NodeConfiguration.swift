@@ -74,6 +74,8 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var scalingHook: Hook?
     /// The program that the leader runs to add and remove the TXT records of dns-01 challenges, if any.
     package var dnsHook: Hook?
+    /// The paths of the programs that health checks may run, by name. They are resolved like `dataDirectory`.
+    package var checkPrograms: [String: String]
     /// The DNS servers to query. If the list is empty, the system's name servers are used.
     package var nameServers: [SocketAddress]
     /// The directories below which the Unix sockets of backends must lie, or nil if they may lie anywhere.
@@ -127,7 +129,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         workers: Int? = nil, engine: IOEngineKind = .auto, limits: NodeLimits = .standard,
         buffering: NodeBufferingSettings = .standard,
         accessLog: AccessLogOptions? = nil, scalingHook: Hook? = nil, dnsHook: Hook? = nil,
-        nameServers: [SocketAddress] = [],
+        checkPrograms: [String: String] = [:], nameServers: [SocketAddress] = [],
         socketRoots: [String]? = nil, logLevel: Log.Level = .info,
         logFormat: LogFormat = .text, fileRoots: [String] = FileRootPolicy.defaultAllowed,
         kubeconfig: KubeconfigSettings? = nil
@@ -160,6 +162,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.accessLog = accessLog
         self.scalingHook = scalingHook
         self.dnsHook = dnsHook
+        self.checkPrograms = checkPrograms
         self.nameServers = nameServers
         self.socketRoots = socketRoots
         self.logLevel = logLevel

@@ -256,7 +256,9 @@ package final class DataPlaneController {
         withoutChallenges = configuration
         monitors.adopt(configuration.traceExport)
         let tlsContexts = certificates.upstreamContexts
-        var targets = node.isWitness ? [] : configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy)
+        var targets =
+            node.isWitness
+            ? [] : configuration.probeTargets(tlsContexts, socketPolicy: socketPolicy, programs: node.checkPrograms)
         for index in targets.indices {
             targets[index].wasUp = view.state.backends[targets[index].backend]?.verdict(of: node.node.id)?.status == .up
         }

@@ -235,7 +235,7 @@ private struct Node {
     }
 
     @Test func oldProcessClosesTunnelsToALastResortOncePerOutage() throws {
-        var node = try Node("")
+        var node = try Node("closeConnectionsAfter: '0s'")
         node.report(down, on: 1, 2, 3)
         var old = node.closing
         let again = [key(1): TunnelClosingSchedule.Cutoff(time: node.now + .seconds(9), includesWebSockets: false)]
@@ -272,8 +272,17 @@ private struct Node {
         #expect(node.usable == [key(2)] && !node.closes(1))
     }
 
-    @Test func newTunnelsToALastResortStayOpen() throws {
+    @Test func byDefaultALastResortKeepsItsTunnelsUntilAnotherBackendReturns() throws {
         var node = try Node("")
+        node.report(up, on: 1, 2, 3)
+        node.report(down, on: 1, 2, 3)
+        #expect(!node.closes(1))
+        node.report(up, on: 2)
+        #expect(node.closes(1))
+    }
+
+    @Test func newTunnelsToALastResortStayOpen() throws {
+        var node = try Node("closeConnectionsAfter: '0s'")
         node.report(down, on: 1, 2, 3)
         let start = node.now
         node.settle(after: .seconds(5))

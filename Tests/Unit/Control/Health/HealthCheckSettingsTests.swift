@@ -26,6 +26,48 @@ import Testing
     }
 
     @Test(arguments: [
+        "health: { type: 'mysql' }", "health: { type: 'postgresql' }", "health: { type: 'program', name: 'a' }",
+        "health: { timeout: '2s' }", "health: { type: 'http', method: 'HEAD' }", "timeouts: { connect: '2m' }",
+        "health: { type: 'http', statuses: ['200', '401'] }", "health: { type: 'http', statuses: 200 }",
+        "health: { type: 'http', expect: 'ok' }", "health: { type: 'http', headers: { A: 'b' } }",
+    ])
+    func newestSettingsNeedLevelFour(settings: String) throws {
+        #expect(try load(settings).levelRequirement?.level == .fourth)
+    }
+
+    @Test func headerWaitsForItsSecretAndNeverRevealsIt() throws {
+        var gateway = try load("health: { type: 'http', expect: 'ok', headers: { Key: 'a ${secret:key}' } }").value
+        #expect(gateway.secretNames == ["key"] && gateway.upstreams[0].health?.probe.lacksSecret == true)
+        for (value, isUsable) in [("b\r\nc: d", false), ("b", true)] {
+            var resolver = SecretResolver { _ in value }
+            gateway.resolveSecrets(with: &resolver)
+            #expect(gateway.upstreams[0].health?.probe.lacksSecret == !isUsable)
+        }
+        guard case .http(let probe) = gateway.upstreams[0].health?.probe else {
+            Issue.record("the check sends no request")
+            return
+        }
+        #expect(probe.result(status: 200, body: Array("a b".utf8), isComplete: true) == .unexpectedReply(nil))
+    }
+
+    @Test func programComesFromTheNodeFile() throws {
+        let gateway = try load("health: { type: 'program', name: 'galera' }").value
+        for (name, path) in [("galera", "/etc/gwnode/check"), ("other", nil)] {
+            let text = """
+                { cluster: "a", node: { id: 1, name: "gw1", raft: "10.0.0.9:8101" }, dataDirectory: "/data",
+                  checks: { \(name): { path: "check" } } }
+                """
+            let node = try NodeConfiguration.read(Array(text.utf8), file: "/etc/gwnode/node.json5")
+            #expect(gateway.probeTargets(programs: node.checkPrograms).map(\.program) == [path])
+            #expect(node.warnings(about: gateway).isEmpty == (path != nil))
+        }
+    }
+
+    @Test(arguments: [
+        "health: { type: 'http', method: 'HEAD', expect: 'a' }", "health: { type: 'http', headers: { Host: 'a' } }",
+        "health: { type: 'http', headers: { A: 'b\\r\\nC: d' } }", "health: { type: 'http', method: 'CONNECT' }",
+        "health: { type: 'http', headers: { 'Content-Length': '1' } }", "health: { type: 'program' }",
+        "health: { type: 'program', name: 'a', tls: true }", "health: { type: 'mysql', user: 'a\\u0000' }",
         "health: { send: '' }", "health: { expect: '' }", "health: { send: { hex: 'abc' } }",
         "health: { expect: { hex: '0x' } }", "health: { type: 'http', send: 'a' }", "health: { port: 0 }",
         "closeConnectionsAfter: 'soon'", "health: { expect: '${secret:a}' }",
@@ -68,7 +110,7 @@ import Testing
             Issue.record("the check sends nothing")
             return
         }
-        let filler = [UInt8](repeating: 0x61, count: HealthCheck.SendExpectProbe.maxReplyBytes)
+        let filler = [UInt8](repeating: 0x61, count: HealthCheck.maxReplyBytes)
         #expect(probe.result(of: Array("+O".utf8), isComplete: false) == nil)
         #expect(probe.result(of: Array("-ERR 'hunter2'".utf8), isComplete: true) == .unexpectedReply(nil))
         #expect(probe.result(of: filler + Array("+OK".utf8), isComplete: false) == .unexpectedReply(nil))
@@ -92,7 +134,10 @@ import Testing
         #expect(usable(passed: 2) == Set(keys))
     }
 
-    @Test(arguments: [HealthProbeResult.grpcHealth(isServing: false), .unexpectedReply("-LOADING")])
+    @Test(arguments: [
+        HealthProbeResult.grpcHealth(isServing: false), .unexpectedReply("-LOADING"),
+        .programEnded(.exited(status: 1), output: ""),
+    ])
     func backendThatDeclinesIsNoLastResort(result: HealthProbeResult) throws {
         let gateway = try load("").value
         let verdicts = gateway.probeTargets().map { ($0.backend, HealthVerdict(.down, reason: result.description)) }

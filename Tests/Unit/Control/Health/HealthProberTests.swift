@@ -74,10 +74,12 @@ private func target(
     }
 
     @Test(arguments: ProxyHeaderVersion.allCases, [HealthCheck.Probe.tcp, http])
-    func probesSendLocalProxyHeader(version: ProxyHeaderVersion, probe: HealthCheck.Probe) throws {
-        let expected = ProxyHeaderWriter.localHeader(version)
+    func probesSendAProxyHeader(version: ProxyHeaderVersion, probe: HealthCheck.Probe) throws {
+        let isText = version == .v1
+        let expected = isText ? Array("PROXY TCP4 127.0.0.1 127.0.0.1 ".utf8) : ProxyHeaderWriter.localHeader(version)
         let backend = try TestBackend { wire, backend in
             guard try wire.readBytes(count: expected.count) == expected else { return }
+            if isText { _ = try wire.readBytes(through: "\r\n") }
             backend.release()
             if case .tcp = probe { return }
             _ = try wire.readMessage()
@@ -126,6 +128,75 @@ private func target(
         let probe = HealthCheck.SendExpectProbe(expect: Array("220 ".utf8))
         prober.setTargets([target(backend.address, .sendExpect(probe), timeout: .milliseconds(200))])
         #expect(observations.first { $0.result == .unexpectedReply("554 no service") } != nil)
+    }
+
+    private func firstResult(of target: HealthProbeTarget) throws -> HealthProbeResult? {
+        let observations = try ObservationCollector()
+        let prober = try HealthProber(seed: 1) { observations.append($0) }
+        defer { prober.stop() }
+        prober.setTargets([target])
+        return observations.first { _ in true }?.result
+    }
+
+    @Test(arguments: [
+        ("200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nrea\r\n2\r\ndy\r\n", HealthProbeResult.expectedReply),
+        ("401 No\r\n\r\nis ready", .expectedReply),
+        ("200 OK\r\nX-State: ready\r\nContent-Length: 4\r\n\r\nbusy", .unexpectedReply("busy")),
+        ("200 OK\r\n\r\nstarting\nup", .unexpectedReply("starting")),
+        ("204 No Content\r\n\r\n", .unexpectedReply("")),
+        ("302 Found\r\nContent-Length: 5\r\n\r\nready", .status(302, isExpected: false)),
+    ])
+    func httpCheckSendsItsRequestAndSearchesOnlyTheBody(response: String, expected: HealthProbeResult) throws {
+        let backend = try TestBackend { wire, _ in
+            let head = String(decoding: try wire.readBytes(through: "\r\n\r\n"), as: UTF8.self)
+            guard head.hasPrefix("OPTIONS / "), head.contains("X-Env: prod"), head.contains("User-Agent: mine"),
+                !head.contains("gwnode-health")
+            else { return }
+            try wire.send("HTTP/1.1 \(response)")
+        }
+        defer { backend.stop() }
+        let headers = [("X-Env", "prod"), ("user-agent", "mine")].map {
+            HealthCheck.Header(name: $0, value: SecretText($1))
+        }
+        let probe = HealthCheck.HTTPProbe(
+            method: .options, headers: headers, statuses: [200...299, 401...401], expect: Array("ready".utf8))
+        #expect(try firstResult(of: target(backend.address, .http(probe))) == expected)
+    }
+
+    private func script(_ text: String, in directory: SocketDirectory, timeout: Nanoseconds = .seconds(20)) throws
+        -> HealthProbeTarget
+    {
+        // Another test's child could inherit a script that this process has open for writing, and make it busy.
+        let write = "printf '#!/bin/sh\\n%s\\n' \"$1\" > \"$0\" && chmod +x \"$0\""
+        _ = try ChildProcess("/bin/sh", ["-c", write, directory["check"], text]).wait()
+        var target = target(SocketAddress("[::1]:3306")!, .program("check"), timeout: timeout)
+        target.program = directory["check"]
+        return target
+    }
+
+    @Test(arguments: [
+        ("echo first; echo $1 $2", HealthProbeResult.programEnded(.exited(status: 0), output: "::1 3306")),
+        ("seq 100000; printf 'not\\asynced' >&2; exit 3", .programEnded(.exited(status: 3), output: "not.synced")),
+        ("sleep 600 & exit 0", .programEnded(.exited(status: 0), output: "")),
+    ])
+    func exitStatusOfAProgramDecides(text: String, expected: HealthProbeResult) throws {
+        let directory = try SocketDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        #expect(try firstResult(of: script(text, in: directory)) == expected)
+    }
+
+    @Test(arguments: ["sleep 600", "yes"]) func endlessProgramTimesOut(text: String) throws {
+        let directory = try SocketDirectory()
+        defer { withExtendedLifetime(directory) {} }
+        let target = try script(text, in: directory, timeout: .milliseconds(40))
+        #expect(try firstResult(of: target) == .timedOut(after: .milliseconds(40)))
+    }
+
+    @Test(arguments: [nil, "/nonexistent/check"]) func missingProgramSaysNothingOfTheBackend(path: String?) throws {
+        var target = target(SocketAddress("127.0.0.1:1")!, .program("check"))
+        target.program = path
+        let result = try #require(try firstResult(of: target))
+        #expect(result.isSuccess == nil && result.description.contains("check"))
     }
 
     @Test func checkWithoutItsSecretGivesNoVerdict() throws {

@@ -30,6 +30,16 @@ private func started(_ actions: [HealthProbeScheduler.Action]) -> [(id: HealthPr
         #expect(early + started(schedule.turn(at: epoch + .seconds(1))).count == 100)
     }
 
+    @Test func slowProgramsTakeTurnsAndNeverOverlap() {
+        var schedule = HealthProbeScheduler(seed: 1)
+        let check = HealthCheck(probe: .program("slow"), timeout: .seconds(5))
+        _ = schedule.replaceTargets((1...64).map { target($0, check) }, at: epoch)
+        let first = started(schedule.turn(at: epoch + .seconds(1)))
+        #expect(first.count == HealthProbeScheduler.maximumPrograms && schedule.turn(at: epoch + .seconds(3)).isEmpty)
+        let second = started(schedule.turn(at: epoch + .seconds(6)))
+        #expect(second.count == first.count && Set((first + second).map(\.target)).count == 64)
+    }
+
     @Test func laterProbesAreSpreadOverALongInterval() {
         var schedule = HealthProbeScheduler(seed: 1)
         _ = schedule.replaceTargets((1...1000).map { target($0, HealthCheck(interval: .seconds(10))) }, at: epoch)

@@ -1,3 +1,4 @@
+import HTTP
 import Posix
 import TLS
 
@@ -8,11 +9,31 @@ package struct HealthCheck: Hashable, Sendable {
         case tcp
         /// The check passes if the backend accepts a TCP connection and its reply contains the expected bytes.
         case sendExpect(SendExpectProbe)
-        /// The check passes if the backend responds to a GET with an expected status.
+        /// The check passes if the backend responds to a request with an expected status and text.
         case http(HTTPProbe)
         /// The check passes if the backend's gRPC health service reports `SERVING`.
         case grpc(GRPCProbe)
+        /// The check passes if the user can log in without a password, or, without a user, if the server offers a login.
+        case mysql(user: String?)
+        /// The check passes unless the server is starting or stopping.
+        case postgresql(user: String, database: String)
+        /// The check passes if the program that has this name in the node file exits with 0.
+        case program(String)
+
+        package var programName: String? { if case .program(let name) = self { name } else { nil } }
+
+        /// Whether this node lacks a secret that the probe must send.
+        package var lacksSecret: Bool {
+            switch self {
+            case .sendExpect(let probe): probe.send.bytes == nil
+            case .http(let probe): probe.fields.count < probe.headers.count
+            case .tcp, .grpc, .mysql, .postgresql, .program: false
+            }
+        }
     }
+
+    /// The number of bytes at the start of a reply or a response body that are searched for `expect`.
+    package static let maxReplyBytes = 16 << 10
 
     package enum Payload: Hashable, Sendable {
         case text(SecretText)
@@ -32,9 +53,6 @@ package struct HealthCheck: Hashable, Sendable {
     }
 
     package struct SendExpectProbe: Hashable, Sendable {
-        /// The number of bytes at the start of the reply that are searched for `expect`.
-        package static let maxReplyBytes = 16 << 10
-
         package var send: Payload
         /// The bytes that the reply must contain. If there are none, the check does not wait for a reply.
         package var expect: [UInt8]
@@ -51,19 +69,47 @@ package struct HealthCheck: Hashable, Sendable {
         case tls(TLSClientSettings)
     }
 
+    package struct Header: Hashable, Sendable {
+        package var name: String
+        package var value: SecretText
+
+        package init(name: String, value: SecretText) {
+            self.name = name
+            self.value = value
+        }
+    }
+
     package struct HTTPProbe: Hashable, Sendable {
+        package var method: HTTPMethod
         /// The path and query of the health check request, starting with `/`.
         package var path: String
         /// The `Host` header of the health check request. If nil, the backend's DNS name is sent, or its address if it
         /// has no name.
         package var host: String?
+        package var headers: [Header]
         /// The HTTP statuses with which a health check passes, within 100…599.
-        package var statuses: ClosedRange<Int>
+        package var statuses: [ClosedRange<Int>]
+        /// The bytes that the response body must contain. If there are none, the body is not read.
+        package var expect: [UInt8]
 
-        package init(path: String = "/", host: String? = nil, statuses: ClosedRange<Int> = 200...399) {
+        package init(
+            method: HTTPMethod = .get, path: String = "/", host: String? = nil, headers: [Header] = [],
+            statuses: [ClosedRange<Int>] = [200...399], expect: [UInt8] = []
+        ) {
+            self.method = method
             self.path = path
             self.host = host
+            self.headers = headers
             self.statuses = statuses
+            self.expect = expect
+        }
+
+        /// The headers, without those whose secret is missing or does not fit into a header.
+        package var fields: [HTTPClientRequest.Field] {
+            headers.compactMap { header -> HTTPClientRequest.Field? in
+                guard let value = header.value.value, HeaderLine.isAllowedInValue(value) else { return nil }
+                return (header.name, value)
+            }
         }
     }
 
@@ -82,7 +128,7 @@ package struct HealthCheck: Hashable, Sendable {
     package var probe: Probe
     /// The time from the start of one probe to the start of the next.
     package var interval: Nanoseconds
-    /// The time after which a probe without a result fails. It never exceeds `interval`.
+    /// The time after which a probe without a result fails. If it exceeds `interval`, the next probe waits.
     package var timeout: Nanoseconds
     /// The number of consecutive successes that mark a backend up again, 1…100.
     package var rise: Int

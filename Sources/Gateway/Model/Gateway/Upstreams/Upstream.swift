@@ -217,9 +217,16 @@ extension Upstream {
 
 extension HealthCheck {
     mutating func resolveSecrets(with resolver: inout SecretResolver) {
-        guard case .sendExpect(var sendExpect) = probe, case .text(var text) = sendExpect.send else { return }
-        resolver.resolve(&text)
-        sendExpect.send = .text(text)
-        probe = .sendExpect(sendExpect)
+        switch probe {
+        case .sendExpect(var sendExpect):
+            guard case .text(var text) = sendExpect.send else { return }
+            resolver.resolve(&text)
+            sendExpect.send = .text(text)
+            probe = .sendExpect(sendExpect)
+        case .http(var http):
+            for index in http.headers.indices { resolver.resolve(&http.headers[index].value) }
+            probe = .http(http)
+        case .tcp, .grpc, .mysql, .postgresql, .program: break
+        }
     }
 }

@@ -43,15 +43,20 @@ extension Schema where Value == HealthCheck? {
     private static let grpc = check(SchemaFieldGroup(service) { .grpc(HealthCheck.GRPCProbe(service: $0)) })
         .requiring(.second)
 
-    private static let mysql = check(SchemaFieldGroup(mysqlUser) { .mysql(user: $0) }).requiring(.fourth)
+    private static let mysql = check(SchemaFieldGroup(mysqlUser) { .mysql(user: $0) }).requiring(.fourth).withoutTLS
 
     private static let postgresql = check(
         SchemaFieldGroup(postgresqlUser, database) { .postgresql(user: $0, database: $1) }
-    ).requiring(.fourth)
+    ).requiring(.fourth).withoutTLS
 
     private static let program = check(SchemaFieldGroup(programName) { .program($0) }, defaultTimeout: .seconds(5))
-        .requiring(.fourth)
-        .rule(at: "tls", { $0?.security == nil }, message: "the program makes its own connections", hint: "remove it")
+        .requiring(.fourth).withoutTLS
+
+    private var withoutTLS: Schema {
+        rule(
+            at: "tls", { $0?.tls == nil }, message: "this type of check cannot negotiate TLS",
+            hint: "remove it; a program can make its own TLS connections")
+    }
 
     private static func check(
         _ probe: SchemaFieldGroup<HealthCheck.Probe>, defaultTimeout: Nanoseconds = HealthCheck.standard.timeout
@@ -68,11 +73,8 @@ extension Schema where Value == HealthCheck? {
         }.requiring(.fourth) { check in check.map { $0.timeout > $0.interval } ?? false }
     }
 
-    private static var mysqlUser: SchemaField<String?> {
-        .optional(
-            "user", Schema<String>.databaseName,
-            "User without a password that must be able to log in. Default: the server only has to offer a login."
-        ).example("\"gwnode\"")
+    private static var mysqlUser: SchemaField<String> {
+        .required("user", .databaseName, "User without a password that must be able to log in.").example("\"gwnode\"")
     }
 
     private static var postgresqlUser: SchemaField<String> {
@@ -115,7 +117,7 @@ extension Schema where Value == HealthCheck? {
             "type", .choice, default: .tcp,
             "Type of health check. \"tcp\": open a connection, and optionally send and expect bytes. "
                 + "\"http\": send a request. \"grpc\": call the gRPC health service. "
-                + "\"mysql\", \"postgresql\": begin to log in. \"program\": run a program. "
+                + "\"mysql\": log in. \"postgresql\": ask for a session. \"program\": run a program. "
                 + "\"none\": disable health checks."
         )
     }

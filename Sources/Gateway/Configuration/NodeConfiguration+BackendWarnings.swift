@@ -13,7 +13,7 @@ extension NodeConfiguration {
     private func missingProgramWarnings(_ gateway: GatewayConfiguration) -> [String] {
         let names = Set(gateway.upstreams.compactMap(\.health?.probe.programName))
         return names.filter { !isWitness && checkPrograms[$0] == nil }.sorted().map { name in
-            "health.name: \(node.name) has no program \(quoted(name)), so it does not check those backends; "
+            "health.name: \(node.name) has no program \(quoted(name)), so its checks fail there; "
                 + "add it to checks in every node file"
         }
     }

@@ -183,8 +183,8 @@ extension SchemaReadingContext {
     fileprivate mutating func warnAboutEmptyChecks(_ gateway: GatewayConfiguration, listeners: [JSON5Value]) {
         let warnings: [(port: UInt16, message: String, hint: String)] = [
             (
-                3306, "MySQL and MariaDB block a node after max_connect_errors health checks that only connect",
-                "give the upstream health: { type: \"mysql\" }"
+                3306, "MySQL and MariaDB block a node after max_connect_errors health checks that do not log in",
+                "give the upstream health: { type: \"mysql\", user: \"gwnode\" }, and create that user"
             ),
             (
                 22, "OpenSSH 9.8 and later penalise a node for its health checks, which can lock all clients out",
@@ -193,7 +193,9 @@ extension SchemaReadingContext {
         ]
         let upstreams = Dictionary(gateway.upstreams.map { ($0.name, $0) }) { first, _ in first }
         for (index, (listener, element)) in zip(gateway.listeners, listeners).enumerated() {
-            let ports = (listener.forwarding?.upstreams ?? []).flatMap { upstreams[$0]?.portsWithEmptyChecks ?? [] }
+            let ports = (listener.forwarding?.upstreams ?? []).flatMap {
+                upstreams[$0]?.portsWithEmptyChecks(behind: listener) ?? []
+            }
             guard let warning = warnings.first(where: { ports.contains($0.port) }) else { continue }
             inside(key: "listeners") { reader in
                 reader.inside(index: index) { $0.warn(at: element.offset, warning.message, warning.hint) }
@@ -220,9 +222,14 @@ extension SchemaReadingContext {
 }
 
 extension Upstream {
-    fileprivate var portsWithEmptyChecks: [UInt16] {
-        guard let health, health.probe == .tcp else { return [] }
-        return health.port.map { [$0] } ?? backends.compactMap(\.address.socketAddress?.port) + names.map(\.port)
+    /// The listener's port also tells what the backends are, whichever port they use.
+    fileprivate func portsWithEmptyChecks(behind listener: Listener) -> [UInt16] {
+        guard let health else { return [] }
+        let own: [UInt16] = backends.compactMap(\.address.socketAddress?.port) + names.map(\.port)
+        let ports: [UInt16] = health.port.map { [$0] } ?? own + [listener.port]
+        guard case .sendExpect(let probe) = health.probe else { return health.probe == .tcp ? ports : [] }
+        // Expecting OpenSSH's greeting is how an operator says that the nodes are exempt.
+        return probe.send == .binary([]) ? ports.filter { $0 != 22 } : []
     }
 }
 

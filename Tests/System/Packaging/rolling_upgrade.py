@@ -35,7 +35,10 @@ class Site:
         join = re.search(r"gwnode join \d.*", first.init(timing))[0]
         for node in others:
             node.run(join)
-        first.write("gateway.json5", json.dumps(self.mix.gateway_file()).replace(str(self.mix.folder), "/etc/gwnode"))
+        gateway = self.mix.gateway_file()
+        # The drill requests this path, which the mix's backend does not know.
+        gateway["routes"].append({"path": "/", "pathType": "exact", "respond": {"status": 200}})
+        first.write("gateway.json5", json.dumps(gateway).replace(str(self.mix.folder), "/etc/gwnode"))
         first.run("""gwnode config apply gateway.json5
             gwnode consumers add alice; echo value | gwnode secrets set kept""")
         for node in self.nodes:

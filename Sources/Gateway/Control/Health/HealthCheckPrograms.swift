@@ -20,7 +20,7 @@ final class HealthCheckPrograms {
         -> HealthProbeResult?
     {
         guard let path = target.program else { return .unusableProgram("the node file's checks lack \(name)") }
-        guard runs.count < Self.maxRuns else { return .unusableProgram("killed programs of checks do not end") }
+        guard runs.count < Self.maxRuns else { return .inconclusive(EAGAIN) }
         let arguments: [String] =
             switch target.address {
             case .tcp(let address): ["\(address.ip)", "\(address.port)"]
@@ -29,7 +29,11 @@ final class HealthCheckPrograms {
         let captured: OutputCapturingProcess
         do throws(SystemError) {
             captured = try OutputCapturingProcess(path, arguments, keeping: Self.maxOutputBytes)
-        } catch { return .unusableProgram("\(error)") }
+        } catch {
+            let lacksResources = [EAGAIN, ENOMEM, EMFILE, ENFILE].contains(error.code)
+            return lacksResources
+                ? .inconclusive(error.code) : .unusableProgram(HealthProbeResult.firstLine(of: "\(error)".utf8))
+        }
         do throws(SystemError) {
             guard let handle = ProcessHandle(pid: captured.process.pid) else { throw SystemError("pidfd_open") }
             try poller.add(captured.descriptor, .read, token: number)
@@ -39,7 +43,7 @@ final class HealthCheckPrograms {
         } catch {
             captured.process.signalGroup(SIGKILL)
             _ = captured.process.wait()
-            return .unusableProgram("\(error)")
+            return .inconclusive(error.code)
         }
     }
 

@@ -47,9 +47,14 @@ package struct HealthEvaluator: Sendable {
             candidateReason = nil
             return false
         }
-        candidateStreak = result == candidateReason ? candidateStreak + 1 : 1
+        // Whether a backend declines decides whether it gets clients, even if its reply has a new text each time.
+        let changesUse = newVerdict.isDeclining != verdict?.isDeclining
+        let didDecline = candidateReason.map { HealthVerdict(.down, reason: $0.description).isDeclining }
+        let isRepeated = changesUse ? didDecline == newVerdict.isDeclining : result == candidateReason
+        candidateStreak = isRepeated ? candidateStreak + 1 : 1
         candidateReason = result
-        guard candidateStreak >= fall else { return false }
+        // Such texts would otherwise become a change of the replicated state with every check.
+        guard candidateStreak >= (newVerdict.isDeclining && !changesUse ? max(fall, 2) : fall) else { return false }
         candidateReason = nil
         verdict = newVerdict
         return true

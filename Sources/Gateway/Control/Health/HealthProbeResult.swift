@@ -18,7 +18,7 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
     case loggedIn
     /// The check's program has ended after writing this last line.
     case programEnded(ChildProcess.Termination, output: String)
-    /// This node cannot run the check's program, for the given reason, so the probe says nothing about the backend.
+    /// This node cannot run the check's program, for the given reason.
     case unusableProgram(String)
     /// Connecting or reading failed with this errno.
     case failed(Int32)
@@ -67,9 +67,9 @@ package enum HealthProbeResult: Equatable, Sendable, CustomStringConvertible {
         case .status(_, let isExpected): isExpected
         case .grpcHealth(let isServing): isServing
         case .grpcFailed, .failed, .unixConnectFailed, .tlsFailed, .unusableTLSFiles, .timedOut, .closedWithoutResponse,
-            .notHTTP:
+            .notHTTP, .unusableProgram:
             false
-        case .inconclusive, .missingSecret, .unusableProgram: nil
+        case .inconclusive, .missingSecret: nil
         }
     }
 

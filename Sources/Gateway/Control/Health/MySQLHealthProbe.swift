@@ -1,5 +1,4 @@
-/// Logs in to MySQL or MariaDB without a password. Unlike a connection that ends before the handshake does, even a
-/// refused login does not count against `max_connect_errors`.
+/// Logs in to MySQL or MariaDB without a password. Only a login resets the server's count for `max_connect_errors`.
 package struct MySQLHealthProbe: HealthProbeExchange {
     private enum Marker {
         static let ok: UInt8 = 0x00
@@ -13,19 +12,24 @@ package struct MySQLHealthProbe: HealthProbeExchange {
     private static let maxPacketBytes = 4096
     private static let maxPackets = 8
     private static let tooManyConnections = 1040
+    private static let fastAuthSuccess: [UInt8] = [Marker.moreData, 3]
     private static let quit: UInt8 = 0x01
     /// These are CLIENT_LONG_PASSWORD, CLIENT_PROTOCOL_41, CLIENT_SECURE_CONNECTION and CLIENT_PLUGIN_AUTH.
     private static let capabilities: [UInt8] = [0x01, 0x82, 0x08, 0x00]
     private static let utf8Collation: UInt8 = 33
-    private static let signatureBytes = 64
 
-    private let user: String?
     private var input: [UInt8] = []
     private var output: [UInt8] = []
     private var packets = 0
 
-    /// - Parameter user: If nil, a refused login passes.
-    package init(user: String?) { self.user = user }
+    /// The login does not wait for the greeting, so that a check which times out is no broken handshake.
+    package init(user: String) {
+        var response: [UInt8] = Self.capabilities + [0, 0, 0, 1, Self.utf8Collation]
+        response += [UInt8](repeating: 0, count: 23)
+        // The second zero is the length of the password's hash.
+        response += "\(user)\0\0mysql_native_password\0".utf8
+        send(response, 1)
+    }
 
     package mutating func takeOutput() -> [UInt8] {
         defer { output = [] }
@@ -50,26 +54,16 @@ package struct MySQLHealthProbe: HealthProbeExchange {
     private mutating func handle(_ payload: [UInt8], replyingAs sequence: UInt8) -> HealthProbeResult? {
         switch (payload[0], isFirst: packets == 1) {
         case (Marker.error, _): return result(ofError: payload)
-        case (Marker.greeting, true): send(handshakeResponse, sequence)
-        case (Marker.authSwitch, false):
-            // MariaDB counts a signature of the wrong length as a broken handshake.
-            let needsSignature = payload.dropFirst().starts(with: "client_ed25519".utf8)
-            send([UInt8](repeating: 0, count: needsSignature ? Self.signatureBytes : 0), sequence)
-        case (Marker.moreData, false): if payload != [Marker.moreData, 3] { return refusal("a password is needed") }
+        case (Marker.greeting, true): break
+        case (Marker.authSwitch, false): send([], sequence)
+        case (Marker.moreData, false):
+            if payload != Self.fastAuthSuccess { return .unexpectedReply("a password is needed") }
         case (Marker.ok, false):
             send([Self.quit], 0)
             return .loggedIn
         default: return .unexpectedReply(nil)
         }
         return nil
-    }
-
-    private var handshakeResponse: [UInt8] {
-        var bytes: [UInt8] = Self.capabilities + [0, 0, 0, 1, Self.utf8Collation]
-        bytes += [UInt8](repeating: 0, count: 23)
-        // The second zero is the length of the password's hash.
-        bytes += "\(user ?? "gwnode-health")\0\0mysql_native_password\0".utf8
-        return bytes
     }
 
     private mutating func send(_ payload: [UInt8], _ sequence: UInt8) {
@@ -82,11 +76,6 @@ package struct MySQLHealthProbe: HealthProbeExchange {
         // A server that is full serves the connections that it has, and those must not be closed.
         if Int(payload[1]) | Int(payload[2]) << 8 == Self.tooManyConnections { return .expectedReply }
         let hasSQLState = payload.dropFirst(3).first == UInt8(ascii: "#")
-        let message = HealthProbeResult.firstLine(of: payload.dropFirst(hasSQLState ? 9 : 3))
-        return packets == 1 ? .unexpectedReply(message) : refusal(message)
-    }
-
-    private func refusal(_ message: String) -> HealthProbeResult {
-        user == nil ? .expectedReply : .unexpectedReply(message)
+        return .unexpectedReply(HealthProbeResult.firstLine(of: payload.dropFirst(hasSQLState ? 9 : 3)))
     }
 }

@@ -19,8 +19,8 @@ import Testing
 
     @Test func mySQLCheckLogsInAndQuits() {
         var probe = MySQLHealthProbe(user: "check")
-        #expect(probe.takeOutput() == [] && feed(Self.greeting, to: &probe) == nil)
         let login = probe.takeOutput()
+        #expect(feed(Self.greeting, to: &probe) == nil)
         #expect(Int(login[0]) == login.count - 4 && login[3] == 1 && login[36...].starts(with: "check\0\0".utf8))
         #expect(feed(Self.packet(2, [0xfe], "caching_sha2_password\0"), to: &probe) == nil)
         #expect(probe.takeOutput() == [0, 0, 0, 3])
@@ -28,16 +28,15 @@ import Testing
         #expect(probe.takeOutput() == [1, 0, 0, 0, 1])
     }
 
-    private static let mySQLReplies: [(user: String?, bytes: [UInt8], result: HealthProbeResult)] = [
-        (nil, greeting + denial, .expectedReply),
-        ("check", greeting + denial, .unexpectedReply("Access denied")),
-        (nil, packet(0, [0xff, 0x69, 0x04], "Host is blocked"), .unexpectedReply("Host is blocked")),
-        ("check", packet(0, [0xff, 0x10, 0x04], "Too many connections"), .expectedReply),
-        (nil, Array("SSH-2.0-OpenSSH\r\n".utf8), .unexpectedReply(nil)),
+    private static let mySQLReplies: [(bytes: [UInt8], result: HealthProbeResult)] = [
+        (greeting + denial, .unexpectedReply("Access denied")),
+        (packet(0, [0xff, 0x69, 0x04], "Host is blocked"), .unexpectedReply("Host is blocked")),
+        (packet(0, [0xff, 0x10, 0x04], "Too many connections"), .expectedReply),
+        (Array("SSH-2.0-OpenSSH\r\n".utf8), .unexpectedReply(nil)),
     ]
 
-    @Test(arguments: mySQLReplies) func mySQLReplyDecides(user: String?, bytes: [UInt8], result: HealthProbeResult) {
-        var probe = MySQLHealthProbe(user: user)
+    @Test(arguments: mySQLReplies) func mySQLReplyDecides(bytes: [UInt8], result: HealthProbeResult) {
+        var probe = MySQLHealthProbe(user: "check")
         #expect(feed(bytes, to: &probe) == result)
     }
 

@@ -26,7 +26,8 @@ import Testing
     }
 
     @Test(arguments: [
-        "health: { type: 'mysql' }", "health: { type: 'postgresql' }", "health: { type: 'program', name: 'a' }",
+        "health: { type: 'mysql', user: 'a' }", "health: { type: 'postgresql' }",
+        "health: { type: 'program', name: 'a' }",
         "health: { timeout: '2s' }", "health: { type: 'http', method: 'HEAD' }", "timeouts: { connect: '2m' }",
         "health: { type: 'http', statuses: ['200', '401'] }", "health: { type: 'http', statuses: 200 }",
         "health: { type: 'http', expect: 'ok' }", "health: { type: 'http', headers: { A: 'b' } }",
@@ -50,6 +51,13 @@ import Testing
         #expect(probe.result(status: 200, body: Array("a b".utf8), isComplete: true) == .unexpectedReply(nil))
     }
 
+    @Test(arguments: [1, 2]) func backendDeclinesEvenIfItsTextKeepsChanging(fall: Int) {
+        var evaluator = HealthEvaluator(rise: 2, fall: fall)
+        _ = evaluator.record(.timedOut(after: .seconds(5)))
+        let changes = (1...9).filter { evaluator.record(.programEnded(.exited(status: 1), output: "lag \($0)")) }
+        #expect(changes == [fall] && evaluator.verdict?.isDeclining == true)
+    }
+
     @Test func programComesFromTheNodeFile() throws {
         let gateway = try load("health: { type: 'program', name: 'galera' }").value
         for (name, path) in [("galera", "/etc/gwnode/check"), ("other", nil)] {
@@ -67,6 +75,7 @@ import Testing
         "health: { type: 'http', method: 'HEAD', expect: 'a' }", "health: { type: 'http', headers: { Host: 'a' } }",
         "health: { type: 'http', headers: { A: 'b\\r\\nC: d' } }", "health: { type: 'http', method: 'CONNECT' }",
         "health: { type: 'http', headers: { 'Content-Length': '1' } }", "health: { type: 'program' }",
+        "health: { type: 'mysql' }", "health: { type: 'postgresql', tls: true }",
         "health: { type: 'program', name: 'a', tls: true }", "health: { type: 'mysql', user: 'a\\u0000' }",
         "health: { send: '' }", "health: { expect: '' }", "health: { send: { hex: 'abc' } }",
         "health: { expect: { hex: '0x' } }", "health: { type: 'http', send: 'a' }", "health: { port: 0 }",

@@ -192,11 +192,11 @@ private func target(
         #expect(try firstResult(of: target) == .timedOut(after: .milliseconds(40)))
     }
 
-    @Test(arguments: [nil, "/nonexistent/check"]) func missingProgramSaysNothingOfTheBackend(path: String?) throws {
+    @Test(arguments: [nil, "/nonexistent/check"]) func missingProgramFailsTheCheckAndIsNamed(path: String?) throws {
         var target = target(SocketAddress("127.0.0.1:1")!, .program("check"))
         target.program = path
         let result = try #require(try firstResult(of: target))
-        #expect(result.isSuccess == nil && result.description.contains("check"))
+        #expect(result.isSuccess == false && result.description.contains("check"))
     }
 
     @Test func checkWithoutItsSecretGivesNoVerdict() throws {

@@ -13,8 +13,8 @@ package struct HealthCheck: Hashable, Sendable {
         case http(HTTPProbe)
         /// The check passes if the backend's gRPC health service reports `SERVING`.
         case grpc(GRPCProbe)
-        /// The check passes if the user can log in without a password, or, without a user, if the server offers a login.
-        case mysql(user: String?)
+        /// The check passes if the user can log in without a password.
+        case mysql(user: String)
         /// The check passes unless the server is starting or stopping.
         case postgresql(user: String, database: String)
         /// The check passes if the program that has this name in the node file exits with 0.

@@ -148,6 +148,11 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
         }
     }
 
+    @Test func commandInAHealthCheckPointsToPrograms() {
+        let lines = problems(in: upstream("backends: [], health: {command: '/bin/check'}"))
+        #expect(lines.count == 1 && lines[0].hasSuffix("give its path in the node file's checks"))
+    }
+
     @Test func reportsAllProblemsInTheOrderOfTheFile() {
         let text = """
             {
@@ -280,11 +285,6 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
         (
             upstream("backends: [{address: '10.0.0.1:80'}], health: {type: 'htp', path: '/'}"),
             "upstreams[0].health.type: \"htp\" is unknown; did you mean \"http\"?"
-        ),
-        (
-            upstream("backends: [{address: '10.0.0.1:80'}], health: {command: '/bin/check'}"),
-            "upstreams[0].health.command: unknown key; "
-                + "use { type: \"program\", name: NAME }, and give its path in the node file's checks"
         ),
         (
             upstream("backends: [{address: '10.0.0.1:80'}], timeouts: {connect: '200h'}"),

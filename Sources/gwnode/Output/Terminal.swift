@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 
 /// Writes the output of commands to standard output and standard error.

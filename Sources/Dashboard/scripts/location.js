@@ -20,6 +20,12 @@ function linkTo(page, name, parameters = {}) {
     return `#/${page}${name ? url`/${name}` : ""}${query && "?" + query}`;
 }
 
+/** Follows the link if the change succeeds, unless the user has left the page while it was pending. */
+async function goAfter(pending, link) {
+    const from = location.hash;
+    if ((await pending) && location.hash === from) location.hash = link;
+}
+
 /** Changes the page's parameters without adding to the browser's history. */
 function setParameters(changes) {
     const { page, name, parameters } = state.location;

@@ -78,7 +78,7 @@ function addConsumerForm(consumers) {
         const name = consumer.trim();
         // The request would replace the groups of an existing consumer.
         if (consumers.some(consumer => consumer.name === name)) return showMessage(`${name} exists already`, "bad");
-        if (await putConsumer(`Add ${name}`, name, groups)) location.hash = linkTo("consumers", name);
+        await goAfter(putConsumer(`Add ${name}`, name, groups), linkTo("consumers", name));
     }
     return form(
         "Add a consumer",
@@ -95,7 +95,7 @@ function consumerSettings({ name, groups, keys, hasPassword }) {
     }
     async function remove() {
         if (!confirm(`Remove ${name}? Its keys and its password stop working at once.`)) return;
-        if (await change(`Remove ${name}`, "DELETE", path)) location.hash = linkTo("consumers");
+        await goAfter(change(`Remove ${name}`, "DELETE", path), linkTo("consumers"));
     }
     const password = field(hasPassword ? "New password" : "Password (none is set)", "password", {
         type: "password",

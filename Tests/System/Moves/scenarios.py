@@ -152,7 +152,8 @@ class Scenarios:
         """The previous holder and the new one take turns. Their new processes know neither paths nor owners."""
         for is_owner in itertools.islice(itertools.cycle([True, False]), count):
             previous = self.transfer()
-            time.sleep(self.dice.choice([0, self.dice.random()]))
+            if self.dice.random() < 0.5:
+                self.mix.wait_until_served()
             n = previous if is_owner else self.cluster.wait_until("a leader", self.cluster.leader)
             self.say(f"reload of gw{n}")
             self.cluster.upgrade(n)

@@ -29,7 +29,7 @@ RELEASED_COMMIT = caa7796
 
 .PHONY: help deps checkers build demo check build-quick-tests build-tests test nightly interop mutants sanitize fuzz soak \
 	build-address build-thread build-forward-messages build-soak build-head-benchmark build-mutants build-released \
-	lint format docs/configuration.md deb rpm dist image install clean
+	lint format docs/reference/configuration.md deb rpm dist image install clean
 
 help:
 	@echo "make demo     a three-node cluster on this machine, with sample backends (BASE_PORT=8080)"
@@ -159,7 +159,7 @@ format:
 	$(SWIFT) format --in-place --recursive Package.swift Sources Tests
 
 # The configuration reference is made from the schema; a test compares the two.
-docs/configuration.md: build
+docs/reference/configuration.md: build
 	$(PRODUCT) reference > $@
 
 deb: setup-package build

@@ -52,7 +52,7 @@ extension Schema where Value == VirtualIPProviderSettings {
         .required(
             "provider", .choice,
             "\"netlink\": add the addresses to a network interface. \"exec\": run a command, as clouds require. "
-                + "\"routed\": add them to lo, where a routing daemon announces them; see docs/routed.md. "
+                + "\"routed\": add them to lo, where a routing daemon announces them; see docs/cluster/routed.md. "
                 + "\"loopback\": use 127.0.0.0/8, for tests on one machine. \"none\": never hold an address.")
     }
 
@@ -72,7 +72,8 @@ extension Schema where Value == VirtualIPProviderSettings {
     }
 
     private static var command: SchemaField<String> {
-        .required("command", .filePath, "Command that claims, releases and checks an address. See docs/hooks.md.")
+        .required(
+            "command", .filePath, "Command that claims, releases and checks an address. See docs/cluster/clouds.md.")
     }
 
     private static var timeout: SchemaField<Nanoseconds> {

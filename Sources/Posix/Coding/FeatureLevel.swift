@@ -2,7 +2,7 @@
 ///
 /// The cluster's level is part of the replicated state. It rises only when an operator's change requires it and every
 /// member runs a version that supports it. Until then all data is written in the old formats, so that any node can be
-/// downgraded. `docs/formats.md` lists the formats of each level.
+/// downgraded. `docs/reference/formats.md` lists the formats of each level.
 public enum FeatureLevel: UInt8, Hashable, Sendable, Comparable, CaseIterable {
     /// The lowest feature level: the formats of the gwnode releases that predate feature levels.
     case released = 1

@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// One invocation of the operator's hook command, as `COMMAND VERB ADDRESS EPOCH`. See docs/hooks.md for the contract.
+/// One invocation of the operator's hook command, as `COMMAND VERB ADDRESS EPOCH`. See docs/cluster/clouds.md.
 package struct VirtualIPHookCall: Equatable, Sendable, CustomStringConvertible {
     package enum Verb: String, Hashable, Sendable, CaseIterable {
         case claim

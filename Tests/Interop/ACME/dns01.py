@@ -1,4 +1,4 @@
-"""Three nodes get certificates by dns-01 from Pebble through Knot; exit 1 unless all goes as docs/dns-01.md says.
+"""Three nodes get certificates by dns-01 from Pebble through Knot; exit 1 unless all goes as the manual says.
 
 With --authoritative the nodes find the name servers themselves. That needs port 53, and so a network of its own.
 """

@@ -1,4 +1,4 @@
-"""Three nodes get, share and renew certificates; exit 1 unless all goes as docs/acme.md says."""
+"""Three nodes get, share and renew certificates; exit 1 unless all goes as docs/security/acme.md says."""
 
 import base64
 import contextlib

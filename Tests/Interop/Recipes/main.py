@@ -15,7 +15,7 @@ from lab.browser import Browser
 from lab.checks import check, skip
 from lab.process import ending_descendants
 
-PAGE = ROOT / "docs/recipes.md"
+PAGE = ROOT / "docs/traffic/recipes.md"
 TESTS = {
     "Django with gunicorn": django_recipes.with_gunicorn,
     "A single-page application with an API": web_recipes.single_page_application,

@@ -19,7 +19,7 @@ from lab.ports import free_ports
 from lab.process import ending_descendants, serving
 from sign_in import CALLBACK, CLIENT_SECRET, SIGNED_OUT, Site, log_in, running_site, scenario
 
-MANUAL = ROOT / "docs/authentication.md"
+MANUAL = ROOT / "docs/security/authentication.md"
 
 
 class Application(BaseHTTPRequestHandler):

@@ -31,8 +31,8 @@ SYSTEM_DIRECTORIES = ["/etc", "/home", "/opt", "/root", "/run", "/srv", "/usr", 
 
 # Another test runs the commands of these pages.
 ELSEWHERE = {
-    "docs/quick-start.md": "Tests/System/Packaging/quick-start runs it on three machines",
-    "docs/containers.md": "Tests/System/Packaging/image runs it on three machines",
+    "docs/start/quick-start.md": "Tests/System/Packaging/quick-start runs it on three machines",
+    "docs/start/containers.md": "Tests/System/Packaging/image runs it on three machines",
 }
 # These commands cannot run here, for the reason given.
 LEFT_OUT = {
@@ -246,8 +246,12 @@ def sections_to_run(name: str, page: pages.Page) -> dict[str, list[str]]:
     return found
 
 
+def manual() -> list[Path]:
+    return sorted(path for path in ROOT.glob("docs/**/*.md") if path.parent.name != "internals")
+
+
 def main(binary: Path, names: list[str]) -> None:
-    paths = [ROOT / name for name in names] or [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+    paths = [ROOT / name for name in names] or [ROOT / "README.md", *manual()]
     read = {path: pages.read(path) for path in paths}
     others = [*ROOT.glob("*.md"), *ROOT.glob("docs/internals/*.md"), *ROOT.glob("cluster-configs/*/README.md")]
     problems = pages.broken_links(read | {path: pages.read(path) for path in others})
@@ -281,6 +285,6 @@ if __name__ == "__main__":
         page_path, title = json.loads(arguments[1])
         run_section(program, sections_of(pages.read(Path(page_path)))[title])
     elif arguments == ["--record"]:
-        check_help(program, ROOT / "docs/commands.md", record=True)
+        check_help(program, ROOT / "docs/reference/commands.md", record=True)
     else:
         main(program, arguments)

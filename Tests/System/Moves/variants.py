@@ -21,7 +21,7 @@ LISTENER_PORTS = {
     messages.TCP_PORT,
     *messages.VIRTUAL_TCP_PORTS.values(),
 }
-# It admits only what docs/networks.md asks for, and tracks no connection whose SYN it has not seen.
+# It admits only what docs/cluster/networks.md asks for, and tracks no connection whose SYN it has not seen.
 FIREWALL = f"""table inet firewall {{
     chain input {{
         type filter hook input priority 0; policy drop

@@ -21,7 +21,7 @@ FIELDS = [
     *(("Content-Type", "application/json"), ("If-None-Match", '"a"'), ("Range", "bytes=0-")),
 ]
 BODY_SIZES = [0, 1, 1000, 65535, 65536, 300_000]
-# docs/php.md lists these differences.
+# docs/traffic/php.md lists these differences.
 DIFFERENT = {
     *("SERVER_SOFTWARE", "SERVER_PORT", "REMOTE_PORT", "REQUEST_TIME", "REQUEST_TIME_FLOAT", "HTTP_TRANSFER_ENCODING"),
     *("HTTP_X_FORWARDED_FOR", "HTTP_X_FORWARDED_PROTO", "HTTP_X_FORWARDED_HOST", "HTTP_X_FORWARDED_PORT"),

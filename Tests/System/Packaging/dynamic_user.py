@@ -17,9 +17,9 @@ def start_with_dynamic_user(node, package):
     node.run(f"""dpkg-deb --extract {package.name} files; cp files/usr/bin/gwnode /usr/bin
         groupadd --system gwnode-keys
         sed '{FORMER_UNIT}' files{UNIT} > former.service; cp former.service {UNIT}""")
-    node.override(example("buffering.md", "CacheDirectory"))
+    node.override(example("traffic/buffering.md", "CacheDirectory"))
     node.init()
-    node.add_setting(example("access-log.md", "accessLog:"))
+    node.add_setting(example("operate/access-log.md", "accessLog:"))
     node.run("systemctl reload gwnode; touch /var/cache/private/gwnode/kept")
     node.wait_for("a line", lambda: node.wait_until_served("/?first") or node.succeeds(f"grep first {ACCESS_LOG}"))
 

@@ -43,7 +43,7 @@ class Site:
             gwnode consumers add alice; echo value | gwnode secrets set kept""")
         for node in self.nodes:
             self.wait_until_healthy()
-            node.add_setting(example("access-log.md", "accessLog:"))
+            node.add_setting(example("operate/access-log.md", "accessLog:"))
             node.run("systemctl reload gwnode; systemctl enable --now nftables")
         self.wait_until_healthy()
 

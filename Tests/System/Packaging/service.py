@@ -40,7 +40,7 @@ def installs(node, package):
 
 def starts_on_its_own_disks(node):
     node.run("for parent in lib cache; do mount --mkdir -t tmpfs disk /var/$parent/gwnode; done")
-    node.override(example("buffering.md", "CacheDirectory"))
+    node.override(example("traffic/buffering.md", "CacheDirectory"))
     node.init()
     node.wait_until_served()
     check("the node runs as the user gwnode", holds=node.uid() == int(node.run("id -u gwnode")))
@@ -49,9 +49,9 @@ def starts_on_its_own_disks(node):
 
 
 def shares_only_its_logs(node):
-    node.add_setting(example("access-log.md", "accessLog:"))
+    node.add_setting(example("operate/access-log.md", "accessLog:"))
     node.run("systemctl reload gwnode; useradd shipper")
-    node.run(example("access-log.md", "usermod"))
+    node.run(example("operate/access-log.md", "usermod"))
     for path in "/?before", "/?after":
         if path == "/?after":
             node.rotate_logs()
@@ -69,7 +69,7 @@ def reads_keys_of_its_group(node):
     node.run("""openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 \\
         -subj /CN=shop.example.org -addext subjectAltName=DNS:shop.example.org \\
         -keyout shop.key -out /etc/gwnode/shop.crt""")
-    node.run(example("tls.md", "gwnode-keys"))
+    node.run(example("security/tls.md", "gwnode-keys"))
     files = 'certificate: "/etc/gwnode/shop.crt", key: "/etc/gwnode/shop.key"'
     listeners = f"""{{ name: "tls", port: 443, tls: {{ certificates: [{{ {files} }}] }} }},
         {{ name: "stream", port: {STREAM_PORT}, forwardTo: "stream" }},"""
@@ -160,7 +160,7 @@ def starts_after_a_run_as_root(node):
 
 def runs_hooks(node):
     node.write("/etc/gwnode/move-address", HOOK, "755")
-    provider = example("hooks.md", 'provider: "exec"').strip()
+    provider = example("cluster/clouds.md", 'provider: "exec"').strip()
     node.run(f"cp {NODE_FILE} correct; sed -i '/virtualAddress:/d' {NODE_FILE}")
     node.add_setting(provider)
     node.run("systemctl restart gwnode")
@@ -172,7 +172,7 @@ def runs_hooks(node):
 def recovers_offline(node):
     node.wait_until("gwnode status")
     # Without --yes, force-new-cluster exits with 1.
-    node.run(re.sub(r"(?m) +# shows what it would do$", " || true", example("backup.md", "force-new-cluster")))
+    node.run(re.sub(r"(?m) +# shows what it would do$", " || true", example("operate/backup.md", "force-new-cluster")))
     node.wait_until_served()
 
 

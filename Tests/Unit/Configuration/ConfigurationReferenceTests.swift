@@ -5,9 +5,9 @@ import Testing
 @Suite struct ConfigurationReferenceTests {
     @Test func generatedPageIsUpToDate() throws {
         let page = URL(filePath: #filePath).deletingLastPathComponent().appending(
-            path: "../../../docs/configuration.md")
+            path: "../../../docs/reference/configuration.md")
         let text = try String(contentsOf: page.standardized, encoding: .utf8)
-        #expect(text == ConfigurationReference.markdown, "run `make docs/configuration.md`")
+        #expect(text == ConfigurationReference.markdown, "run `make docs/reference/configuration.md`")
     }
 
     @Test(arguments: [

@@ -29,7 +29,7 @@ enum ForeignFileFormat {
         case .markdown: ("the file has a Markdown code fence", "keep only the JSON5 between the lines with ```")
         case .data(let name): ("this looks like \(name), but gwnode reads JSON5", "convert it to JSON; \(example)")
         case .program(let name):
-            ("this looks like \(name), but gwnode reads JSON5", "docs/coming-from.md translates its settings")
+            ("this looks like \(name), but gwnode reads JSON5", "docs/start/coming-from.md translates its settings")
         }
     }
 

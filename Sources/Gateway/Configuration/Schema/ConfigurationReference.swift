@@ -13,8 +13,8 @@ package enum ConfigurationReference {
             both and prints every problem.
 
             Both files are JSON5: comments, trailing commas and unquoted keys are allowed. Unknown keys are errors.
-            `"${NAME}"` stands for an [environment variable](installation.md#environment-variables), and
-            `"${secret:NAME}"` for a [secret](secrets.md).
+            `"${NAME}"` stands for an [environment variable](../start/installation.md#environment-variables), and
+            `"${secret:NAME}"` for a [secret](../security/secrets.md).
 
             - A **duration** is a number with the unit `ms`, `s`, `m`, `h`, `d`, `w` or `y` (365 days), such as `"250ms"`,
               `"1.5s"` or `"1m30s"`. Units can be written out, as in `"2 min"` or `"7 days"`.
@@ -33,7 +33,7 @@ package enum ConfigurationReference {
             In headings, `[]` stands for each element of an array and `*` for each value of an object. A heading with a
             condition, such as a certain `type`, lists additional keys that apply only under that condition.
 
-            `gwnode reference` prints this page. [routes.md](routes.md) explains what routes can do.
+            `gwnode reference` prints this page. [routes.md](../traffic/routes.md) explains what routes can do.
 
             A complete gateway file:
 

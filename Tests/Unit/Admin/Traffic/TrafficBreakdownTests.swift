@@ -142,7 +142,7 @@ import Testing
 
     @Test func troubleshootingPageHasEveryReason() throws {
         let root = #filePath.split(separator: "/").dropLast(5).joined(separator: "/")
-        let page = try String(contentsOfFile: "/\(root)/docs/troubleshooting.md", encoding: .utf8)
+        let page = try String(contentsOfFile: "/\(root)/docs/operate/troubleshooting.md", encoding: .utf8)
         let listed = page.split(separator: "\n").filter { $0.hasPrefix("| `") }.map { $0.split(separator: "`")[1] }
         #expect(Set(listed.map(String.init)) == Set(RequestFailureReason.allCases.map { "\($0.name)" }))
     }

@@ -1,4 +1,4 @@
-"""Runs the commands of README.md and docs/, and checks links and anchors.
+"""Runs the commands of README.md and docs/, and checks links, anchors and the generated references.
 
 Each section of a page has a cluster of its own, in namespaces of its own, so that it says all that a reader needs.
 `Tests/run docs -- PAGE…` checks only these pages.
@@ -20,6 +20,7 @@ from pathlib import Path
 
 import examples
 import pages
+import references
 from lab import ROOT
 from lab.checks import skip
 from lab.network import bring_up, unshare
@@ -259,6 +260,8 @@ def main(binary: Path, names: list[str]) -> None:
     for path, page in read.items():
         problems += wrong_words(binary, page)
         jobs |= sections_to_run(str(path.relative_to(ROOT)), page)
+    if read.keys() & references.PAGES:
+        problems += references.check(binary)
     if subprocess.run([*NAMESPACES, "true"], capture_output=True, check=False).returncode != 0:
         skip("commands of the documents", "this machine does not permit user and network namespaces")
         jobs = {}
@@ -286,5 +289,6 @@ if __name__ == "__main__":
         run_section(program, sections_of(pages.read(Path(page_path)))[title])
     elif arguments == ["--record"]:
         check_help(program, ROOT / "docs/reference/commands.md", record=True)
+        sys.exit("\n".join(references.check(program, record=True)) or None)
     else:
         main(program, arguments)

@@ -29,7 +29,7 @@ RELEASED_COMMIT = caa7796
 
 .PHONY: help deps checkers build demo check build-quick-tests build-tests test nightly interop mutants sanitize fuzz soak \
 	build-address build-thread build-forward-messages build-soak build-head-benchmark build-mutants build-released \
-	lint format docs/reference/configuration.md deb rpm dist image install clean
+	lint format docs docs/reference/configuration.md deb rpm dist image install clean
 
 help:
 	@echo "make demo     a three-node cluster on this machine, with sample backends (BASE_PORT=8080)"
@@ -40,6 +40,7 @@ help:
 	@echo "make nightly  sanitizers, fuzzers, mutants, interop and long runs (SUITES=…)"
 	@echo "make build    the gwnode binary, at .build/release/gwnode"
 	@echo "make lint     formatting and repository rules"
+	@echo "make docs     the manual as a site with search, in .build/site"
 	@echo "make fuzz     every parser under libFuzzer (FUZZ_SECONDS=60 per target)"
 	@echo "make sanitize the in-process tests under AddressSanitizer and ThreadSanitizer"
 	@echo "make soak     simulated clusters, seed after seed (SEEDS=… SECONDS=600)"
@@ -157,6 +158,11 @@ lint: setup-lint
 
 format:
 	$(SWIFT) format --in-place --recursive Package.swift Sources Tests
+
+docs: setup-lint
+	.ci/install-tools mkdocs
+	.build/mkdocs/bin/mkdocs build --strict
+	@echo "To read and search it: python3 -m http.server --bind 127.0.0.1 --directory .build/site"
 
 # The configuration reference is made from the schema; a test compares the two.
 docs/reference/configuration.md: build

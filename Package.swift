@@ -114,9 +114,11 @@ let package = Package(
                 "HTTP", "Model", "Configuration", "State", "Control", "CLinux", "Dashboard", "Posix", "Raft", "TLS",
                 "VirtualIP",
             ]),
+        gateway("Convert", uses: ["Configuration", "HTTP", "Model", "Posix"]),
         gateway("Node", uses: gatewayModules + ["CLinux", "VirtualIP", "Raft", "TLS", "Posix"]),
         .target(
-            name: "gwnode", dependencies: gatewayModules + ["Node", "CLinux", "VirtualIP", "Raft", "TLS", "Posix"],
+            name: "gwnode",
+            dependencies: gatewayModules + ["Convert", "Node", "CLinux", "VirtualIP", "Raft", "TLS", "Posix"],
             exclude: ["Main"], swiftSettings: unoptimised),
         .executableTarget(
             name: "gwnode-main", dependencies: ["gwnode", "Node", "Posix"], path: "Sources/gwnode/Main",
@@ -150,7 +152,8 @@ let package = Package(
         .target(
             name: "FuzzTargets",
             dependencies: [
-                "HTTP", "Model", "Proxy", "State", "Control", "COpenSSL", "Posix", "Raft", "TLS", "VirtualIP",
+                "HTTP", "Model", "Proxy", "Configuration", "Convert", "State", "Control", "COpenSSL", "Posix", "Raft",
+                "TLS", "VirtualIP",
             ],
             path: "Tests/Fuzz/Targets", swiftSettings: strict),
         .testTarget(
@@ -190,6 +193,9 @@ let package = Package(
         gatewayTests("State"),
         gatewayTests("Control"),
         gatewayTests("Admin"),
+        .testTarget(
+            name: "ConvertTests", dependencies: ["Configuration", "Convert", "Model"], path: "Tests/Unit/Convert",
+            swiftSettings: smallTest),
         .testTarget(
             name: "NodeTests", dependencies: gatewayModules + ["Node", "Ports", "Raft", "TLS", "Posix", "VirtualIP"],
             path: "Tests/Unit/Node",

@@ -170,6 +170,7 @@ def main():
             "probes": REPLIES + DATABASE_REPLIES, "json5": JSON5, "regex": REGEXES, "state-commands": state_commands(),
             "frames": released("frame"), "migration": released("note", "records", "legacy"),
             "tunnel-handover": tunnel_handovers(), "guard-messages": guard_messages(),
+            "convert": [path.read_bytes() for path in (pathlib.Path(__file__).parents[1] / "Corpus/convert").iterdir()],
             "fastcgi": fastcgi_responses(), "records": RECORDS, "jwt": TOKENS, "client-hello": [client_hello(name) for name in ("db.Example.org", None)]}
     if target not in ("request", "response", "chunked"):
         for message in made.get(target, []):

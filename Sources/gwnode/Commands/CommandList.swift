@@ -5,7 +5,7 @@ package enum CommandList {
         RunCommand.self,
         ProxyCommand.self,
         DemoCommand.self, DemoBackendCommand.self,
-        ValidateCommand.self,
+        ValidateCommand.self, ConvertCommand.self,
         StatusCommand.self,
         ConfigShowCommand.self, ConfigApplyCommand.self, ConfigHistoryCommand.self, ConfigDiffCommand.self,
         ConfigRollbackCommand.self, ConfigPartsCommand.self, ConfigRemoveCommand.self,

@@ -10,6 +10,7 @@ enum ForeignFileFormat {
     case data(String)
     /// The configuration of another program.
     case program(String)
+    case convertible(String)
 
     /// The amount of text that is examined. It is enough to get past a stock file's introductory comments.
     private static let sampleBytes = 32 << 10
@@ -30,6 +31,8 @@ enum ForeignFileFormat {
         case .data(let name): ("this looks like \(name), but gwnode reads JSON5", "convert it to JSON; \(example)")
         case .program(let name):
             ("this looks like \(name), but gwnode reads JSON5", "docs/start/coming-from.md translates its settings")
+        case .convertible(let name):
+            ("this looks like \(name), but gwnode reads JSON5", "`gwnode convert FILE` translates it")
         }
     }
 
@@ -66,11 +69,11 @@ enum ForeignFileFormat {
             return hasPunctuation && !hasYAMLBlocks ? .fragment : .data("YAML")
         }
         if first.isDirective(among: ["global_defs", "vrrp_instance", "vrrp_script"]) {
-            return .program("keepalived.conf")
+            return .convertible("keepalived.conf")
         }
-        if lines.contains(where: { $0.lastCharacter == ";" }) { return .program("nginx.conf") }
+        if lines.contains(where: { $0.lastCharacter == ";" }) { return .convertible("nginx.conf") }
         if first.isDirective(among: ["global", "defaults", "frontend", "backend", "listen"]) {
-            return .program("haproxy.cfg")
+            return .convertible("haproxy.cfg")
         }
         return first.text.hasSuffix(" {") && !first.text.hasPrefix("[") ? .program("a Caddyfile") : nil
     }

@@ -4,6 +4,10 @@ import Model
 /// Builds the hint for an unknown key. It never advises removing the key, which may be all that protects a route.
 enum UnknownKeyHint {
     static func text(for key: String, among known: [String]) -> String {
+        if key == "unconverted" {
+            return
+                "`gwnode convert` left this for you to decide; write the setting by hand or do without it, and then remove the key"
+        }
         let specific =
             SpellingCorrector.closest(to: key, among: known) != nil
             ? nil : ForeignConfigurationKeyHints.hint(for: key, among: known) ?? hint(forMisplaced: key)

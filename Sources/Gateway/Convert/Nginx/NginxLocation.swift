@@ -1,0 +1,128 @@
+/// A location, or a server for the requests that match none of its locations.
+struct NginxLocation {
+    let scope: NginxScope
+    private(set) var modifier = ""
+    /// Percent-encoded, and empty unless the location has a prefix or an exact path.
+    private(set) var path = ""
+    private(set) var condition = Condition.always
+
+    var isPrefix: Bool { modifier == "" || modifier == "^~" }
+    private var block: Directive { scope.block }
+
+    init(scope: NginxScope) { self.scope = scope }
+
+    init(parsing scope: NginxScope) throws(Unsupported) {
+        let text = scope.block.arguments.joined()
+        (self.scope, modifier) = (scope, ["=", "^~", "~*", "~"].first(where: text.hasPrefix) ?? "")
+        let source = String(text.dropFirst(modifier.count))
+        if modifier.hasPrefix("~") {
+            condition = try SearchExpression(source, ignoresCase: modifier == "~*", isDecoded: true).pathCondition()
+        } else {
+            path = PathLiteral.encoding(source)
+            condition = .path(path, isExact: modifier == "=")
+        }
+    }
+
+    func rules(in server: NginxServer) -> [Rule] {
+        if let line = scope.last("internal")?.used() {
+            for child in block.children { child.drop("clients cannot reach an internal location") }
+            if block.all("fastcgi_pass").isEmpty { return [Rule(block, .respond(404))] }
+            // A route that refused the script's own path would also refuse the requests that lead to the script.
+            line.report("requests for the script's own path are redirected to /, instead of getting 404")
+            return [Rule(block, .finish(with: ["redirect": ["to": "/", "status": 302]]))]
+        }
+        let content = [block].converted { _ in try self.content(in: server) }.first ?? [Rule(block, .respond(403))]
+        let rules = [NginxAccess.refusal(in: scope, server.draft)] + content
+        return block.name == "server" ? rules : NginxRewrites(scope: scope).rules(then: rules)
+    }
+
+    private func content(in server: NginxServer) throws(Unsupported) -> [Rule] {
+        let isProxy = !block.all("proxy_pass", "grpc_pass").isEmpty
+        var (action, handler) = (Action(), scope)
+        if !isProxy {
+            guard let files = try NginxFiles(self, server) else { return [Rule(block, .respond(404))] }
+            (action.settings, action.base, handler) = (files.settings, files.base, files.handler ?? scope)
+        }
+        for line in handler.block.all("proxy_pass", "grpc_pass").suffix(1) {
+            let location = isProxy ? self : NginxLocation(scope: handler)
+            if [line].converted({ try location.addProxy($0, to: &action, in: server) }).isEmpty {
+                return [Rule(block, .respond(502))]
+            }
+        }
+        for page in handler.all(["error_page"])
+        where page.arguments.contains(where: { $0.hasPrefix("=") || $0.hasPrefix("@") }) {
+            page.fail("it sends failed requests elsewhere; see `files.fallback`, `errors` and backup backends")
+        }
+        let limit = scope.last("client_max_body_size")?.used().value ?? "1m"
+        action.settings += [
+            "limits": ["bodyBytes": limit == "0" ? .largestBody : .text(limit)],
+            "compression": scope.isOn("gzip") ? true : nil,
+        ]
+        action.responseHeaders = (block.all("add_header", "expires").isEmpty ? handler : scope).responseHeaders
+        // After an internal redirect, the access rules of the other location apply too.
+        var rules = handler.block === block ? [] : [NginxAccess.refusal(in: handler, server.draft)]
+        // A prefix such as `/api` also takes `/apis`, but only whole segments can be replaced.
+        if let prefix = action.pathChange?.prefix ?? action.base {
+            rules.append(Rule(block, if: .not(PathChange.segments(prefix)), .respond(404)))
+        }
+        let finish = Rule.Effect.finish { [action] earlier in
+            let (change, settings) = (earlier.pathChange ?? action.pathChange, action.settings + earlier.settings)
+            earlier = action
+            (earlier.pathChange, earlier.settings) = (change, settings)
+        }
+        return rules + [Rule(block, finish)]
+    }
+
+    private func addProxy(_ line: Directive, to action: inout Action, in server: NginxServer) throws(Unsupported) {
+        let prefix = line.name == "grpc_pass" ? "grpc" : "proxy"
+        let pieces = line.value.split(separator: "://", maxSplits: 1).map(String.init)
+        let (url, hasTLS) = (pieces.last ?? "", pieces.count == 2 && pieces[0].hasSuffix("s"))
+        let socket = url.removing(prefix: "unix:").map { "unix:" + $0.prefix { $0 != ":" } }
+        let authority = socket ?? String(url.prefix { $0 != "/" })
+        let uri = String(url.dropFirst(authority.count + (socket == nil ? 0 : 1)))
+        if !uri.isEmpty, uri != path {
+            guard !path.isEmpty, !uri.contains("$") else { throw .rewrite }
+            action.pathChange = try PathChange(prefix: isPrefix ? path : nil, replacement: uri)
+        }
+        let variant: Members = [
+            "tls": hasTLS ? NginxUpstreams.tls(in: scope, prefix: prefix) : nil,
+            "protocol": prefix == "grpc" ? "http2" : nil,
+        ]
+        let upstream = try server.upstreams.upstream(
+            for: authority, defaultPort: hasTLS ? "443" : "80", variant, from: line)
+        action.settings += ["upstream": .text(upstream)] + Self.backendSettings(in: scope, prefix: prefix)
+        if let line = scope.last("proxy_redirect")?.used() {
+            if line.value == "off" { action.settings["rewrite", "locations"] = false }
+            if line.arguments.count > 1 {
+                line.report("the gateway translates URLs by its own rules; see docs/traffic/rewriting.md")
+            }
+        }
+        let headers = scope.all(["\(prefix)_set_header"]).filter {
+            $0.arguments.count == 2 && $0.arguments[1] != "$proxy_host"
+        }
+        if !headers.contains(where: { $0.value.lowercased() == "host" }) {
+            action.settings["rewrite", "host"] = .text(
+                socket == nil ? authority.removing(suffix: hasTLS ? ":443" : ":80") ?? authority : "localhost")
+        }
+        for header in headers {
+            let change: HeaderChanges.Change = header.arguments[1].isEmpty ? .remove : .set
+            server.draft.requestHeaderEdit(change, header.value, scope.template(header.arguments[1]), from: header)?(
+                &action)
+        }
+    }
+
+    /// nginx passes a backend's errors on, and buffers unless it is told not to.
+    static func backendSettings(in scope: NginxScope, prefix: String) -> Members {
+        let read = scope.timeout("\(prefix)_read_timeout")
+        let timeouts: Members = ["connect": scope.timeout("\(prefix)_connect_timeout"), "response": read, "idle": read]
+        let flags = ["request_buffering", "buffering"].map {
+            prefix != "grpc" && scope.isOn("\(prefix)_\($0)", default: true)
+        }
+        let buffering: Setting =
+            flags[0] == flags[1] ? true : ["requests": .flag(flags[0]), "responses": .flag(flags[1])]
+        return [
+            "timeouts": timeouts.unlessEmpty, "retryPolicy": ["statuses": .list([])],
+            "buffering": flags.contains(true) ? buffering : nil,
+        ]
+    }
+}

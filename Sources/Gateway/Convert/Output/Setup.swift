@@ -1,0 +1,85 @@
+import HTTP
+
+/// What the operator has to do besides applying the gateway file.
+struct Setup {
+    var interface: String?
+    /// Keys to add to each node file.
+    var nodeSettings = Members()
+    private var commands: [String] = []
+    private var namesByKey: [String: String] = [:]
+    private var names = Names()
+    private var fileRoots: Set<String> = []
+
+    var steps: [String] {
+        let option = interface.map { " --interface \(Self.quoted($0))" } ?? ""
+        let first =
+            "gwnode init --address UNUSED_IP\(option)  # on the standby; see the cutover in docs/start/convert.md"
+        return [first] + commands.grouped(by: \.self).map { $0[0] } + ["gwnode config apply gateway.json5"]
+    }
+
+    var nodeFileKeys: [String] {
+        let roots = fileRoots.isEmpty ? nil : Setting.texts(["/srv", "/var/www"] + fileRoots.sorted())
+        return (nodeSettings + ["fileRoots": roots]).pairs.map { "\($0): \($1.written())," }
+    }
+
+    static func quoted(_ word: String) -> String {
+        let isPlain = !word.isEmpty && word.utf8.allSatisfy { $0.isASCIILetterOrDigit || "/._-:=,@+".utf8.contains($0) }
+        return isPlain ? word : "'\(Setting.comment(word).replacing("'", with: #"'\''"#))'"
+    }
+
+    static func isSensitive(_ name: String) -> Bool {
+        "auth token secret key pass pwd cookie credential signature dsn database".words.contains {
+            name.lowercased().contains($0)
+        }
+    }
+
+    /// Responses cannot have secrets, so a header that looks like one is left out.
+    static func isPublic(_ name: String, _ value: String) -> Bool {
+        !isSensitive(name) || value.isEmpty || ["www-", "access-control-"].contains(where: name.lowercased().hasPrefix)
+    }
+
+    mutating func add(_ command: String) { commands.append(command) }
+
+    /// Returns the same name for the same key, and different ones for different keys.
+    mutating func name(for key: String, like text: String) -> String {
+        if namesByKey[key] == nil { namesByKey[key] = names.unique(text) }
+        return namesByKey[key] ?? text
+    }
+
+    /// Returns the name under which the cluster will store the certificate.
+    mutating func certificate(_ files: [String]) -> String {
+        let stem =
+            files[0].removing(suffix: "/fullchain.pem") ?? files[0].removing(suffix: ".pem")
+            ?? files[0].removing(suffix: ".crt")
+        let name = name(for: "certificate \(files[0])", like: (stem ?? files[0]).baseName)
+        add("gwnode certificates add \(name) \(files.map(Self.quoted).joined(separator: " "))")
+        return name
+    }
+
+    /// Returns the name of the secret that will hold the value.
+    mutating func secret(_ value: String, named name: String, from source: Directive) -> String {
+        let (key, isNew) = ("secret \(value)", namesByKey["secret \(value)"] == nil)
+        let name = self.name(for: key, like: name.lowercased())
+        if isNew { add("gwnode secrets set \(name)  # enter the value from \(Setting.comment("\(source.line)"))") }
+        return name
+    }
+
+    /// Returns the value, or a reference to a secret if its name or form suggests a credential.
+    mutating func hidingSecret(_ value: String, named name: String, from source: Directive) -> Setting {
+        let isCredential =
+            Self.isSensitive(name) || ["Basic ", "Bearer "].contains(where: value.hasPrefix) || value.contains("@")
+        let isTemplate = value.isEmpty || value.hasPrefix("{") || value.hasPrefix("Bearer {")
+        return isCredential && !isTemplate ? .secret(name: secret(value, named: name, from: source)) : .text(value)
+    }
+
+    mutating func allowFiles(below root: String) {
+        if !["/srv/", "/var/www/"].contains(where: (root + "/").hasPrefix) { fileRoots.insert(root) }
+    }
+
+    /// Adds the command that writes a shell script, and returns its path.
+    mutating func script(_ name: String, _ lines: [String]) -> Setting {
+        let (path, text) = ("/etc/gwnode/\(name)", (["#!/bin/sh"] + lines).map(Self.quoted).joined(separator: " "))
+        add("printf '%s\\n' \(text) > \(path) && chmod 755 \(path)  # on each node")
+        return .text(path)
+    }
+}

@@ -1,0 +1,69 @@
+import Posix
+
+/// Parses a file of nginx or keepalived, with the files that it includes.
+final class IncludeResolver {
+    /// What matters in the files that packages install, for a configuration that was copied without them.
+    private static let stockFiles = [
+        "mime.types": "", "fastcgi_params": "", "fastcgi.conf": "", "fastcgi-php.conf": "", "uwsgi_params": "",
+        "options-ssl-nginx.conf": "", "proxy_params": "proxy_set_header Host $http_host;",
+    ]
+
+    private let dialect: Dialect
+    private let reader: SourceReader
+    private var openFiles: [String] = []
+    private(set) var includedFiles: Set<String> = []
+
+    init(_ dialect: Dialect, _ reader: SourceReader) { (self.dialect, self.reader) = (dialect, reader) }
+
+    func parse(_ file: SourceFile, depth: Int = 0) throws(SourceError) -> [Directive] {
+        openFiles.append(file.path)
+        defer { openFiles.removeLast() }
+        return try BlockParser.parse(file, as: dialect, depth: depth, reader, include: include)
+    }
+
+    private func include(_ directive: Directive, in parent: Directive?, depth: Int) throws(SourceError) -> [Directive] {
+        let pattern = directive.value
+        let hasWildcard = pattern.contains(where: "*?[".contains)
+        let paths = candidates(for: pattern).lazy.map(reader.access.match).first { !$0.isEmpty } ?? []
+        if paths.isEmpty, let stock = Self.stockFiles[pattern.baseName] {
+            directive.drop("the file is missing, and is taken to be the one that packages install")
+            return try parse(SourceFile(path: pattern, bytes: Array(stock.utf8)), depth: depth)
+        }
+        if paths.isEmpty {
+            // A pattern may match nothing. Within a server, though, files that were not copied may hold access rules.
+            let isAbsent = candidates(for: resolve(".", relativeTo: pattern)).allSatisfy {
+                reader.access.match($0).isEmpty
+            }
+            let isHarmless =
+                hasWildcard
+                && (openFiles.count == 1 && parent?.name.isOne(of: "http stream") != false || !isAbsent
+                    || reader.access.isComplete)
+            directive.record(
+                isHarmless ? .reported : .unconverted,
+                "no file matches \(printable(pattern)); convert on the server itself, or the output of `nginx -T`")
+        }
+        var directives: [Directive] = []
+        for path in paths.sorted() {
+            if openFiles.contains(path) { throw SourceError(directive.line, "\(printable(path)) includes itself") }
+            guard let file = try reader.read(path, at: directive.used().line) else {
+                directive.fail("cannot read \(printable(path)); run the command as a user who can")
+                continue
+            }
+            includedFiles.insert(path)
+            directives += try parse(file, depth: depth)
+        }
+        return directives
+    }
+
+    /// nginx resolves paths against the directory of nginx.conf, which is the parent of a single site's directory.
+    /// Absolute paths are also tried there, for a copy of the whole directory or of single files.
+    private func candidates(for pattern: String) -> [String] {
+        let base = (dialect == .nginx ? openFiles.first : openFiles.last) ?? ""
+        let relative = ["/etc/nginx/", "/etc/keepalived/"].lazy.compactMap(pattern.removing(prefix:)).first ?? pattern
+        let beside =
+            pattern.contains("*") || pattern.hasSuffix(".") ? [] : [resolve(pattern.baseName, relativeTo: base)]
+        return [relative, "../" + relative].prefix(relative.hasPrefix("/") ? 1 : 2).map {
+            resolve($0, relativeTo: base)
+        } + (pattern.hasPrefix("/") ? [pattern] + beside : [])
+    }
+}

@@ -1,0 +1,53 @@
+import Model
+
+extension UInt8 {
+    /// Marks text whose value is unknown. No file can mean this byte itself.
+    static let unknown: UInt8 = 0
+}
+
+extension String {
+    init(word bytes: some Collection<UInt8>) {
+        self =
+            String(validating: bytes, as: UTF8.self)
+            ?? String(decoding: bytes.map { $0 < 0x80 ? $0 : .unknown }, as: UTF8.self)
+    }
+
+    var words: [String] { split(whereSeparator: \.isWhitespace).map(String.init) }
+    var baseName: String { String(split(separator: "/").last ?? "") }
+    var withoutFinalSlash: String { removing(suffix: "/") ?? self }
+
+    func isOne(of words: String) -> Bool { words.utf8.split(separator: 0x20).contains { $0.elementsEqual(utf8) } }
+    func removing(prefix: String) -> String? { hasPrefix(prefix) ? String(dropFirst(prefix.count)) : nil }
+    func removing(suffix: String) -> String? { hasSuffix(suffix) ? String(dropLast(suffix.count)) : nil }
+}
+
+extension Int {
+    init(word: String) throws(Unsupported) {
+        guard let number = UInt32(word) else { throw Unsupported("a whole number is missing") }
+        self.init(number)
+    }
+}
+
+extension Array {
+    /// The groups are in the order of their first elements.
+    func grouped(by key: (Element) -> some Hashable) -> [[Element]] {
+        Dictionary(grouping: indices) { key(self[$0]) }.values.sorted { $0[0] < $1[0] }.map { $0.map { self[$0] } }
+    }
+}
+
+/// Returns a template that yields the text, whatever braces it has.
+func literalTemplate(_ text: some StringProtocol) -> String { String(word: Template.escaping(Array(text.utf8)[...])) }
+
+/// Returns a template, or nil if `placeholder` knows none for the text after a marker. It also gives the variable's length.
+func replacingVariables(in text: String, startingWith marker: Character, placeholder: (Substring) -> (String, Int)?)
+    -> String?
+{
+    var (rest, template) = (text[...], "")
+    while let start = rest.firstIndex(of: marker) {
+        guard let (replacement, length) = placeholder(rest[start...].dropFirst().prefix(80)) else { return nil }
+        (template, rest) = (
+            template + literalTemplate(rest[..<start]) + replacement, rest[start...].dropFirst(1 + length)
+        )
+    }
+    return template + literalTemplate(rest)
+}

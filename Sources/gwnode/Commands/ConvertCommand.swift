@@ -1,0 +1,116 @@
+import Convert
+import Node
+import Posix
+
+struct ConvertCommand: Command {
+    static let syntax = CommandSyntax(
+        name: "convert", section: .configure, operands: "FILE...", operandCount: 1...1000,
+        options: [
+            .value("--format", "json5|json", "With json, print the outcome of every directive too. Default: json5.")
+        ],
+        summary: "Converts files of HAProxy, nginx and keepalived.",
+        details: """
+            Prints one gateway file. Notes and the next commands go to standard error. FILE may be - for standard input. \
+            It needs no cluster, runs nothing from the files, and copies no password.
+
+            Exits with 1 if a directive that affects routing or access is not converted. The gateway file then has the key \
+            `unconverted` in that place, and is invalid until you have decided and removed it. See docs/start/convert.md.
+            """,
+        examples: [
+            ("gwnode convert haproxy.cfg keepalived.conf > gateway.json5", "Convert a pair of load balancers"),
+            ("nginx -T | gwnode convert - > gateway.json5", "Convert all that nginx reads"),
+        ])
+
+    private enum Format: String, CaseIterable { case json5, json }
+
+    private struct Document: Encodable {
+        struct Entry: Encodable {
+            let file: String
+            let line: Int
+            let directive: String
+            let outcome: String
+            let notes: [String]
+        }
+
+        let complete: Bool
+        let gatewayFile: String
+        let commands: [String]
+        let nodeFileKeys: [String]
+        let directives: [Entry]
+    }
+
+    private let paths: [String]
+    private let format: Format
+
+    init(_ arguments: ParsedArguments) throws(UsageError) {
+        (paths, format) = (arguments.operands, try arguments.choice("--format") ?? .json5)
+    }
+
+    func run() throws(CommandError) {
+        var files: [SourceFile] = []
+        for path in paths {
+            let bytes = try CommandLineFileIO.read(path, limit: SourceReader.maxBytes)
+            files.append(SourceFile(path: CommandLineFileIO.displayName(of: path), bytes: bytes))
+        }
+        let conversion = try CommandError.wrap { () throws(SourceError) in try Conversion(files, access: FileAccess()) }
+        switch format {
+        case .json5:
+            Terminal.write(conversion.gatewayFile)
+            Terminal.writeNotice(Self.notes(on: conversion).joined(separator: "\n"))
+        case .json: OutputFormat.json.write(Self.document(for: conversion), or: "")
+        }
+        let open = conversion.directives.count { $0.outcome == .unconverted }
+        if open > 0 {
+            throw CommandError(
+                .failure,
+                "\(counted(open, "directive needs", plural: "directives need")) your decision; look for `unconverted` in the gateway file"
+            )
+        }
+    }
+
+    private static func document(for conversion: Conversion) -> Document {
+        let entries = conversion.directives.map {
+            Document.Entry(
+                file: $0.line.file, line: $0.line.number, directive: $0.name, outcome: "\($0.outcome ?? .unconverted)",
+                notes: $0.notes)
+        }
+        return Document(
+            complete: conversion.isComplete, gatewayFile: conversion.gatewayFile, commands: conversion.commands,
+            nodeFileKeys: conversion.nodeFileKeys, directives: entries)
+    }
+
+    /// The most important notes come last, where they stay on the screen.
+    private static func notes(on conversion: Conversion) -> [String] {
+        func section(_ heading: String, _ lines: [String]) -> [String] {
+            lines.isEmpty ? [] : [heading] + lines.map { "  \($0)" } + [""]
+        }
+        func lines(for outcome: Directive.Outcome) -> [String] {
+            let pairs = conversion.directives.filter { $0.outcome == outcome && !$0.followsItsBlock }.flatMap {
+                directive in directive.notes.map { ($0, directive) }
+            }
+            let groups = Dictionary(grouping: pairs.indices) { pairs[$0].0 }.sorted { $0.value[0] < $1.value[0] }
+            return groups.map { note, indexes in
+                var (seen, file): (Set<String>, String?) = ([], nil)
+                let directives = indexes.map { pairs[$0].1 }
+                let names = directives.map { printable($0.name) }.filter { seen.insert($0).inserted }.joined(
+                    separator: ", ")
+                let places = directives.filter { seen.insert("\($0.line)").inserted }.map { directive in
+                    defer { file = directive.line.file }
+                    return file == directive.line.file ? "\(directive.line.number)" : "\(directive.line)"
+                }
+                return outcome == .dropped
+                    ? "\(names): \(note)" : "\(places.joined(separator: ", ")): \(names): \(note)"
+            }
+        }
+        let counts = Directive.Outcome.allCases.map { outcome in
+            "\(conversion.directives.count { $0.outcome == outcome }) \(outcome)"
+        }
+        return section("Dropped as needless:", lines(for: .dropped))
+            + section("Check these differences:", lines(for: .reported))
+            + section("Add to each node file:", conversion.nodeFileKeys)
+            + section("Next, with the output in gateway.json5:", conversion.commands)
+            + section("Not converted:", lines(for: .unconverted)) + [
+                "\(counted(conversion.directives.count, "directive")): \(counts.joined(separator: ", "))"
+            ]
+    }
+}

@@ -1,0 +1,91 @@
+import Convert
+import Testing
+
+/// Covers what the comparison with the original programs cannot observe in a single request.
+struct SettingsTests {
+    @Test(arguments: [
+        ("", #"health: { type: "none" }"#),
+        ("default-server check", #"health: { interval: "2s", timeout: "2s", fall: 3 }"#),
+        ("option httpchk\n default-server check port 81 rise 1", #"type: "http", method: "OPTIONS", port: 81"#),
+        ("option httpchk GET /\n http-check expect ! rstatus ^5\n default-server check", #"statuses: ["200-499"]"#),
+        (
+            "option tcp-check\n tcp-check send PING\\r\\n\n tcp-check expect string +PONG\n tcp-check send info\\r\\n\n tcp-check expect string role:master\n default-server check",
+            #"send: "PING\r\ninfo\r\n", expect: "role:master""#
+        ),
+        (
+            "timeout connect 1500\n timeout server 0",
+            #"timeouts: { connect: "1500ms", response: "168h", idle: "168h" }"#
+        ),
+        ("balance source\n cookie SRV insert", #"sticky: { cookie: "SRV" }"#),
+        (
+            "default-server ssl ca-file /ca.pem sni str(a.example.org) send-proxy-v2",
+            #"tls: { authority: "/ca.pem", serverName: "a.example.org" }, proxyProtocol: "v2""#
+        ),
+        ("server b 10.0.0.2:80 backup\n server c 10.0.0.3:80 backup", #"algorithm: "failover""#),
+    ])
+    func convertsABackendOfHAProxy(lines: String, expected: String) throws {
+        let converted = try Converted.haproxy("", backend: lines)
+        #expect(converted.compact.contains(expected))
+        #expect(converted.problems.isEmpty)
+    }
+
+    @Test(arguments: [
+        ("", #"buffering: true"#), ("", #"bodyBytes: "1m""#), ("client_max_body_size 0;", #"bodyBytes: "1024TiB""#),
+        ("proxy_buffering off;", "buffering: { requests: true, responses: false }"),
+        ("proxy_read_timeout 90;", #"response: "90s""#),
+
+    ])
+    func convertsALocationOfNginx(lines: String, expected: String) throws {
+        let converted = try Converted(
+            "server { location / { proxy_pass http://10.0.0.1; \(lines) } }"
+        )
+        #expect(converted.compact.contains(expected))
+        #expect(converted.problems.isEmpty)
+    }
+
+    @Test func aServerThatSharesItsPortAsksForCertificatesOnItsRoutes() throws {
+        let tls = "listen 443 ssl; ssl_certificate /a.pem; ssl_certificate_key /a.pem; return 204;"
+        let converted = try Converted(
+            "server { \(tls) }\nserver { server_name b.org; ssl_client_certificate /ca.pem; ssl_verify_client on; \(tls) }"
+        )
+        #expect(converted.compact.contains(#"mode: "optional""#))
+        #expect(converted.compact.contains(#"host: "b.org", path: "/", clientSubjects: ["*"]"#))
+    }
+
+    private static func keepalived(_ name: String, _ lines: String) -> String {
+        """
+        global_defs { router_id \(name) }
+        vrrp_script proxy { script "killall -0 haproxy" }
+        vrrp_instance a {
+            \(lines)
+            virtual_ipaddress { 10.0.0.9/24 dev eth0 }
+            track_script { proxy }
+        }
+        """
+    }
+
+    @Test func theAddressPrefersTheMachineWithTheHighestPriority() throws {
+        let pair = try Converted(Self.keepalived("one", "priority 90"), Self.keepalived("two", "priority 120"))
+        #expect(pair.compact.contains(#"prefer: "two""#))
+        #expect(pair.compact.contains(#"withoutQuorum: "hold""#))
+        #expect(try !Converted(Self.keepalived("one", "state MASTER\n nopreempt")).text.contains("prefer"))
+        #expect(
+            try !Converted(Self.keepalived("one", "unicast_peer {\n 10.0.0.2\n 10.0.0.3\n }")).text.contains(
+                "withoutQuorum"))
+    }
+
+    @Test func aScriptThatWatchesTheProxyIsNeedlessOnlyIfTheProxyIsReplaced() throws {
+        let alone = try Converted(Self.keepalived("one", ""))
+        #expect(alone.compact.contains(#"needs: ["proxy"]"#))
+        #expect(alone.conversion.nodeFileKeys == [#"checks: { proxy: { path: "/etc/gwnode/proxy" } },"#])
+        #expect(
+            try !Converted(Self.keepalived("one", ""), "listen a\n bind :80\n server a 10.0.0.1:80").text.contains(
+                "needs"))
+    }
+
+    @Test func hooksBecomeOneScript() throws {
+        let converted = try Converted(Self.keepalived("one", "notify /all.sh\n notify_backup \"/state.sh backup\""))
+        #expect(converted.everything.contains(#""held 10.0.0.9" ]; then /all.sh INSTANCE a MASTER;"#))
+        #expect(converted.everything.contains(#""released 10.0.0.9" ]; then /state.sh backup;"#))
+    }
+}

@@ -29,6 +29,7 @@ COMBINATIONS = [
     *NAMESPACE_TOOLS,
     *(Requirement(f"/usr/lib/python3/dist-packages/{p}", "setup-test") for p in ("brotli.py", "hpack", "zstandard")),
 ]
+ORIGINALS = [*NAMESPACE_TOOLS, *(Requirement(name, "setup-test") for name in ("haproxy", "nginx", "keepalived"))]
 NSPAWN = [*NAMESPACE_TOOLS, Requirement("systemd-nspawn", "setup-systemd")]
 SYSTEMD_12 = [*NSPAWN, Requirement(".build/systemd-12", "tool-systemd-12")]
 SYSTEMD_13 = [*NSPAWN, Requirement(".build/systemd-13", "tool-systemd-13")]
@@ -188,6 +189,8 @@ SYSTEM = [
     ),
     namespaced("addresses", python("System/Addresses/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.5),
     system("switching", python("System/Switching/main.py"), requires=[Requirement("curl", "setup-test")], cores=0.2),
+    namespaced("convert", python("System/Convert/main.py"), requires=ORIGINALS, cores=0.7),
+    namespaced("cutover", python("System/Convert/cutover.py"), requires=ORIGINALS, cores=0.5),
     system("php", python("System/PHP/main.py"), requires=[Requirement("nginx", "setup-test")], cores=0.3),
     system("plans", python("System/Plans/main.py"), cores=0.3),
     lifecycle("lifecycle", arguments=["--steps 15 --seed 1"]),
@@ -343,6 +346,13 @@ NIGHTLY = [
         cores=1,
         requires=NAMESPACE_TOOLS,
         allowed_skips=SANITIZER_SKIPS,
+    ),
+    nightly(
+        "random-conversions",
+        python("System/Convert/main.py"),
+        arguments=["--only random --first 100 --seeds 300"],
+        requires=ORIGINALS,
+        uses_ports=False,
     ),
     nightly("fuzzers", 'Tests/Fuzz/run "$@"', program=None),
     nightly(

@@ -1,0 +1,192 @@
+"""Sends the same requests to HAProxy or nginx and to gwnode with the converted file, and compares the outcomes.
+
+The configurations are those of Tests/Corpus/convert and seeded random ones. All runs in a network namespace of its own,
+so their ports are free.
+"""
+
+import argparse
+import collections
+import json
+import os
+import re
+import sys
+import urllib.parse
+from pathlib import Path
+
+import generated
+import traffic
+from lab import ROOT
+from lab.certificates import make_certificate, openssl
+from lab.checks import check
+from lab.cluster import Cluster
+from lab.network import enter_namespaces, on
+from lab.php import serving_php
+from lab.process import run, serving
+
+SERVER = Path("/srv")
+READY = 7999
+PASSWORD = "sesame"
+SCRIPT = "<?php echo json_encode([$_SERVER['SCRIPT_NAME'], $_SERVER['REQUEST_URI'], $_SERVER['APP_SECRET'] ?? '']);"
+FILES = {
+    **{f"site/{name}": name for name in ("index.html", "docs/guide.html", "static/site.css", "private/notes.txt")},
+    **{f"blog/{name}.php": SCRIPT for name in ("index", "wp-login", "wp-admin/index", "uploads/shell", "cache/run")},
+    "blog/style.css": "style",
+    "empty/.keep": "",
+}
+NGINX = """load_module /usr/lib/nginx/modules/ngx_stream_module.so;
+daemon off; master_process off; user root; pid nginx.pid; error_log stderr; events {}
+"""
+
+
+def prepare_machine():
+    on(None, f"mount -t tmpfs tmpfs {SERVER}")
+    on(None, "mount -t tmpfs tmpfs /var/lib/nginx")
+    on(None, "ip route add local 10.0.0.0/8 dev lo")
+    for name, text in FILES.items():
+        (SERVER / name).parent.mkdir(parents=True, exist_ok=True)
+        (SERVER / name).write_text(text)
+    for name in ("tls", "work", "bin"):
+        (SERVER / name).mkdir()
+    (SERVER / "work/fastcgi.conf").symlink_to("/etc/nginx/fastcgi.conf")
+    (SERVER / "staff.htpasswd").write_bytes(b"anna:" + openssl("passwd", "-apr1", PASSWORD))
+    certificate = make_certificate(SERVER / "tls", "site", "DNS:example.org")
+    certificate.bundle()
+    traffic.start_backends(certificate)
+
+
+def ask_original(path, requests):
+    """The original gets one more listener, which refuses nobody and so shows that it has started."""
+    work = SERVER / "work"
+    if path.suffix == ".cfg":
+        (work / "ready.cfg").write_text(f"defaults\nfrontend ready\n  bind :{READY}\n  mode http\n")
+        command = ["haproxy", "-db", "-f", str(path), "-f", "ready.cfg"]
+    else:
+        outer, inner = (f"include {path};", "") if "stream {" in path.read_text() else ("", f"include {path};")
+        (work / "nginx.conf").write_text(
+            f"{NGINX} {outer} http {{ access_log off; {inner} server {{ listen {READY}; }} }}"
+        )
+        command = ["nginx", "-e", "stderr", "-p", str(work), "-c", "nginx.conf"]
+    with serving(command, READY, work):
+        return {request: traffic.send(request) for request in {*requests, *map(normalized, requests)}}
+
+
+def apply(cluster, conversion):
+    """Runs the commands that the conversion prints, as its user would."""
+    (cluster.folder / "gateway.json5").write_text(conversion["gatewayFile"])
+    environment = f"cd {cluster.folder}; export PATH={SERVER}/bin:$PATH GWNODE_ADMIN={cluster.admin(1)}"
+    for command in conversion["commands"]:
+        if not command.startswith(("gwnode init", "gwnode join")):
+            run("bash", "-eo", "pipefail", "-c", f"{environment}; {command}", text=PASSWORD)
+
+
+def normalized(request):
+    path, mark, query = request.target.partition("?")
+    path = re.sub("%[67].", lambda match: urllib.parse.unquote(match[0]), path.removeprefix("/x/.."))
+    return request._replace(target=re.sub("^//", "/", path) + mark + query)
+
+
+def judge(text, request, originals, converted):
+    """Returns "same", or the name of a difference that docs/start/convert.md lists. Returns None for any other."""
+    original, usual = originals[request], originals[normalized(request)]
+    if converted == original:
+        return "same"
+    if usual.status == 405 and "try_files" in text:
+        return "the backend gets methods that files do not allow"
+    adds_slash = usual.status == 301 and usual.location.startswith(normalized(request).target.partition("?")[0] + "/")
+    if adds_slash and ("fastcgi" in text or (converted.status == 405 and "root" in text)):
+        return "not every request for a directory gets a final slash"
+    if converted.is_admitted and original.is_refusal and usual.is_refusal:
+        return None
+    if (
+        (usual.status, converted.status) == (403, 404)
+        and request.target.partition("?")[0].endswith("/")
+        and "root" in text
+    ):
+        return "a directory without an index gets 404"
+    if converted.status == 400 and (
+        original.is_refusal or re.search("(?i)shop|[A-Z]", request.target) or ".php" in request.target
+    ):
+        return "a backend might read the path as a protected one"
+    if converted.is_refusal and original.is_refusal:
+        statuses = {converted.status, original.status}
+        if statuses <= {0, 401, 403} or 405 in statuses:
+            return "another status for a refusal"
+    if request != normalized(request) and (
+        (converted.status, converted.content[:5]) == (usual.status, usual.content[:5])
+        or (converted.is_refusal and usual.is_refusal)
+    ):
+        return "the path is normalized"
+    if any(re.search(pattern, normalized(request).target) for pattern in traffic.hints(text, "differs")):
+        return "named by the configuration"
+    return None
+
+
+def compare(cluster, paths, count):
+    conversions = {
+        path: json.loads(run(cluster.binary, "convert", "--format", "json", path, check=False).stdout) for path in paths
+    }
+    open_ones = [path for path in paths if not conversions[path]["complete"]]
+    for path in open_ones:
+        reasons = {
+            note
+            for entry in conversions[path]["directives"]
+            if entry["outcome"] == "unconverted"
+            for note in entry["notes"]
+        }
+        # Random rules can need two regular expressions on one route.
+        check(
+            f"{path.name} names what it lacks: {reasons}",
+            holds="random" in path.name and all("two tests" in reason for reason in reasons),
+        )
+    check(f"{len(open_ones)} of {len(paths)} need a decision", holds=len(open_ones) <= len(paths) // 4)
+    requests = {
+        path: list(traffic.requests_for(path.read_text(), path.name, count)) for path in paths if path not in open_ones
+    }
+    originals = {path: ask_original(path, requests[path]) for path in requests}
+    cluster.start(1)
+    cluster.wait_for_leader()
+    verdicts, failures = collections.Counter(), []
+    for path, sent in requests.items():
+        check(f"{path.name} is converted without its password", holds=PASSWORD not in json.dumps(conversions[path]))
+        apply(cluster, conversions[path])
+        if '"failover"' in conversions[path]["gatewayFile"]:
+            cluster.wait_for_status(0)
+        found = []
+        for request in sent:
+            converted = traffic.send(request)
+            verdicts[verdict := judge(path.read_text(), request, originals[path], converted)] += 1
+            if verdict is None:
+                found.append(f"{path.name}: {request}\n  original  {originals[path][request]}\n  converted {converted}")
+        failures += found[:4]
+    print(*failures, sep="\n")
+    check(f"{len(requests)} configurations agree: {dict(verdicts)}", holds=not failures)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=os.path.abspath)
+    parser.add_argument("--seeds", type=int, default=10, help="random configurations for each program")
+    parser.add_argument("--first", type=int, default=1, help="the first seed")
+    parser.add_argument("--requests", type=int, default=200, help="for each configuration")
+    parser.add_argument("--only", default="", help="a part of the names of the configurations to try")
+    options = parser.parse_args()
+    enter_namespaces(or_skip="conversions")
+    prepare_machine()
+    (SERVER / "bin/gwnode").symlink_to(options.binary)
+    paths = sorted((ROOT / "Tests/Corpus/convert").glob("[hn]*-*"))
+    for seed in range(options.first, options.first + options.seeds):
+        for name, text in (
+            (f"random-{seed}.cfg", generated.haproxy(seed)),
+            (f"random-{seed}.conf", generated.nginx(seed)),
+        ):
+            paths.append(SERVER / "work" / name)
+            paths[-1].write_text(text)
+    with Cluster(options.binary, SERVER / "work") as cluster, serving_php(SERVER, "php"):
+        cluster.configure(
+            [None], gatewayFile=None, virtualAddress=None, fileRoots=["/srv/site", "/srv/blog", "/srv/empty"]
+        )
+        compare(cluster, [path for path in paths if options.only in path.name], options.requests)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -13,9 +13,10 @@ package struct Conversion {
     package var isComplete: Bool { !directives.contains { $0.outcome == .unconverted } }
 
     package init(_ files: [SourceFile], access: FileAccess) throws(SourceError) {
-        let (draft, reader) = (Draft(), SourceReader(access))
+        let reader = SourceReader(access)
         let input = try Input(files, reader)
-        HAProxyConverter.convert(input.haproxy, into: draft, reader)
+        let draft = Draft(reader)
+        HAProxyConverter.convert(input.haproxy, into: draft)
         NginxConverter.convert(input.nginx, into: draft)
         let proxies = (input.haproxy.isEmpty ? [] : ["haproxy"]) + (input.nginx.isEmpty ? [] : ["nginx"])
         KeepalivedConverter.convert(input.keepalived, replacing: proxies, into: draft)
@@ -30,15 +31,21 @@ package struct Conversion {
         }
 
         let heading = "Converted from \(files.map(\.path.baseName).joined(separator: ", "))."
-        let unmarked = writer.text(heading: heading, marking: [])
+        var unmarked = ""
         if draft.listeners.isEmpty, draft.addresses.isEmpty {
             first.fail("the files have no frontend, server or virtual address; name those that do too")
+        } else if let excess = draft.upstreams.dropFirst(GatewayConfiguration.Limit.upstreams).first {
+            excess.sources[0].fail(
+                "a gateway file has at most \(GatewayConfiguration.Limit.upstreams) upstreams; see docs/traffic/parts.md"
+            )
         } else {
-            Self.reportInvalidValues(in: unmarked.text, sources: unmarked.sources, otherwiseAt: first)
+            let written = writer.text(heading: heading, marking: [])
+            Self.reportInvalidValues(in: written.text, sources: written.sources, otherwiseAt: first)
+            unmarked = written.text
         }
-        directives = Self.flattened(roots)
+        directives = roots.flatMap(\.withDescendants)
         let hasMarks = directives.contains { $0.outcome == .unconverted }
-        gatewayFile = hasMarks ? writer.text(heading: heading, marking: roots).text : unmarked.text
+        gatewayFile = hasMarks ? writer.text(heading: heading, marking: roots).text : unmarked
         (commands, nodeFileKeys) = (draft.setup.steps, draft.setup.nodeFileKeys)
     }
 
@@ -54,9 +61,6 @@ package struct Conversion {
         }
     }
 
-    private static func flattened(_ directives: [Directive]) -> [Directive] {
-        directives.flatMap { [$0] + flattened($0.children) }
-    }
 }
 
 /// The parsed files. Those of one proxy form one configuration, whereas each of keepalived's belongs to one machine.
@@ -67,19 +71,20 @@ private struct Input {
 
     init(_ files: [SourceFile], _ reader: SourceReader) throws(SourceError) {
         var nginxFiles: [(path: String, directives: [Directive])] = []
-        let nginxResolver = IncludeResolver(.nginx, reader)
+        let nginxResolver = IncludeResolver(.nginx, reader, access: reader.access)
         for file in files {
             try reader.count(file, at: SourceLine(file: file.path, number: 1))
             let dumped = file.dumpedFiles
             if let main = dumped.first {
                 let access = FileAccess(files: Dictionary(dumped.map { ($0.path, $0.bytes) }) { first, _ in first })
-                nginx += try IncludeResolver(.nginx, SourceReader(access)).parse(main)
+                nginx += try IncludeResolver(.nginx, reader, access: access).parse(main)
                 continue
             }
             switch try file.dialect() {
             case .haproxy: try HAProxyParser.parse(file, into: &haproxy, reader)
             case .nginx: nginxFiles.append((file.path, try nginxResolver.parse(file)))
-            case .keepalived: keepalived.append(try IncludeResolver(.keepalived, reader).parse(file))
+            case .keepalived:
+                keepalived.append(try IncludeResolver(.keepalived, reader, access: reader.access).parse(file))
             }
         }
         nginx += nginxFiles.filter { !nginxResolver.includedFiles.contains($0.path) }.flatMap(\.directives)

@@ -10,7 +10,7 @@ struct ConvertCommand: Command {
         ],
         summary: "Converts files of HAProxy, nginx and keepalived.",
         details: """
-            Prints one gateway file. Notes and the next commands go to standard error. FILE may be - for standard input. \
+            Prints one gateway file. Notes and the next commands go to standard error. FILE may be - for standard input, as for the output of `nginx -T`. \
             It needs no cluster, runs nothing from the files, and copies no password.
 
             Exits with 1 if a directive that affects routing or access is not converted. The gateway file then has the key \
@@ -18,7 +18,7 @@ struct ConvertCommand: Command {
             """,
         examples: [
             ("gwnode convert haproxy.cfg keepalived.conf > gateway.json5", "Convert a pair of load balancers"),
-            ("nginx -T | gwnode convert - > gateway.json5", "Convert all that nginx reads"),
+            ("gwnode convert /etc/nginx/nginx.conf > gateway.json5", "Convert nginx's file with its includes"),
         ])
 
     private enum Format: String, CaseIterable { case json5, json }
@@ -27,7 +27,8 @@ struct ConvertCommand: Command {
         struct Entry: Encodable {
             let file: String
             let line: Int
-            let directive: String
+            /// Absent within a block that is not converted, whose lines can start with a password.
+            let directive: String?
             let outcome: String
             let notes: [String]
         }
@@ -71,7 +72,8 @@ struct ConvertCommand: Command {
     private static func document(for conversion: Conversion) -> Document {
         let entries = conversion.directives.map {
             Document.Entry(
-                file: $0.line.file, line: $0.line.number, directive: $0.name, outcome: "\($0.outcome ?? .unconverted)",
+                file: $0.line.file, line: $0.line.number, directive: $0.followsItsBlock ? nil : $0.name,
+                outcome: "\($0.outcome ?? .unconverted)",
                 notes: $0.notes)
         }
         return Document(

@@ -15,7 +15,7 @@ struct NodeDrainCommand: Command {
             were cut. Until `gwnode node undrain`, even after restarts, the node leads only if no other node can. It \
             still serves its own addresses, and its /readyz returns 503.
 
-            With --wait, they get an hour, unless the node file sets moveTimeout. Ctrl-C leaves the drain in force, and \
+            With --wait and forwardConnections, they get an hour. Ctrl-C leaves the drain in force, and \
             a drain without --wait ends the waiting. Progress goes to standard error.
             """,
         examples: [

@@ -143,7 +143,8 @@ class Pair:
             )
 
     def shell(self, name, command, *, check=True):
-        function = f'gwnode() {{ case $1 in init | join) {self.binary} "$@" --directory {name};; *) {self.binary} "$@" --config {name}/node.json5;; esac; }}'
+        setup, other = f'{self.binary} "$@" --directory {name}', f'{self.binary} "$@" --config {name}/node.json5'
+        function = f"gwnode() {{ case $1 in init | join) {setup};; *) {other};; esac; }}"
         return run(
             *launcher(MACHINES[name]),
             "bash",
@@ -160,6 +161,7 @@ class Pair:
         check(f"the manual has steps for {heading!r}", holds=len(steps) > 2)
         for name, line in steps:
             replacements = {"192.0.2.10": VIP, "192.0.2.99": SPARE, "192.0.2.12": "10.78.0.2", "TOKEN": self.token}
+            replacements |= {"/etc/gwnode": name, "/var/lib/gwnode": f"{name}/data"}
             command = re.sub("|".join(replacements), lambda match, known=replacements: known[match[0]], line)
             self.step(name, command)
 
@@ -212,7 +214,6 @@ def main():
                     "lb2", f"curl -s -o /dev/null -w '%{{http_code}}' http://{VIP}/administrator"
                 ).stdout
                 check(f"{server} refuses /administrator", holds=refusal == "403")
-            run("rm", "-r", folder / "lb1", folder / "lb2")
             pair.token = ""
         load.is_running = False
         stop(*pair.processes.values())

@@ -68,8 +68,8 @@ def nginx(seed):
         for path in rng.sample(candidates, min(count, len(candidates))):
             nested = locations(path, 1) if not parent and rng.random() < 0.25 else ""
             found.append(f"location {rng.choice(['', '', '^~ '])}{path} {{ {content()} {nested} }}")
-        for expression in rng.sample(EXPRESSIONS, rng.randint(0, 2)):
-            found.append(f"location {rng.choice(['~', '~*'])} {expression} {{ {content()} }}")
+        expressions = rng.sample(EXPRESSIONS, rng.randint(0, 2))
+        found += [f"location {rng.choice(['~', '~*'])} {expression} {{ {content()} }}" for expression in expressions]
         return "\n    ".join(rng.sample(found, len(found)))
 
     names = rng.sample([*HOSTS, "*.example.org", "*.a.example.org", "*.x.a.example.org"], 6)

@@ -88,37 +88,27 @@ def normalized(request):
 def judge(text, request, originals, converted):
     """Returns "same", or the name of a difference that docs/start/convert.md lists. Returns None for any other."""
     original, usual = originals[request], originals[normalized(request)]
-    if converted == original:
-        return "same"
-    if usual.status == 405 and "try_files" in text:
-        return "the backend gets methods that files do not allow"
-    adds_slash = usual.status == 301 and usual.location.startswith(normalized(request).target.partition("?")[0] + "/")
-    if adds_slash and ("fastcgi" in text or (converted.status == 405 and "root" in text)):
-        return "not every request for a directory gets a final slash"
-    if converted.is_admitted and original.is_refusal and usual.is_refusal:
-        return None
-    if (
-        (usual.status, converted.status) == (403, 404)
-        and request.target.partition("?")[0].endswith("/")
-        and "root" in text
-    ):
-        return "a directory without an index gets 404"
-    if converted.status == 400 and (
-        original.is_refusal or re.search("(?i)shop|[A-Z]", request.target) or ".php" in request.target
-    ):
-        return "a backend might read the path as a protected one"
-    if converted.is_refusal and original.is_refusal:
-        statuses = {converted.status, original.status}
-        if statuses <= {0, 401, 403} or 405 in statuses:
-            return "another status for a refusal"
-    if request != normalized(request) and (
-        (converted.status, converted.content[:5]) == (usual.status, usual.content[:5])
-        or (converted.is_refusal and usual.is_refusal)
-    ):
-        return "the path is normalized"
-    if any(re.search(pattern, normalized(request).target) for pattern in traffic.hints(text, "differs")):
-        return "named by the configuration"
-    return None
+    target = normalized(request).target
+    path, both_refuse = target.partition("?")[0], converted.is_refusal and usual.is_refusal
+    adds_slash = usual.status == 301 and usual.location.startswith(f"{path}/")
+    # The first that holds decides, so nothing below None can excuse a request that should have been refused.
+    verdicts = {
+        "same": converted == original,
+        "the backend gets methods that files do not allow": usual.status == 405 and "try_files" in text,
+        "the exception of a lookahead ignores letter case": "(?!well-known)" in text
+        and path.startswith("/.WELL-KNOWN"),
+        None: converted.is_admitted and original.is_refusal and usual.is_refusal,
+        "a backend might read the path as a protected one": converted.status == 400
+        and (usual.is_refusal or re.search("shop|[A-Z]|[.]php", target)),
+        "another status for a refusal": both_refuse
+        and ({converted.status, usual.status} <= {0, 401, 403} or 405 in (converted.status, usual.status)),
+        "a directory without an index gets 404": both_refuse and path.endswith("/") and "root" in text,
+        "a directory gets no final slash": adds_slash and ("fastcgi" in text or converted.status == 405),
+        "the path is normalized": request != normalized(request)
+        and (converted.status, converted.content[:5]) == (usual.status, usual.content[:5]),
+        "named by the configuration": any(re.search(pattern, target) for pattern in traffic.hints(text, "differs")),
+    }
+    return next((verdict for verdict, holds in verdicts.items() if holds), None)
 
 
 def compare(cluster, paths, count):

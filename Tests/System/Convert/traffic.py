@@ -101,12 +101,14 @@ def requests_for(text, seed, count):
     words = re.findall(r"(?<=[ ^])/[\w./%?=-]*", re.sub(r"/(srv|etc|dev)/\S+|# differs.*", "", text))
     endings = ["", "x", "/", "/a", *re.findall(r"(?<=[ \\])\.[a-z]{2,4}\b", text)]
     paths = {re.sub("//+", "/", word.rstrip("/") + ending) or "/" for word in [*words, "/a"] for ending in endings}
-    paths = {path if path.startswith("/") else f"/{path}" for path in paths | {"/", *words}}
-    paths = sorted(path for path in paths if not re.search(r"/[.]+(/|$)", path))
+    paths = {
+        path if path.startswith("/") else f"/{path}"
+        for path in paths | {"/", *words, *" ".join(hints(text, "paths")).split()}
+    }
+    paths = sorted(path for path in paths if not re.search(r"/[.]+(/|$)|%(?!20)", path))
     hosts = ["unknown.test", *" ".join(hints(text, "hosts")).split(), *re.findall(r" ([a-z][a-z.]+\.org)\b", text)]
-    clients = ["10.200.0.1"]
-    for network in re.findall(r"\b10\.[\d.]+(?:/[\d.]+)?", text):
-        clients.append(str(ipaddress.ip_network(network, strict=False)[-2 if "/" in network else 0]))
+    networks = [ipaddress.ip_network(word, strict=False) for word in re.findall(r"\b10\.[\d.]+(?:/[\d.]+)?", text)]
+    clients = ["10.200.0.1", *(str(network[network.num_addresses // 2]) for network in networks)]
     headers = ["", *hints(text, "header")]
     for path in itertools.islice(itertools.cycle(rng.sample(paths, len(paths))), count):
         spellings = [path.upper(), f"/{path}", f"/x/..{path}", re.sub("(?<=^/)[a-z]", percent_encoded, path)]

@@ -1,3 +1,4 @@
+import Configuration
 import Convert
 import Testing
 
@@ -11,7 +12,9 @@ struct AccountingTests {
         "http-request deny if { url_end .sql }",
         "http-request deny if { hdr(X-Forwarded-For) 10.0.0.1 }", "http-request deny if { path \"/${SECRET}\" }",
         "tcp-request content set-src src",
-        "bind :81 interface eth1", "frobnicate",
+        "bind :81 interface eth1", "frobnicate", "http-request deny if { urlp(debug) 1 }",
+        "http-request deny if { path_reg [|] }",
+        "tcp-request connection reject if { src 10.0.0.1 }\n bind :81 accept-proxy",
     ])
     func anUnconvertedRuleOfHAProxyInvalidatesItsListener(line: String) throws {
         let converted = try Converted.haproxy(line)
@@ -27,6 +30,8 @@ struct AccountingTests {
         "access_by_lua_block { if a then return end }", "uwsgi_pass 10.0.0.1:1;", "root /srv/$host;",
         "valid_referers none;", "secure_link $arg_a;",
         "root /srv; try_files /a/$uri /b;", "root /srv; error_page 404 = /index.html;", "limit_req zone=a;",
+        "root /srv; try_files $uri.html =404;", "root /srv; try_files /a.html $uri =404;",
+        "root /srv; fastcgi_pass 10.0.0.1:1;", "internal; alias /srv;", "access_by_lua_block { a = '}' -- }\n}",
         "proxy_pass http://10.0.0.1/b;",
     ])
     func anUnconvertedDirectiveOfNginxInvalidatesTheFile(line: String) throws {
@@ -52,6 +57,35 @@ struct AccountingTests {
         let converted = try Converted(
             "upstream a {\n server 10.0.0.1 weight=5000;\n}\nserver { location / { proxy_pass http://a; } }")
         #expect(converted.lines(.unconverted) == [1])
+    }
+
+    @Test func aUserWithTwoPasswordsIsUnconverted() throws {
+        let locations = ["a", "b"].map { "location /\($0) { auth_basic on; auth_basic_user_file /\($0); root /srv; }" }
+        let text = "server {\n\(locations.joined(separator: "\n"))\n}"
+        #expect(try Converted(text, files: ["/a": "admin:one", "/b": "admin:two"]).lines(.unconverted).count == 1)
+        #expect(try Converted(text, files: ["/a": "admin:one", "/b": "admin:one"]).conversion.isComplete)
+    }
+
+    @Test func addressRulesBehindTheProxyProtocolAreUnconverted() throws {
+        #expect(
+            try Converted.nginx("listen 80 proxy_protocol;\nlocation / { allow 10.0.0.1; deny all; }").lines(
+                .unconverted) == [3])
+    }
+
+    @Test func aSectionWithStatisticsKeepsItsServers() throws {
+        #expect(
+            try !Converted(
+                "listen a\n bind :80\n stats enable\n server-template a 2 a.org:80\nlisten b\n bind :81\n server a 10.0.0.1"
+            ).conversion.isComplete)
+    }
+
+    @Test(arguments: [
+        #"fastcgi_param DB_PASSWORD '{"a":"hunter2"}'; fastcgi_pass a:1; root /srv;"#,
+        "proxy_pass http://a; proxy_set_header X-Token $host:hunter2;",
+        "proxy_pass http://a/b?key=hunter2;", "return 302 https://a:hunter2@b/;", "return 302 /a?token=hunter2;",
+    ])
+    func copiesNoPasswordFromALocation(lines: String) throws {
+        #expect(try !Converted.nginx("location = /a.php { \(lines) }").everything.contains("hunter2"))
     }
 
     @Test func copiesNoPassword() throws {
@@ -93,7 +127,9 @@ struct AccountingTests {
     }
 
     @Test func manyRulesThatMultiplyAreUnconverted() throws {
-        let rules = (1...24).map { "http-request set-header X-\($0) a if { req.fhdr(Y-\($0)) -m found }" }
+        let rules = (1...2).flatMap { kind in
+            (1...40).map { "http-request set-header X-\(kind) \($0) if { req.fhdr(Y-\(kind)) \($0) }" }
+        }
         #expect(try Converted.haproxy(rules.joined(separator: "\n")).everything.contains("gives too many routes"))
     }
 }

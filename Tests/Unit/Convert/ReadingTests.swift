@@ -36,8 +36,8 @@ struct ReadingTests {
         ("hello: world\n", "file1:1: this is no haproxy.cfg"),
     ])
     func namesTheLineOfAnUnreadableFile(text: String, message: String) {
-        var files = ["self": "include self;", "twice20": ""]
-        for level in 0..<20 { files["twice\(level)"] = String(repeating: "include twice\(level + 1);", count: 2) }
+        var files = ["self": "include self;", "twice15": ""]
+        for level in 0..<15 { files["twice\(level)"] = String(repeating: "include twice\(level + 1);", count: 2) }
         let error = #expect(throws: SourceError.self) { try Converted(text, files: files) }
         #expect(error?.description.contains(message) == true)
     }

@@ -6,7 +6,10 @@ struct SettingsTests {
     @Test(arguments: [
         ("", #"health: { type: "none" }"#),
         ("default-server check", #"health: { interval: "2s", timeout: "2s", fall: 3 }"#),
-        ("option httpchk\n default-server check port 81 rise 1", #"type: "http", method: "OPTIONS", port: 81"#),
+        (
+            "option httpchk\n default-server check port 81 rise 1",
+            #"type: "http", method: "OPTIONS", path: "/", port: 81"#
+        ),
         ("option httpchk GET /\n http-check expect ! rstatus ^5\n default-server check", #"statuses: ["200-499"]"#),
         (
             "option tcp-check\n tcp-check send PING\\r\\n\n tcp-check expect string +PONG\n tcp-check send info\\r\\n\n tcp-check expect string role:master\n default-server check",
@@ -77,15 +80,33 @@ struct SettingsTests {
     @Test func aScriptThatWatchesTheProxyIsNeedlessOnlyIfTheProxyIsReplaced() throws {
         let alone = try Converted(Self.keepalived("one", ""))
         #expect(alone.compact.contains(#"needs: ["proxy"]"#))
-        #expect(alone.conversion.nodeFileKeys == [#"checks: { proxy: { path: "/etc/gwnode/proxy" } },"#])
+        #expect(alone.everything.contains("exec systemctl is-active --quiet haproxy"))
+        #expect(alone.conversion.nodeFileKeys == [#"checks: { proxy: { path: "/etc/gwnode/check-proxy" } },"#])
         #expect(
             try !Converted(Self.keepalived("one", ""), "listen a\n bind :80\n server a 10.0.0.1:80").text.contains(
                 "needs"))
     }
 
+    @Test func aReversedScriptOrOneOfAGroupIsUnconverted() throws {
+        #expect(try !Converted(Self.keepalived("one", "track_script { proxy weight 0 reverse }")).conversion.isComplete)
+        let group = "\nvrrp_sync_group g {\n group { a }\n track_script { proxy }\n}"
+        #expect(try Converted(Self.keepalived("one", "") + group).lines(.unconverted) == [10])
+    }
+
+    @Test func theMetricsOfHAProxyDoNotReachABackend() throws {
+        let converted = try Converted.haproxy("http-request use-service prometheus-exporter if { path /metrics }")
+        #expect(converted.compact.contains(#"path: "/metrics", pathType: "exact", respond: { status: 404 }"#))
+    }
+
+    @Test func aServerWithoutAPortGetsThatOfEachFrontend() throws {
+        let frontends = [81, 82].map { "frontend f\($0)\n bind :\($0)\n default_backend b\n" }
+        let text = try Converted(frontends.joined() + "backend b\n server a 10.0.0.1").text
+        #expect(text.contains("10.0.0.1:81") && text.contains("10.0.0.1:82"))
+    }
+
     @Test func hooksBecomeOneScript() throws {
-        let converted = try Converted(Self.keepalived("one", "notify /all.sh\n notify_backup \"/state.sh backup\""))
-        #expect(converted.everything.contains(#""held 10.0.0.9" ]; then /all.sh INSTANCE a MASTER;"#))
+        let converted = try Converted(Self.keepalived("one", "notify /all;.sh\n notify_backup \"/state.sh backup\""))
+        #expect(converted.everything.contains(#""held 10.0.0.9" ]; then '\''/all;.sh'\'' INSTANCE a MASTER;"#))
         #expect(converted.everything.contains(#""released 10.0.0.9" ]; then /state.sh backup;"#))
     }
 }

@@ -47,7 +47,7 @@ struct ACLTranslator {
     }
 
     private func test(_ words: [String], at source: Directive) throws(Unsupported) -> Condition {
-        let sample = try Sample(words, at: source.line, context.reader)
+        let sample = try Sample(words, at: source.line, context.draft.reader)
         let (values, name) = (sample.values, sample.argument.lowercased())
         let isPlain = sample.converters.isEmpty && sample.method.isOne(of: "str ip")
         switch sample.fetch.replacing("req_", with: "req.") {
@@ -81,7 +81,9 @@ struct ACLTranslator {
         }
         guard sample.method.isOne(of: "str beg"), sample.converters.isEmpty else {
             return .any(
-                try sample.expressions(delimiters: "/").map { one throws(Unsupported) in try one.pathCondition() })
+                try sample.expressions(delimiters: "/", isPath: true).map { one throws(Unsupported) in
+                    try one.pathCondition()
+                })
         }
         let paths = sample.values.filter { $0.hasPrefix("/") }.map(PathLiteral.encoding)
         return .any(paths.map { .path($0, isExact: sample.method == "str", ignoresCase: sample.ignoresCase) })
@@ -110,7 +112,9 @@ struct ACLTranslator {
     {
         guard sample.converters.isEmpty, !field.name.isEmpty, !field.name.contains(",") else { throw .match }
         if sample.method == "found" { return .test(.field(field, .present)) }
-        if Setup.isSensitive(field.name), field.name != "cookie" || sample.method == "str" {
+        if Setup.isSensitive(field.name),
+            field.name != "cookie" || sample.method == "str" || sample.values.contains(where: Setup.isSensitive)
+        {
             guard sample.method == "str" else { throw Unsupported("the value may be a password; write a `match`") }
             let secrets = sample.values.map { context.draft.setup.secret($0, named: field.name, from: source) }
             return .any(secrets.map { .test(.field(field, .secret(name: $0))) })

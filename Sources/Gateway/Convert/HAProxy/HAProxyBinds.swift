@@ -67,7 +67,8 @@ struct HAProxyBinds {
             "certificates": .texts(paths.filter { $0 != directory }.map { draft.setup.certificate([$0]) }),
             "certificateDirectory": directory.map { .text($0.withoutFinalSlash) },
             "clientCertificates": mode.map { ["authority": files[0], "mode": $0, "revocationLists": files[1]] },
-            "minimumVersion": version == "TLSv1.3" ? "1.3" : nil, "alpn": isHTTP ? nil : .texts(protocols),
+            "minimumVersion": version == "TLSv1.3" || options.has("no-tlsv12") || options.has("force-tlsv13")
+                ? "1.3" : nil, "alpn": isHTTP ? nil : .texts(protocols),
             "unknownServerName": options.has("strict-sni") ? "refuse" : nil,
         ]
     }

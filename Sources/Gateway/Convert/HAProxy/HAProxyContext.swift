@@ -1,7 +1,6 @@
 /// What the translation of every section needs.
 struct HAProxyContext {
     let draft: Draft
-    let reader: SourceReader
     let userlists: [Directive]
 
     /// Returns the consumer group for those users of a list who are in any of the groups, or for all if there are none.
@@ -19,14 +18,20 @@ struct HAProxyContext {
             let isMember =
                 members.contains(user.value) || names(after: "groups", in: user).contains(where: groups.contains)
             guard isMember || groups.isEmpty else { continue }
-            let (login, password) = (Names.valid(user.used().value), user.argument(after: "insecure-password"))
-            if login != user.value || password?.contains(where: " \"'#\\$".contains) == true {
-                user.report("the command cannot import this name or password as it is; use `gwnode consumers password`")
+            let keyword = user.arguments.dropFirst().firstIndex { $0.isOne(of: "password insecure-password") } ?? 0
+            let (login, password) = (user.used().value, user.arguments.dropFirst(keyword + 1).first ?? " ")
+            let isHashed = user.arguments.dropFirst(keyword).first == "password"
+            draft.setup.addUser(login, password: password, from: user)
+            guard keyword > 0, login == Names.valid(login),
+                !password.contains(where: (isHashed ? " " : " \"'#\\$").contains)
+            else {
+                user.report("no command can import this user as it is; use `gwnode consumers add` and `password`")
+                continue
             }
+            let program = #"NR==\#(user.line.number) {gsub(/["\047\r]/, ""); print $\#(keyword + 3)}"#
             let read =
-                #"awk 'NR==\#(user.line.number) {gsub(/["\047\r]/, ""); print $4}' \#(Setup.quoted(user.line.file))"#
-            let hash = password == nil ? "" : " | openssl passwd -6 -stdin"
-            draft.setup.add("\(read)\(hash) | sed s/^/\(login):/ | gwnode consumers import - --group \(group)")
+                "awk '\(program)' \(Setup.quoted(user.line.file))\(isHashed ? "" : " | openssl passwd -6 -stdin")"
+            draft.setup.add("\(read) | sed s/^/\(login):/ | gwnode consumers import - --group \(group)")
         }
         return group
     }

@@ -8,9 +8,9 @@ struct HAProxyConverter {
 
     private var draft: Draft { context.draft }
 
-    static func convert(_ sections: [Directive], into draft: Draft, _ reader: SourceReader) {
+    static func convert(_ sections: [Directive], into draft: Draft) {
         let userlists = sections.filter { $0.name == "userlist" }
-        var converter = HAProxyConverter(context: HAProxyContext(draft: draft, reader: reader, userlists: userlists))
+        var converter = HAProxyConverter(context: HAProxyContext(draft: draft, userlists: userlists))
         converter.collect(sections)
         for frontend in converter.frontends { converter.convert(frontend) }
         // A rule that is left to the operator may need a backend that no converted rule leads to.
@@ -30,7 +30,11 @@ struct HAProxyConverter {
                 page.drop("the gateway has error pages of its own")
             }
             let proxy = ProxySection(section: section, inherited: global + (parents ?? latest))
-            let serves = !section.all("server default_backend use_backend monitor-uri redirect".words).isEmpty
+            let serves = !section.all(
+                "server server-template default_backend use_backend monitor-uri redirect".words + [
+                    "http-request return", "http-request redirect",
+                ]
+            ).isEmpty
             if section.name == "defaults" {
                 latest = (parents ?? []).suffix(8) + [section.used()]
                 named[section.value] = latest
@@ -48,11 +52,15 @@ struct HAProxyConverter {
     }
 
     private mutating func upstream(for name: String, port: String?) -> String? {
-        if upstreams[name] == nil, let proxy = backends[name] {
-            proxy.section.used()
-            upstreams[name] = .some(HAProxyBackend(proxy: proxy, frontendPort: port, draft: draft).convert())
+        guard let proxy = backends[name] else { return nil }
+        let takesPort = proxy.section.used().all("server").contains {
+            $0.arguments.dropFirst().first?.contains(":") == false
         }
-        return upstreams[name] ?? nil
+        let key = takesPort ? "\(name) \(port ?? "")" : name
+        if upstreams[key] == nil {
+            upstreams[key] = .some(HAProxyBackend(proxy: proxy, frontendPort: port, draft: draft).convert())
+        }
+        return upstreams[key] ?? nil
     }
 
     private mutating func convert(_ frontend: ProxySection) {

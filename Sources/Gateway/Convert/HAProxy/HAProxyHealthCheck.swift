@@ -24,6 +24,9 @@ struct HAProxyHealthCheck {
         // An old spelling puts headers after the version.
         var headers = line.arguments.dropFirst(words.count).joined(separator: " ").split(whereSeparator: \.isNewline)
             .dropFirst().map { $0.split(separator: ":", maxSplits: 1).map { String($0.drop { $0 == " " }) } }
+        if let connect = proxy.last("http-check connect"), ["", "default"].contains(connect.arguments.joined()) {
+            connect.used()
+        }
         if let send = proxy.last("http-check send")?.used() {
             (method, path, source) = (send.argument(after: "meth") ?? method, send.argument(after: "uri") ?? path, send)
             let starts = send.arguments.indices.filter { send.arguments[$0] == "hdr" }

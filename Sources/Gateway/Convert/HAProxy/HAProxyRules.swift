@@ -6,18 +6,33 @@ struct HAProxyRules {
 
     private static let headerVerbs = ["set-header", "add-header", "del-header"]
     private static let requestVerbs =
-        headerVerbs + "allow deny reject tarpit silent-drop auth redirect return set-path replace-path".words
+        headerVerbs
+        + "allow deny reject tarpit silent-drop auth redirect return set-path replace-path use-service".words
 
     func condition(of line: Directive, guardsAccess: Bool = false) throws(Unsupported) -> Condition {
-        try ACLTranslator(proxy: proxy, binds: binds, context: context, guardsAccess: guardsAccess).condition(of: line)
+        let translator = ACLTranslator(proxy: proxy, binds: binds, context: context, guardsAccess: guardsAccess)
+        let condition = try translator.condition(of: line)
+        // HAProxy tests every occurrence of a field, and a route only the first.
+        let refuses = line.name != "http-request allow" && line.value != "accept"
+        for case .field(let field, _) in guardsAccess ? condition.tests(toBe: refuses) : []
+        where field.name != "x-forwarded-host" {
+            guard field.kind == .headers else {
+                throw Unsupported("a client could hide the value behind another of the same name; decide on a `match`")
+            }
+            line.report("if a client repeats the header, only the first is tested")
+        }
+        return condition
     }
 
     /// The rules for connections, followed by `next`.
     func connectionRules(before next: [Rule]) -> [Rule] {
         ["content", "session", "connection"].reduce(next) { next, phase in
-            let lines = proxy.all(["tcp-request \(phase)"]).filter { $0.value.isOne(of: "accept reject") }
-            let effective = lines.prefix((lines.lastIndex { $0.value == "reject" } ?? -1) + 1)
+            let lines = proxy.all(["tcp-request \(phase)"]).filter { $0.value.isOne(of: "accept reject silent-drop") }
+            let effective = lines.prefix((lines.lastIndex { $0.value != "accept" } ?? -1) + 1)
             for line in lines.dropFirst(effective.count) { line.drop("no rule that refuses follows it") }
+            if phase == "connection", proxy.all(["bind"]).contains(where: { $0.arguments.contains("accept-proxy") }) {
+                effective.first?.fail(Note.peerAddress)
+            }
             return effective.converted {
                 Rule(
                     $0, if: try condition(of: $0, guardsAccess: true),
@@ -29,7 +44,13 @@ struct HAProxyRules {
     /// The rules for requests, followed by `next`.
     func requestRules(before next: [Rule]) -> [Rule] {
         let filters = proxy.all(["reqadd", "reqdel", "reqidel", "reqrep", "reqirep"]).converted(requestRule)
-        let later = filters + statisticsRule + proxy.all(["redirect"]).converted(requestRule) + next
+        let forwardFor = proxy.all(["option forwardfor"]).suffix(1).converted { line in
+            let edit = line.argument(after: "header").flatMap {
+                context.draft.requestHeaderEdit(.set, $0, "{client}", from: line)
+            }
+            return edit.map { Rule(line, .edit($0)) }
+        }
+        let later = filters + statisticsRule + proxy.all(["redirect"]).converted(requestRule) + forwardFor + next
         let monitor = proxy.last("monitor-uri").map {
             [Rule($0.used(), if: .path($0.value, isExact: true), .respond(200))]
         }
@@ -123,6 +144,10 @@ struct HAProxyRules {
 
     private func response(_ verb: String, _ line: Directive) throws(Unsupported) -> Rule.Effect {
         if verb == "auth" { return .respond(401) }
+        if verb == "use-service", line.value == "prometheus-exporter" {
+            line.report(Note.statistics)
+            return .respond(404)
+        }
         let valued = "location prefix scheme code deny_status status content-type string file set-cookie clear-cookie"
         var options = Keywords(line.wordsBeforeCondition, withValues: valued.words)
         var settings = Members()

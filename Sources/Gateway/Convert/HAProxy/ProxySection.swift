@@ -28,7 +28,11 @@ struct Keywords {
     init(_ words: some Collection<String>, withValues valued: [String]) {
         var rest = words[...]
         while let word = rest.popFirst() {
-            if let negated = word.removing(prefix: "no-"), values.removeValue(forKey: negated) != nil { continue }
+            if let negated = word == "enabled" ? "disabled" : word.removing(prefix: "no-"),
+                values.removeValue(forKey: negated) != nil
+            {
+                continue
+            }
             values[word, default: []].append(valued.contains(word) ? rest.popFirst() ?? "" : "")
         }
     }

@@ -34,8 +34,10 @@ struct Sample {
     }
 
     /// - Parameter isList: Whether each element of a comma-separated list is compared.
-    func expressions(delimiters: String, isList: Bool = false) throws(Unsupported) -> [SearchExpression] {
-        let (start, end) = isList ? ("(^|, *)", "( *,|$)") : ("^", "$")
+    func expressions(delimiters: String, isList: Bool = false, isPath: Bool = false) throws(Unsupported)
+        -> [SearchExpression]
+    {
+        let (start, end) = isList ? (#"(^|,\s*)"#, #"(\s*,|$)"#) : ("^", "$")
         let word = ("(^|[\(delimiters)])", "([\(delimiters)]|$)")
         let ends = [
             "str": (start, end), "beg": (start, ""), "end": ("", end), "sub": ("", ""), "dir": word, "dom": word,
@@ -48,6 +50,12 @@ struct Sample {
         let sources = ends[method].map { ends in
             texts.chunks(of: 32).map { "\(ends.0)(\($0.joined(separator: "|")))\(ends.1)" }
         }
-        return try (sources ?? values).map { source throws(Unsupported) in try .init(source, ignoresCase: ignoresCase) }
+        let own = values.map { value in
+            let inner = value.removing(prefix: "^").map { start + $0 } ?? value
+            return inner.hasSuffix("\\$") ? inner : inner.removing(suffix: "$").map { $0 + end } ?? inner
+        }
+        return try (sources ?? own).map { source throws(Unsupported) in
+            try .init(source, ignoresCase: ignoresCase, isDecoded: isPath)
+        }
     }
 }

@@ -17,6 +17,9 @@ struct KeepalivedConverter {
         let names = machines.compactMap { $0.all("global_defs").flatMap { $0.used().all("router_id") }.last?.value }
         let areDistinct = Set(names).subtracting(["LVS_DEVEL"]).count == machines.count
         for (index, machine) in machines.enumerated() {
+            for group in machine.all("vrrp_sync_group") {
+                group.used().report("addresses stay together if they have the same `needs` and `prefer`")
+            }
             for instance in machine.all("vrrp_instance") {
                 converter.add(
                     instance.used(), of: machine, named: areDistinct ? Names.valid(names[index]) : "gw\(index + 1)")
@@ -27,7 +30,7 @@ struct KeepalivedConverter {
 
     private mutating func add(_ instance: Directive, of machine: Directive, named name: String) {
         let scripts = instance.all("track_script").flatMap { $0.used().children }
-        let needs = scripts.converted { try check(named: $0.name, in: machine) }.flatMap(\.self)
+        let needs = scripts.converted { try check($0, in: machine) }.flatMap(\.self)
         let priority = instance.all("priority").converted { try Int(word: $0.value) }.last ?? 100
         let lines = instance.all("virtual_ipaddress", "virtual_ipaddress_excluded").flatMap { $0.used().children }
         let addresses = lines.converted {
@@ -41,17 +44,23 @@ struct KeepalivedConverter {
     }
 
     /// Returns the upstream whose health check runs the script, unless none is needed.
-    private mutating func check(named name: String, in machine: Directive) throws(Unsupported) -> [String] {
+    private mutating func check(_ use: Directive, in machine: Directive) throws(Unsupported) -> [String] {
+        let name = use.name
         guard let block = machine.all("vrrp_script", withValue: name).first, let line = block.all("script").last else {
             throw Unsupported("its vrrp_script is missing")
         }
-        if proxies.contains(where: { line.arguments.joined().lowercased().contains($0) }) {
+        if (use.arguments + block.all("weight").flatMap(\.arguments)).contains("reverse") {
+            throw Unsupported(
+                "a check cannot be reversed; write a script that does so, and name its upstream in `needs`")
+        }
+        if concernsProxy(line) {
             block.drop("a node that cannot serve hands over its addresses by itself")
             return []
         }
         if let known = checks[name] { return [known] }
         let program = draft.setup.name(for: "check \(name)", like: name)
-        let script = draft.setup.script(program, [Self.command(line.arguments.flatMap(\.words), from: line)])
+        let script = draft.setup.script(
+            "check-\(program)", ["exec " + Self.command(line.arguments.flatMap(\.words), from: line)])
         draft.setup.nodeSettings["checks", program] = ["path": script]
         let durations = ["interval", "timeout"].map {
             ($0, block.used().all($0).last?.duration(unit: "s")?.setting(100...60_000))
@@ -67,22 +76,35 @@ struct KeepalivedConverter {
         return [upstream]
     }
 
+    private func concernsProxy(_ line: Directive) -> Bool {
+        line.arguments.flatMap(\.words).contains { word in proxies.contains { word.baseName.lowercased().contains($0) }
+        }
+    }
+
     /// Only arguments that cannot be passwords are copied.
     private static func command(_ words: [String], from line: Directive) -> String {
-        let isProcessTool = words.first?.baseName.isOne(of: "killall pkill pgrep pidof systemctl") == true
+        let (program, last) = (words.first ?? "", words.last ?? "")
+        if line.used().name == "script", program.baseName.isOne(of: "killall pkill pgrep pidof"),
+            last == Names.valid(last)
+        {
+            line.report(
+                "the service cannot see other users' processes, so the check asks systemd; correct the unit's name if need be"
+            )
+            return "systemctl is-active --quiet \(last)"
+        }
+        line.report("it runs as gwnode's user, in the service's sandbox; see docs/operate/service.md")
         let areHarmless = words.dropFirst().allSatisfy {
-            isProcessTool || IPAddress($0) != nil || $0.lowercased().isOne(of: "master backup fault stop start")
+            program.baseName == "systemctl" || IPAddress($0) != nil
+                || $0.lowercased().isOne(of: "master backup fault stop start")
         }
-        if !areHarmless {
-            line.report("its arguments may hold a password; add them to the script that the commands write")
-        }
-        line.used()
-        return areHarmless ? words.joined(separator: " ") : "\(words[0]) ARGUMENTS_FROM_LINE_\(line.line.number)"
+        if areHarmless { return words.map(Setup.quoted).joined(separator: " ") }
+        line.report("its arguments may hold a password; add them to the script that the commands write")
+        return "\(Setup.quoted(program)) ARGUMENTS_FROM_LINE_\(line.line.number)"
     }
 
     private mutating func addHooks(of instance: Directive, for address: String) {
         for (event, state) in [("held", "MASTER"), ("released", "BACKUP")] {
-            for line in instance.all("notify", "notify_\(state.lowercased())") {
+            for line in instance.all("notify", "notify_\(state.lowercased())") where !concernsProxy(line) {
                 let arguments = line.name == "notify" ? " INSTANCE \(Setup.quoted(instance.value)) \(state)" : ""
                 hooks.append(
                     #"if [ "$1 $2" = "\#(event) \#(address)" ]; then \#(Self.command(line.value.words, from: line))\#(arguments); fi"#
@@ -131,14 +153,13 @@ extension DirectiveTable {
           virtual_router_id advert_int authentication unicast_* mcast_* garp_* preempt* nopreempt state version accept debug
           interface router_id lvs_* vrrp_* dont_track_primary native_ipv6 promote_secondaries check_unicast_src strict_mode
           skip_check_adv_addr init_fail user script_user enable_script_security max_auto_priority dynamic_interfaces
+          group
         reported: the gateway sends neither mail nor traps; see the alerts in docs/operate/monitoring.md
           notification_email* smtp_* enable_snmp* enable_traps
         reported: a node hands over its addresses if their own interface fails; for another, add a check to `needs`
           track_interface
         reported: one hook learns on all nodes that an address is held or released; see docs/cluster/addresses.md
           notify*
-        reported: addresses stay together if they have the same `needs` and `prefer`; see docs/cluster/addresses.md
-          vrrp_sync_group
         reported: addresses use the interface's own MAC address
           use_vmac vmac_xmit_base
         reported: the address moves whenever the check fails, whatever its weight
@@ -148,6 +169,6 @@ extension DirectiveTable {
         unconverted: set them in the program of `addressHook`; see docs/cluster/addresses.md
           virtual_routes virtual_rules static_*
         unconverted: let a program check it, and name that in `needs`; see docs/cluster/addresses.md
-          track_process track_file track_bfd
+          track_script track_process track_file track_bfd
         """)
 }

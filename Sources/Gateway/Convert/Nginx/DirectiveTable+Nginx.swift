@@ -22,7 +22,7 @@ extension DirectiveTable {
         dropped: \(Note.unused)
           upstream root alias index allow deny satisfy auth_basic* auth_request* add_header expires client_max_body_size
           proxy_set_header proxy_hide_header proxy_redirect proxy_connect_timeout proxy_read_timeout proxy_timeout map geo
-          proxy_request_buffering grpc_set_header fastcgi_param fastcgi_hide_header fastcgi_connect_timeout split_clients
+          proxy_request_buffering grpc_set_header fastcgi_param fastcgi_connect_timeout split_clients
           fastcgi_read_timeout set limit_req_* limit_conn_* proxy_cache_* fastcgi_cache_* proxy_no_cache fastcgi_no_cache
           real_ip_* ssl_preread uwsgi_param
         reported: \(Note.errorPages)
@@ -30,7 +30,7 @@ extension DirectiveTable {
         reported: \(Note.cache)
           proxy_cache fastcgi_cache
         reported: \(Note.responses)
-          more_set_headers more_clear_headers proxy_cookie_*
+          fastcgi_hide_header more_set_headers more_clear_headers proxy_cookie_*
         reported: \(Note.statistics)
           stub_status
         reported: the gateway lists no directories, and neither changes bodies nor limits their rate
@@ -43,8 +43,10 @@ extension DirectiveTable {
           try_files
         unconverted: \(Note.clientAddress)
           set_real_ip_from
-        unconverted: set `tls.unknownServerName` of the listener
-          ssl_reject_handshake
+        reported: chains of any length are verified
+          ssl_verify_depth proxy_ssl_verify_depth
+        unconverted: it refuses connections that the gateway would accept; see docs/security/tls.md
+          ssl_reject_handshake ssl_ocsp proxy_ssl_crl grpc_ssl_crl
         unconverted: the gateway does not speak this protocol; let the application serve HTTP
           uwsgi_pass scgi_pass memcached_pass
         unconverted: the gateway runs no scripts; see forward authentication in docs/security/authentication.md

@@ -39,7 +39,16 @@ enum NginxAccess {
         guard scope.isOn("auth_basic"), let file = scope.file("auth_basic_user_file") else {
             return admitted(by: lines)
         }
-        let group = draft.setup.name(for: "users \(file)", like: file.baseName)
+        if let line = scope.last("auth_basic_user_file"), draft.setup.isFirstUse(of: file) {
+            let entries = try? draft.reader.list(file, at: line.line)
+            if entries == nil {
+                line.report("it was not read; a user who is in several files can have only one password")
+            }
+            for entry in entries ?? [] {
+                draft.setup.addUser(String(entry.prefix { $0 != ":" }), password: entry, from: line)
+            }
+        }
+        let group = draft.setup.name(for: file, like: file.baseName)
         draft.setup.add("gwnode consumers import \(Setup.quoted(file)) --group \(group)")
         let needsBoth = scope.last("satisfy")?.used().value != "any"
         let conditions = [admitted(by: lines, others: needsBoth), .test(.group(group))]

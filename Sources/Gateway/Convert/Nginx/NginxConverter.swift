@@ -19,7 +19,15 @@ struct NginxConverter {
         // A site's file holds the contents of `http`.
         let http = Directive(enclosing: directives.flatMap { $0.name == "http" ? $0.used().children : [$0] })
         for block in [http] + directives.filter({ $0.name == "stream" }) {
-            let servers = block.used().all("server").map { Server(scope: NginxScope(blocks: [block, $0.used()])) }
+            for server in block.all("server")
+            where server.all("location").allSatisfy({ !$0.all("stub_status").isEmpty }) {
+                if !server.all("location").isEmpty, server.all("root", "return").isEmpty {
+                    server.drop(Note.statistics)
+                }
+            }
+            let servers = block.used().all("server").filter { $0.outcome == nil }.map {
+                Server(scope: NginxScope(blocks: [block, $0.used()]))
+            }
             var converter = NginxConverter(draft: draft, upstreams: NginxUpstreams(block, draft), servers: servers)
             let sockets = servers.indices.flatMap(converter.listens).grouped { [$0.address, $0.port] }
             for listens in sockets { converter.addListener(listens, isHTTP: block === http) }
@@ -49,6 +57,10 @@ struct NginxConverter {
             "proxyProtocolFrom": first(with: "proxy_protocol").map { .anyProxy(for: $0.line) },
             "http2": !hasTLS && (first(with: "http2") != nil || scopes[0].isOn("http2")) ? true : nil,
         ]
+        if first(with: "proxy_protocol") != nil {
+            let lines = scopes.flatMap { $0.all(["allow", "deny"]) + $0.block.children.flatMap(\.withDescendants) }
+            lines.first { $0.name.isOne(of: "allow deny") && $0.value != "all" }?.fail(Note.peerAddress)
+        }
         let scheme = isHTTP ? hasTLS ? "https" : "http" : "tcp"
         let name = draft.addListener(
             "\(scheme)-\(main.port)".isOne(of: "http-80 https-443") ? scheme : "\(scheme)-\(main.port)",

@@ -7,6 +7,7 @@ struct NginxFiles {
     private(set) var base: String?
     /// The location that runs the scripts, or that gets the requests without a file.
     private(set) var handler: NginxScope?
+    private(set) var isSingleFile = false
     private let location: NginxLocation
     private let server: NginxServer
 
@@ -17,7 +18,9 @@ struct NginxFiles {
     init?(_ location: NginxLocation, _ server: NginxServer) throws(Unsupported) {
         (self.location, self.server) = (location, server)
         guard let line = scope.last("root", "alias")?.used() else {
-            if scope.block.name == "location" { scope.block.used().report("it has no `root`, so it responds with 404") }
+            if scope.block.name == "location", scope.block.all("return", "rewrite", "deny").isEmpty {
+                scope.block.used().report("it has no `root`, so it responds with 404")
+            }
             guard runsScripts else { return nil }
             throw Unsupported(
                 "the gateway needs its own copy of the site to find scripts; add `root`, see docs/traffic/php.md")
@@ -40,6 +43,7 @@ struct NginxFiles {
                 settings["files"] = [
                     "root": .text(String(root.dropLast(root.baseName.count + 1))), "index": .text(root.baseName),
                 ]
+                isSingleFile = true
             }
         }
         server.draft.setup.allowFiles(below: root)
@@ -54,7 +58,10 @@ struct NginxFiles {
         let others = words.filter {
             !$0.hasPrefix("$uri.") && !$0.isOne(of: "$uri $uri/ $uri/index.html $fastcgi_script_name =404")
         }
-        guard words.count > others.count, others.count <= 1, !extensions.contains("php") else { throw unsupported }
+        // The gateway always tries the path itself, and a fallback last.
+        guard words.contains("$uri") || runsScripts, others.count <= 1, !extensions.contains("php"),
+            others.isEmpty || others.last == words.last(where: { $0 != "=404" })
+        else { throw unsupported }
         settings["files", "extensions"] = .texts(extensions)
         guard let last = others.first else { return nil }
         if let named = server.scope.block.all("location", withValue: last).first, last.hasPrefix("@") {
@@ -69,6 +76,10 @@ struct NginxFiles {
         guard file == last, let name = file.removing(prefix: base?.withoutFinalSlash ?? ""), name.hasPrefix("/") else {
             throw unsupported
         }
+        let owner = server.location(for: file) ?? scope
+        guard owner.last("root", "alias")?.value == scope.last("root", "alias")?.value,
+            owner.block.all("proxy_pass", "return").isEmpty
+        else { throw unsupported }
         settings["files", "fallback"] = .text(name)
         return nil
     }
@@ -93,7 +104,14 @@ struct NginxFiles {
             "protocol": "fastcgi", "script": fallback == "/index.php" ? nil : .text(fallback),
             "onlyScript": runsOthers ? nil : true,
         ]
-        let parameters = runner.all(["fastcgi_param"]).converted(parameter).reduce(variant, +)
+        var parameters = runner.all(["fastcgi_param"]).converted(parameter).reduce(variant, +)
+        // nginx sends no file from this location, but a route with `files` sends those that are not scripts.
+        if runsScripts, parameters["onlyScript"] != nil {
+            (parameters["root"], settings["files"]) = (settings["files", "root"], nil)
+        } else if runsScripts, !location.matchesOnlyScripts {
+            throw Unsupported(
+                "the gateway runs only .php files, and would send others as they are; see docs/traffic/php.md")
+        }
         guard
             let upstream = [line].converted({ try server.upstreams.upstream(for: $0.value, parameters, from: $0) })
                 .first
@@ -117,10 +135,13 @@ struct NginxFiles {
             throw Unsupported("set `root` and `script` of the upstream; see docs/traffic/php.md")
         }
         let standard =
-            "SERVER_ REMOTE_ REQUEST_ DOCUMENT_ CONTENT_ SCRIPT_ PATH_ QUERY_STRING GATEWAY_ REDIRECT_STATUS HTTP_PROXY"
+            "SERVER_ REMOTE_ REQUEST_ DOCUMENT_ CONTENT_ SCRIPT_ PATH_ QUERY_STRING GATEWAY_ REDIRECT_STATUS HTTP_PROXY HTTP_HOST"
         if standard.words.contains(where: line.value.hasPrefix) || line.value == "HTTPS" && value.contains("$") {
             line.drop("the gateway sets the standard variables of FastCGI itself")
             return nil
+        }
+        if line.value.hasPrefix("HTTP_"), value.contains("$") {
+            throw Unsupported("a client could supply this value; set the header in `requestHeaders`")
         }
         if value.contains("$") {
             line.report("only fixed values are converted; see `parameters` in docs/traffic/php.md")

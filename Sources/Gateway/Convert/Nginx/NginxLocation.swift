@@ -5,6 +5,8 @@ struct NginxLocation {
     /// Percent-encoded, and empty unless the location has a prefix or an exact path.
     private(set) var path = ""
     private(set) var condition = Condition.always
+    /// Whether every path that it matches has `.php` in it.
+    private(set) var matchesOnlyScripts = false
 
     var isPrefix: Bool { modifier == "" || modifier == "^~" }
     private var block: Directive { scope.block }
@@ -16,16 +18,18 @@ struct NginxLocation {
         (self.scope, modifier) = (scope, ["=", "^~", "~*", "~"].first(where: text.hasPrefix) ?? "")
         let source = String(text.dropFirst(modifier.count))
         if modifier.hasPrefix("~") {
-            condition = try SearchExpression(source, ignoresCase: modifier == "~*", isDecoded: true).pathCondition()
+            let expression = try SearchExpression(source, ignoresCase: modifier == "~*", isDecoded: true)
+            (condition, matchesOnlyScripts) = (try expression.pathCondition(), expression.requires(".php"))
         } else {
             path = PathLiteral.encoding(source)
-            condition = .path(path, isExact: modifier == "=")
+            (condition, matchesOnlyScripts) = (.path(path, isExact: modifier == "="), path.hasSuffix(".php"))
         }
     }
 
     func rules(in server: NginxServer) -> [Rule] {
         if let line = scope.last("internal")?.used() {
             for child in block.children { child.drop("clients cannot reach an internal location") }
+            block.all("alias").last?.fail("X-Accel-Redirect has no effect; let the application send these files")
             if block.all("fastcgi_pass").isEmpty { return [Rule(block, .respond(404))] }
             // A route that refused the script's own path would also refuse the requests that lead to the script.
             line.report("requests for the script's own path are redirected to /, instead of getting 404")
@@ -38,10 +42,11 @@ struct NginxLocation {
 
     private func content(in server: NginxServer) throws(Unsupported) -> [Rule] {
         let isProxy = !block.all("proxy_pass", "grpc_pass").isEmpty
-        var (action, handler) = (Action(), scope)
+        var (action, handler, reach) = (Action(), scope, Condition.always)
         if !isProxy {
             guard let files = try NginxFiles(self, server) else { return [Rule(block, .respond(404))] }
             (action.settings, action.base, handler) = (files.settings, files.base, files.handler ?? scope)
+            if files.isSingleFile { reach = .path(path, isExact: true) }
         }
         for line in handler.block.all("proxy_pass", "grpc_pass").suffix(1) {
             let location = isProxy ? self : NginxLocation(scope: handler)
@@ -61,9 +66,15 @@ struct NginxLocation {
         action.responseHeaders = (block.all("add_header", "expires").isEmpty ? handler : scope).responseHeaders
         // After an internal redirect, the access rules of the other location apply too.
         var rules = handler.block === block ? [] : [NginxAccess.refusal(in: handler, server.draft)]
+        if ["allow", "deny", "auth_basic"].contains(where: {
+            handler.last($0) != nil && handler.last($0) !== scope.last($0)
+        }) {
+            block.used().report(
+                "its files get the access rules of the location in line \(handler.block.line.number) too")
+        }
         // A prefix such as `/api` also takes `/apis`, but only whole segments can be replaced.
         if let prefix = action.pathChange?.prefix ?? action.base {
-            rules.append(Rule(block, if: .not(PathChange.segments(prefix)), .respond(404)))
+            rules.append(Rule(block, if: .not(.all([reach, PathChange.segments(prefix)])), .respond(404)))
         }
         let finish = Rule.Effect.finish { [action] earlier in
             let (change, settings) = (earlier.pathChange ?? action.pathChange, action.settings + earlier.settings)
@@ -81,7 +92,7 @@ struct NginxLocation {
         let authority = socket ?? String(url.prefix { $0 != "/" })
         let uri = String(url.dropFirst(authority.count + (socket == nil ? 0 : 1)))
         if !uri.isEmpty, uri != path {
-            guard !path.isEmpty, !uri.contains("$") else { throw .rewrite }
+            guard !path.isEmpty, !uri.contains(where: "$?".contains) else { throw .rewrite }
             action.pathChange = try PathChange(prefix: isPrefix ? path : nil, replacement: uri)
         }
         let variant: Members = [

@@ -3,13 +3,13 @@ struct NginxRewrites {
     let scope: NginxScope
 
     func rules(then next: [Rule]) -> [Rule] {
-        scope.block.all("return", "rewrite", "if").converted { line in
+        scope.block.all("return", "rewrite", "if").converted { line -> [Rule] in
             switch line.name {
-            case "return": Rule(line, try response(line))
+            case "return": [Rule(line, try response(line))]
             case "rewrite": try rewrite(line, then: next)
-            default: try hostCheck(line)
+            default: [try hostCheck(line)]
             }
-        } + next
+        }.flatMap(\.self) + next
     }
 
     func redirect(to target: String, status: Int, base: String? = nil) -> Rule.Effect {
@@ -42,7 +42,7 @@ struct NginxRewrites {
         return .finish { [headers] in ($0.settings["respond"], $0.responseHeaders) = (response, headers) }
     }
 
-    private func rewrite(_ line: Directive, then next: [Rule]) throws(Unsupported) -> Rule {
+    private func rewrite(_ line: Directive, then next: [Rule]) throws(Unsupported) -> [Rule] {
         guard 2...3 ~= line.arguments.count else { throw .arguments }
         let (source, replacement, flag) = (line.value, line.arguments[1], line.arguments.dropFirst(2).first ?? "")
         let capture = replacement.contains("$1") ? try PathChange.capture(in: source, isDecoded: true) : nil
@@ -65,14 +65,17 @@ struct NginxRewrites {
                 throw .rewrite
             }
             let query = replacement.hasSuffix("?") || target.contains("{query}") ? "" : "{query}"
-            return Rule(
-                line, if: condition,
-                redirect(to: target + query, status: flag == "permanent" ? 301 : 302, base: capture?.prefix))
+            let effect = redirect(to: target + query, status: flag == "permanent" ? 301 : 302, base: capture?.prefix)
+            // The paths that continue the prefix's last segment cannot be redirected, but must not reach a backend.
+            return [
+                Rule(line, if: condition, effect),
+                Rule(line, if: try SearchExpression(source, isDecoded: true).pathCondition(), .respond(404)),
+            ]
         }
         let new = capture?.group == 1 ? replacement.removing(suffix: "$1") : replacement
         guard flag == "break", !scope.block.all("proxy_pass").isEmpty, let new, !new.contains(where: "$?".contains)
         else { throw .rewrite }
         let change = try PathChange(prefix: capture?.prefix, replacement: new)
-        return Rule(line, if: condition, .jump([Rule(line, .edit { $0.pathChange = change })] + next))
+        return [Rule(line, if: condition, .jump([Rule(line, .edit { $0.pathChange = change })] + next))]
     }
 }

@@ -3,8 +3,8 @@ struct NginxServer {
     let scope: NginxScope
     let upstreams: NginxUpstreams
     let draft: Draft
-    private var choices: [(condition: Condition, location: NginxLocation)] = []
-    private var slashRedirects: [Rule] = []
+    /// A choice with an effect does not run its location's rules.
+    private var choices: [(condition: Condition, location: NginxLocation, effect: Rule.Effect?)] = []
 
     private static let maxChoices = 20_000
 
@@ -14,11 +14,11 @@ struct NginxServer {
     }
 
     var rules: [Rule] {
-        let jumps = choices.map { Rule($1.scope.block, if: $0, .jump($1.rules(in: self))) }
+        let jumps = choices.map { Rule($1.scope.block, if: $0, $2 ?? .jump($1.rules(in: self))) }
         let requiresCertificate = scope.last("ssl_verify_client")?.value == "on"
         let certificate =
             requiresCertificate ? [Rule(scope.block, .edit { $0.settings["clientSubjects"] = .list(["*"]) })] : []
-        return certificate + NginxRewrites(scope: scope).rules(then: slashRedirects + jumps)
+        return certificate + NginxRewrites(scope: scope).rules(then: jumps)
     }
 
     /// The location that a request for the path would get.
@@ -41,23 +41,23 @@ struct NginxServer {
         let isEarly = { (prefix: NginxLocation) in
             prefix.isPrefix && special.contains { prefix.path.hasPrefix($0.path) }
         }
-        addSlashRedirects(for: exact + prefixes)
-        for location in exact + prefixes.filter(isEarly) + regexes + outerRegexes + prefixes.filter({ !isEarly($0) }) {
+        for location in exact { list(in: location, when: .all([outer, location.condition]), outerRegexes: []) }
+        addSlashRedirects(for: exact + prefixes, when: outer)
+        for location in prefixes.filter(isEarly) + regexes + outerRegexes + prefixes.filter({ !isEarly($0) }) {
             let later = isEarly(location) ? (location.modifier == "^~" ? [] : regexes) + outerRegexes : []
             list(in: location, when: .all([outer, location.condition]), outerRegexes: later)
         }
-        choices.append((outer, parent))
+        choices.append((outer, parent, nil))
     }
 
     /// nginx adds the final slash of a location that has a backend.
-    private mutating func addSlashRedirects(for locations: [NginxLocation]) {
+    private mutating func addSlashRedirects(for locations: [NginxLocation], when outer: Condition) {
         let paths = Set(locations.map(\.path))
         for location in locations where location.path.count > 1 && !paths.contains(location.path.withoutFinalSlash) {
             guard !location.scope.block.all("proxy_pass", "fastcgi_pass", "grpc_pass").isEmpty else { continue }
             let redirect = NginxRewrites(scope: location.scope).redirect(to: "\(location.path){query}", status: 301)
             let effect = location.scope.last("internal") == nil ? redirect : .respond(404)
-            slashRedirects.append(
-                Rule(location.scope.block, if: .path(location.path.withoutFinalSlash, isExact: true), effect))
+            choices.append((.all([outer, .path(location.path.withoutFinalSlash, isExact: true)]), location, effect))
         }
     }
 }

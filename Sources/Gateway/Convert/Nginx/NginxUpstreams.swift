@@ -7,14 +7,16 @@ final class NginxUpstreams {
     init(_ context: Directive, _ draft: Draft) { (self.context, self.draft) = (context, draft) }
 
     static func tls(in scope: NginxScope, prefix: String) -> Setting {
-        func text(_ name: String) -> Setting? {
-            scope.last("\(prefix)_ssl_\(name)").flatMap { $0.value.contains("$") ? nil : .text($0.used().value) }
+        func file(_ name: String) -> Setting? { scope.file("\(prefix)_ssl_\(name)").map(Setting.text) }
+        let name = scope.last("\(prefix)_ssl_name")?.used()
+        if name?.value.contains("$") == true {
+            name?.report("the backend's own name is sent and verified; see `tls.serverName`")
         }
         let verifies = scope.isOn("\(prefix)_ssl_verify")
         return [
-            "verify": verifies ? nil : false, "authority": verifies ? text("trusted_certificate") : nil,
-            "serverName": text("name"),
-            "certificate": text("certificate").map { ["certificate": $0, "key": text("certificate_key")] },
+            "verify": verifies ? nil : false, "authority": verifies ? file("trusted_certificate") : nil,
+            "serverName": name.flatMap { $0.value.contains("$") ? nil : .text($0.value) },
+            "certificate": file("certificate").map { ["certificate": $0, "key": file("certificate_key")] },
         ]
     }
 

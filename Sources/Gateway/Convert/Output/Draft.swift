@@ -13,12 +13,15 @@ final class Draft {
     var settings = Members()
     var addresses: [Entry] = []
     var listeners: [Entry] = []
-    var compiler = RuleCompiler()
+    var compiler: RuleCompiler
+    let reader: SourceReader
     var setup = Setup()
     private(set) var upstreams: [Entry] = []
     private(set) var routes: [Route] = []
     private var clientTimeouts: [String: Milliseconds] = [:]
     private var (listenerNames, upstreamNames) = (Names(), Names())
+
+    init(_ reader: SourceReader) { (self.reader, compiler) = (reader, RuleCompiler(lines: reader.directives)) }
 
     /// - Parameter addresses: Nil stands for all addresses.
     func addListener(_ name: String, port: String, addresses: [String?], _ more: Members, sources: [Directive])

@@ -129,6 +129,12 @@ struct GatewayFileWriter {
         } else if action.pathChange != nil, value["redirect"] != nil {
             route.source.fail("it redirects a path that an earlier rule has changed; write the route by hand")
         }
+        if case .text(let target) = value["redirect", "to"],
+            target.contains("@") || Setup.isSensitive(String(target.drop { $0 != "?" }))
+        {
+            value["redirect", "to"] = "/"
+            route.source.fail("the target may hold a password, so it is not copied; add it to `redirect`")
+        }
         if case .text(let target) = value["redirect", "to"], let base = action.base {
             value["redirect", "to"] = .text(
                 target.replacing("{rest}", with: below(base) + (path.isExact ? "" : "{rest}")))

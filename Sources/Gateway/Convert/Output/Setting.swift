@@ -75,6 +75,7 @@ indirect enum Setting: Hashable {
 
     /// `${` is escaped too, because it would name an environment variable or a secret.
     private static func literal(_ text: String) -> String {
+        if text.utf8.allSatisfy({ 0x25..<0x5c ~= $0 || 0x5f..<0x7b ~= $0 }) { return "\"\(text)\"" }
         var literal = "\""
         for scalar in text.unicodeScalars {
             switch scalar {

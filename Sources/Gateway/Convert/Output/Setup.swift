@@ -1,4 +1,5 @@
 import HTTP
+import Model
 
 /// What the operator has to do besides applying the gateway file.
 struct Setup {
@@ -7,8 +8,11 @@ struct Setup {
     var nodeSettings = Members()
     private var commands: [String] = []
     private var namesByKey: [String: String] = [:]
+    private var passwords: [String: String] = [:]
     private var names = Names()
     private var fileRoots: Set<String> = []
+
+    private static let sensitiveWords = "auth token secret key pass pwd cookie credential signature dsn database".words
 
     var steps: [String] {
         let option = interface.map { " --interface \(Self.quoted($0))" } ?? ""
@@ -28,9 +32,7 @@ struct Setup {
     }
 
     static func isSensitive(_ name: String) -> Bool {
-        "auth token secret key pass pwd cookie credential signature dsn database".words.contains {
-            name.lowercased().contains($0)
-        }
+        sensitiveWords.contains(where: name.lowercased().contains)
     }
 
     /// Responses cannot have secrets, so a header that looks like one is left out.
@@ -40,11 +42,20 @@ struct Setup {
 
     mutating func add(_ command: String) { commands.append(command) }
 
+    /// The cluster has one set of consumers, so the password for one list would open the other's routes too.
+    mutating func addUser(_ name: String, password: String, from source: Directive) {
+        if passwords.updateValue(password, forKey: name) ?? password != password {
+            source.fail("a user has another password in another list, but a consumer has only one; rename the user")
+        }
+    }
+
     /// Returns the same name for the same key, and different ones for different keys.
     mutating func name(for key: String, like text: String) -> String {
         if namesByKey[key] == nil { namesByKey[key] = names.unique(text) }
         return namesByKey[key] ?? text
     }
+
+    func isFirstUse(of key: String) -> Bool { namesByKey[key] == nil }
 
     /// Returns the name under which the cluster will store the certificate.
     mutating func certificate(_ files: [String]) -> String {
@@ -58,7 +69,7 @@ struct Setup {
 
     /// Returns the name of the secret that will hold the value.
     mutating func secret(_ value: String, named name: String, from source: Directive) -> String {
-        let (key, isNew) = ("secret \(value)", namesByKey["secret \(value)"] == nil)
+        let (key, isNew) = ("secret \(value)", isFirstUse(of: "secret \(value)"))
         let name = self.name(for: key, like: name.lowercased())
         if isNew { add("gwnode secrets set \(name)  # enter the value from \(Setting.comment("\(source.line)"))") }
         return name
@@ -68,8 +79,13 @@ struct Setup {
     mutating func hidingSecret(_ value: String, named name: String, from source: Directive) -> Setting {
         let isCredential =
             Self.isSensitive(name) || ["Basic ", "Bearer "].contains(where: value.hasPrefix) || value.contains("@")
-        let isTemplate = value.isEmpty || value.hasPrefix("{") || value.hasPrefix("Bearer {")
-        return isCredential && !isTemplate ? .secret(name: secret(value, named: name, from: source)) : .text(value)
+        let template = try? Template(parsing: value)
+        let text = (template?.texts.joined() ?? value).replacing("Bearer", with: "")
+        guard isCredential, text.contains(where: { $0.isLetter || $0.isNumber }) else { return .text(value) }
+        if let template, template.texts.count < template.parts.count {
+            source.fail("the value may hold a password, so it is not copied; add it with `${secret:NAME}`")
+        }
+        return .secret(name: secret(value, named: name, from: source))
     }
 
     mutating func allowFiles(below root: String) {

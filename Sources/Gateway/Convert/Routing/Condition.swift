@@ -27,11 +27,14 @@ indirect enum Condition {
         return .all([.not(.test(.methods(["HEAD"]))), .test(.methods(methods.union(["HEAD"])))])
     }
 
-    var tests: [Test] {
+    var tests: [Test] { tests(toBe: true) + tests(toBe: false) }
+
+    /// The tests whose passing helps the condition to have this value.
+    func tests(toBe value: Bool) -> [Test] {
         switch self {
-        case .test(let test): [test]
-        case .not(let inner): inner.tests
-        case .all(let parts), .any(let parts): parts.flatMap(\.tests)
+        case .test(let test): value ? [test] : []
+        case .not(let inner): inner.tests(toBe: !value)
+        case .all(let parts), .any(let parts): parts.flatMap { $0.tests(toBe: value) }
         }
     }
 }

@@ -36,7 +36,7 @@ struct RouteOrder {
             let names = match.hosts.flatMap { $0.contains { $0.hasPrefix("*") } ? nil : $0 }
             let candidates =
                 names.map { Set($0.flatMap { byHost[$0] ?? [] } + general).sorted() } ?? Array(index + 1..<routes.count)
-            comparisons += candidates.count
+            comparisons += candidates.count * (1 + match.fields.count * match.fields.count)
             guard comparisons <= maxComparisons else { return nil }
             rivals.append(candidates.filter { match.overlaps(matches[$0]) })
             if let names {

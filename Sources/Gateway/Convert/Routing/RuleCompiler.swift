@@ -41,7 +41,10 @@ struct RuleCompiler {
 
     private var failedTests: Set<Test> = []
     private var remainingTests = 3_000_000
-    private var remainingBranches = 20_000
+    private var remainingBranches: Int
+
+    /// Rules can multiply each other's routes, so their number is limited in proportion to the input.
+    init(lines: Int) { remainingBranches = min(1000 + 3 * lines, 40_000) }
 
     /// The last rule must finish every request.
     mutating func routes(for rules: [Rule], in match: Match) -> [Route] {

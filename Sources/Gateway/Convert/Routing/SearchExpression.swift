@@ -58,6 +58,9 @@ struct SearchExpression {
         return whole.allSatisfy { $0 == .anything } ? .always : .any(try patterns().map { .test(.pathPattern($0)) })
     }
 
+    /// Whether every text in which the expression is found contains this one.
+    func requires(_ text: String) -> Bool { nodes.contains(text.utf8.map(Node.literal)) }
+
     /// Patterns that together match what the expression finds. There are several if one would be too long.
     func patterns() throws(Unsupported) -> [Pattern] { try patterns(for: Self.anchored(nodes), depth: 0) }
 
@@ -114,8 +117,9 @@ struct SearchExpression {
         let flat = nodes.flatMap {
             if case .group(let options, _) = $0, options.count == 1 { options[0] } else { [$0] }
         }
-        // The end goes first, and keeps an empty expression from losing its other anchor.
-        return close(close(flat, at: .end), at: .start)
+        // A final `.*` changes nothing, but would hide an anchor before it.
+        let open = flat.suffix(2) == [.anything, .end] ? 2 : flat.last == .anything ? 1 : 0
+        return close(close(flat.dropLast(open), at: .end), at: .start)
     }
 
     private static func write(_ nodes: [Node], folding: Bool) throws(Unsupported) -> String {
@@ -225,14 +229,17 @@ struct SearchExpression {
         let options = try alternatives(depth: depth + 1)
         guard skip(")") else { throw Self.unsupported }
         guard isNegativeLookahead else { return [.group(options, isCapturing: isCapturing)] }
-        // A final lookahead for plain text, as in `/\.(?!well-known)`, can be spelled out.
+        // A final lookahead for plain text, as in `/\.(?!well-known)`, can be spelled out. It ignores letter case, because
+        // the gateway would refuse the exception if its uppercase spelling were denied.
         let (text, tail) = Self.leadingText(of: options[0])
         guard depth == 0, options.count == 1, tail.isEmpty, 1...24 ~= text.utf8.count,
             rest.isEmpty || skip(".*") && (rest.isEmpty || skip("$") && rest.isEmpty)
         else { throw Self.unsupported }
         let others = text.utf8.reversed().reduce([Node]()) { inner, byte in
-            let other: [Node] = [.set("[^\(Self.escaping(String(word: [byte])))]"), .anything]
-            return [.repeated(.group([other] + (inner.isEmpty ? [] : [[.literal(byte)] + inner])), quantifier: "?")]
+            let letter = String(word: [byte]).lowercased()
+            let cases = Self.escaping(letter == letter.uppercased() ? letter : letter + letter.uppercased())
+            let options: [[Node]] = [[.set("[^\(cases)]"), .anything], [.set("[\(cases)]")] + inner]
+            return [.repeated(.group(options.dropLast(inner.isEmpty ? 1 : 0)), quantifier: "?")]
         }
         return others + [.end]
     }

@@ -124,9 +124,15 @@ struct BlockParser {
     }
 
     private mutating func skipLua() {
-        var depth = 1
+        var (depth, closing): (Int, UInt8?) = (1, nil)
         while depth > 0, let byte = take() {
-            depth += byte == UInt8(ascii: "{") ? 1 : byte == UInt8(ascii: "}") ? -1 : 0
+            switch Unicode.Scalar(byte) {
+            case _ where closing != nil:
+                if byte == closing || byte == .lineFeed { closing = nil } else if byte == .backslash { _ = take() }
+            case "\"", "'": closing = byte
+            case "-" where rest.first == byte: closing = .lineFeed
+            default: depth += byte == UInt8(ascii: "{") ? 1 : byte == UInt8(ascii: "}") ? -1 : 0
+            }
         }
     }
 }

@@ -61,11 +61,14 @@ package final class Directive {
     /// The first argument, or an empty string.
     var value: String { arguments.first ?? "" }
 
+    var withDescendants: [Directive] { [self] + children.flatMap(\.withDescendants) }
+
     func argument(after keyword: String) -> String? { arguments.drop { $0 != keyword }.dropFirst().first }
 
     /// Returns the children that have one of the names, in their order.
     func all(_ names: [String]) -> [Directive] {
-        names.flatMap { indexesByName[$0] ?? [] }.sorted().map { children[$0] }
+        guard children.count > 16 else { return children.filter { names.contains($0.name) } }
+        return names.flatMap { indexesByName[$0] ?? [] }.sorted().map { children[$0] }
     }
     func all(_ names: String...) -> [Directive] { all(names) }
     func all(_ name: String, withValue value: String) -> [Directive] {

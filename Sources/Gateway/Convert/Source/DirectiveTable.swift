@@ -49,6 +49,8 @@ enum Note {
     static let errorPages = "custom error pages are not converted; see `errors` in docs/traffic/rewriting.md"
     static let responses = "this change of responses is left out; see `responseHeaders` in docs/traffic/rewriting.md"
     static let clientAddress = "set `clients.trustedProxies` and `forwardedField`; see docs/traffic/proxy-headers.md"
+    static let peerAddress =
+        "it tests the load balancer's address, but the gateway the one in the PROXY header; use `proxyProtocolFrom`"
     static let hashing =
         "this algorithm is not converted; use `sticky` or \"ip-hash\", see docs/traffic/load-balancing.md"
     static let healthCheck = "the health check cannot do this; use a program, see docs/traffic/health-checks.md"

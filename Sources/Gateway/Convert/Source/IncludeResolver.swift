@@ -10,10 +10,13 @@ final class IncludeResolver {
 
     private let dialect: Dialect
     private let reader: SourceReader
+    private let access: FileAccess
     private var openFiles: [String] = []
     private(set) var includedFiles: Set<String> = []
 
-    init(_ dialect: Dialect, _ reader: SourceReader) { (self.dialect, self.reader) = (dialect, reader) }
+    init(_ dialect: Dialect, _ reader: SourceReader, access: FileAccess) {
+        (self.dialect, self.reader, self.access) = (dialect, reader, access)
+    }
 
     func parse(_ file: SourceFile, depth: Int = 0) throws(SourceError) -> [Directive] {
         openFiles.append(file.path)
@@ -24,7 +27,7 @@ final class IncludeResolver {
     private func include(_ directive: Directive, in parent: Directive?, depth: Int) throws(SourceError) -> [Directive] {
         let pattern = directive.value
         let hasWildcard = pattern.contains(where: "*?[".contains)
-        let paths = candidates(for: pattern).lazy.map(reader.access.match).first { !$0.isEmpty } ?? []
+        let paths = candidates(for: pattern).lazy.map(access.match).first { !$0.isEmpty } ?? []
         if paths.isEmpty, let stock = Self.stockFiles[pattern.baseName] {
             directive.drop("the file is missing, and is taken to be the one that packages install")
             return try parse(SourceFile(path: pattern, bytes: Array(stock.utf8)), depth: depth)
@@ -32,12 +35,12 @@ final class IncludeResolver {
         if paths.isEmpty {
             // A pattern may match nothing. Within a server, though, files that were not copied may hold access rules.
             let isAbsent = candidates(for: resolve(".", relativeTo: pattern)).allSatisfy {
-                reader.access.match($0).isEmpty
+                access.match($0).isEmpty
             }
             let isHarmless =
                 hasWildcard
                 && (openFiles.count == 1 && parent?.name.isOne(of: "http stream") != false || !isAbsent
-                    || reader.access.isComplete)
+                    || access.isComplete)
             directive.record(
                 isHarmless ? .reported : .unconverted,
                 "no file matches \(printable(pattern)); convert on the server itself, or the output of `nginx -T`")
@@ -45,7 +48,7 @@ final class IncludeResolver {
         var directives: [Directive] = []
         for path in paths.sorted() {
             if openFiles.contains(path) { throw SourceError(directive.line, "\(printable(path)) includes itself") }
-            guard let file = try reader.read(path, at: directive.used().line) else {
+            guard let file = try reader.read(path, from: access, at: directive.used().line) else {
                 directive.fail("cannot read \(printable(path)); run the command as a user who can")
                 continue
             }

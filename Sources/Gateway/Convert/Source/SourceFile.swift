@@ -42,12 +42,10 @@ package struct SourceFile {
     }
 
     func refuseTemplate() throws(SourceError) {
-        for (line, bytes) in lines where bytes.contains(where: { $0 == UInt8(ascii: "{") || $0 == UInt8(ascii: "<") }) {
+        for (line, bytes) in lines {
             let text = String(word: bytes.prefix { $0 != UInt8(ascii: "#") })
-            let hasExpression = text.split(separator: "{{", omittingEmptySubsequences: false).dropFirst().contains {
-                $0.contains("}}") && $0.first != "\""
-            }
-            if hasExpression || ["{% ", "{%-", "<%=", "<% ", "<%-"].contains(where: { text.contains($0) }) {
+            let hasExpression = text.contains("{{") && text.contains("}}") && !text.contains("{{\"")
+            if hasExpression || ["{% ", "{%-", "<%=", "<% ", "<%-"].contains(where: text.contains) {
                 throw SourceError(line, "this is a template; convert the file that it produces, as found on the server")
             }
         }

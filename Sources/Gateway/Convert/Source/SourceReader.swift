@@ -38,7 +38,8 @@ package final class SourceReader {
     static let maxDepth = 32
 
     let access: FileAccess
-    private var (bytes, files, directives) = (0, 0, 0)
+    private var (bytes, files) = (0, 0)
+    private(set) var directives = 0
 
     init(_ access: FileAccess) { self.access = access }
 
@@ -59,7 +60,7 @@ package final class SourceReader {
         return Directive(words, at: line)
     }
 
-    func read(_ path: String, at line: SourceLine) throws(SourceError) -> SourceFile? {
+    func read(_ path: String, from access: FileAccess, at line: SourceLine) throws(SourceError) -> SourceFile? {
         guard let bytes = access.read(path) else { return nil }
         let file = SourceFile(path: path, bytes: bytes)
         try count(file, at: line)
@@ -69,7 +70,7 @@ package final class SourceReader {
     /// Returns the entries of a file with one on each line. A copy beside the configuration will do.
     func list(_ path: String, at line: SourceLine) throws(Unsupported) -> [String] {
         let paths = [path, path.baseName].map { resolve($0, relativeTo: line.file) }
-        guard let file = paths.lazy.compactMap({ try? self.read($0, at: line) }).first else {
+        guard let file = paths.lazy.compactMap({ try? self.read($0, from: self.access, at: line) }).first else {
             throw Unsupported("cannot read \(printable(path)); put a copy beside the configuration")
         }
         return file.lines.map { String(word: $0.bytes).words.joined(separator: " ") }.filter {

@@ -1,3 +1,4 @@
+import Glibc
 import Model
 
 extension UInt8 {
@@ -12,9 +13,12 @@ extension String {
             ?? String(decoding: bytes.map { $0 < 0x80 ? $0 : .unknown }, as: UTF8.self)
     }
 
-    var words: [String] { split(whereSeparator: \.isWhitespace).map(String.init) }
+    var words: [String] { utf8.split { $0 <= 0x20 && $0 != .unknown }.map { String(decoding: $0, as: UTF8.self) } }
     var baseName: String { String(split(separator: "/").last ?? "") }
     var withoutFinalSlash: String { removing(suffix: "/") ?? self }
+
+    /// The standard library's search is too slow for files with many thousands of lines.
+    func contains(_ text: String) -> Bool { strstr(self, text) != nil }
 
     func isOne(of words: String) -> Bool { words.utf8.split(separator: 0x20).contains { $0.elementsEqual(utf8) } }
     func removing(prefix: String) -> String? { hasPrefix(prefix) ? String(dropFirst(prefix.count)) : nil }

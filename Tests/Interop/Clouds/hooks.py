@@ -1,4 +1,4 @@
-"""The example commands in cluster-configs/exec must keep the contract of docs/cluster/clouds.md, under dash and bash."""
+"""The example commands in cluster-configs/exec must keep the contract of the manual, under dash and bash."""
 
 import json
 import os

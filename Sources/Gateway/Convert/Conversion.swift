@@ -60,7 +60,6 @@ package struct Conversion {
             }
         }
     }
-
 }
 
 /// The parsed files. Those of one proxy form one configuration, whereas each of keepalived's belongs to one machine.

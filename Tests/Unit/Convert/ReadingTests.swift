@@ -55,6 +55,7 @@ struct ReadingTests {
             }
             """)
         #expect(converted.conversion.isComplete)
+        #expect(converted.lines(.reported).isEmpty)
         #expect(converted.text.contains("// /etc/nginx/sites/shop:2 return"))
     }
 

@@ -32,17 +32,16 @@ final class IncludeResolver {
             directive.drop("the file is missing, and is taken to be the one that packages install")
             return try parse(SourceFile(path: pattern, bytes: Array(stock.utf8)), depth: depth)
         }
-        if paths.isEmpty {
-            // A pattern may match nothing. Within a server, though, files that were not copied may hold access rules.
-            let isAbsent = candidates(for: resolve(".", relativeTo: pattern)).allSatisfy {
-                access.match($0).isEmpty
-            }
-            let isHarmless =
-                hasWildcard
-                && (openFiles.count == 1 && parent?.name.isOne(of: "http stream") != false || !isAbsent
-                    || access.isComplete)
+        let hasDirectory = {
+            self.candidates(for: resolve(".", relativeTo: pattern)).contains { !self.access.match($0).isEmpty }
+        }
+        if paths.isEmpty, hasWildcard, access.isComplete || hasDirectory() {
+            directive.drop("no file matches it")
+        } else if paths.isEmpty {
+            // Within a server, files that were not copied may hold access rules.
+            let isOutsideServers = openFiles.count == 1 && parent?.name.isOne(of: "http stream") != false
             directive.record(
-                isHarmless ? .reported : .unconverted,
+                hasWildcard && isOutsideServers ? .reported : .unconverted,
                 "no file matches \(printable(pattern)); convert on the server itself, or the output of `nginx -T`")
         }
         var directives: [Directive] = []

@@ -78,6 +78,7 @@ class Load:
             results.append((time.monotonic(), server))
             if not (server and keeps_connection):
                 connection.close()
+            # This sets the request rate.
             time.sleep(0.01)
 
     def report(self, what, server, since):

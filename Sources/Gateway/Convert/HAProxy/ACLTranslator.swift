@@ -133,7 +133,3 @@ struct ACLTranslator {
         return .any(patterns.map { .test(.field(field, .pattern($0))) })
     }
 }
-
-extension Directive {
-    var wordsBeforeCondition: [String] { Array(arguments.prefix { $0 != "if" && $0 != "unless" }) }
-}

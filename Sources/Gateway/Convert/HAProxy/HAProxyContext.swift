@@ -1,4 +1,6 @@
-/// What the translation of every section needs.
+import Posix
+
+/// The draft and the userlists, which the rules of all sections share.
 struct HAProxyContext {
     let draft: Draft
     let userlists: [Directive]
@@ -30,7 +32,7 @@ struct HAProxyContext {
             }
             let program = #"NR==\#(user.line.number) {gsub(/["\047\r]/, ""); print $\#(keyword + 3)}"#
             let read =
-                "awk '\(program)' \(Setup.quoted(user.line.file))\(isHashed ? "" : " | openssl passwd -6 -stdin")"
+                "awk '\(program)' \(shellQuoted(user.line.file))\(isHashed ? "" : " | openssl passwd -6 -stdin")"
             draft.setup.add("\(read) | sed s/^/\(login):/ | gwnode consumers import - --group \(group)")
         }
         return group

@@ -65,7 +65,7 @@ struct HAProxyRules {
     var responseRules: [Rule] {
         let names = Self.headerVerbs.flatMap { ["http-response \($0)", "http-after-response \($0)"] }
         return proxy.all(names + ["rspadd", "rspdel", "rspidel"]).compactMap { line in
-            guard let condition = try? condition(of: line), condition.tests.allSatisfy({ $0.rank == 0 }),
+            guard let condition = try? condition(of: line), condition.tests.allSatisfy(\.isAboutListeners),
                 let (change, name, value) = try? Self.headerChange(line), let value, Setup.isPublic(name, value)
             else { return nil }
             return Rule(line.used(), if: condition, .edit { $0.responseHeaders.apply(change, name, .text(value)) })

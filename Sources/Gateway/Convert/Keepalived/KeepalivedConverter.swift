@@ -97,15 +97,15 @@ struct KeepalivedConverter {
             program.baseName == "systemctl" || IPAddress($0) != nil
                 || $0.lowercased().isOne(of: "master backup fault stop start")
         }
-        if areHarmless { return words.map(Setup.quoted).joined(separator: " ") }
+        if areHarmless { return words.map(shellQuoted).joined(separator: " ") }
         line.report("its arguments may hold a password; add them to the script that the commands write")
-        return "\(Setup.quoted(program)) ARGUMENTS_FROM_LINE_\(line.line.number)"
+        return "\(shellQuoted(program)) ARGUMENTS_FROM_LINE_\(line.line.number)"
     }
 
     private mutating func addHooks(of instance: Directive, for address: String) {
         for (event, state) in [("held", "MASTER"), ("released", "BACKUP")] {
             for line in instance.all("notify", "notify_\(state.lowercased())") where !concernsProxy(line) {
-                let arguments = line.name == "notify" ? " INSTANCE \(Setup.quoted(instance.value)) \(state)" : ""
+                let arguments = line.name == "notify" ? " INSTANCE \(shellQuoted(instance.value)) \(state)" : ""
                 hooks.append(
                     #"if [ "$1 $2" = "\#(event) \#(address)" ]; then \#(Self.command(line.value.words, from: line))\#(arguments); fi"#
                 )

@@ -49,7 +49,7 @@ enum NginxAccess {
             }
         }
         let group = draft.setup.name(for: file, like: file.baseName)
-        draft.setup.add("gwnode consumers import \(Setup.quoted(file)) --group \(group)")
+        draft.setup.add("gwnode consumers import \(shellQuoted(file)) --group \(group)")
         let needsBoth = scope.last("satisfy")?.used().value != "any"
         let conditions = [admitted(by: lines, others: needsBoth), .test(.group(group))]
         return needsBoth ? .all(conditions) : .any(conditions)

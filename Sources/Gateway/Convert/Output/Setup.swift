@@ -1,7 +1,8 @@
 import HTTP
 import Model
+import Posix
 
-/// What the operator has to do besides applying the gateway file.
+/// The commands and node file keys that the gateway file depends on.
 struct Setup {
     var interface: String?
     /// Keys to add to each node file.
@@ -15,7 +16,7 @@ struct Setup {
     private static let sensitiveWords = "auth token secret key pass pwd cookie credential signature dsn database".words
 
     var steps: [String] {
-        let option = interface.map { " --interface \(Self.quoted($0))" } ?? ""
+        let option = interface.map { " --interface \(shellQuoted($0))" } ?? ""
         let first =
             "gwnode init --address UNUSED_IP\(option)  # on the standby; see the cutover in docs/start/convert.md"
         return [first] + commands.grouped(by: \.self).map { $0[0] } + ["gwnode config apply gateway.json5"]
@@ -24,11 +25,6 @@ struct Setup {
     var nodeFileKeys: [String] {
         let roots = fileRoots.isEmpty ? nil : Setting.texts(["/srv", "/var/www"] + fileRoots.sorted())
         return (nodeSettings + ["fileRoots": roots]).pairs.map { "\($0): \($1.written())," }
-    }
-
-    static func quoted(_ word: String) -> String {
-        let isPlain = !word.isEmpty && word.utf8.allSatisfy { $0.isASCIILetterOrDigit || "/._-:=,@+".utf8.contains($0) }
-        return isPlain ? word : "'\(Setting.comment(word).replacing("'", with: #"'\''"#))'"
     }
 
     static func isSensitive(_ name: String) -> Bool {
@@ -40,7 +36,7 @@ struct Setup {
         !isSensitive(name) || value.isEmpty || ["www-", "access-control-"].contains(where: name.lowercased().hasPrefix)
     }
 
-    mutating func add(_ command: String) { commands.append(command) }
+    mutating func add(_ command: String) { commands.append(printable(command)) }
 
     /// The cluster has one set of consumers, so the password for one list would open the other's routes too.
     mutating func addUser(_ name: String, password: String, from source: Directive) {
@@ -63,7 +59,7 @@ struct Setup {
             files[0].removing(suffix: "/fullchain.pem") ?? files[0].removing(suffix: ".pem")
             ?? files[0].removing(suffix: ".crt")
         let name = name(for: "certificate \(files[0])", like: (stem ?? files[0]).baseName)
-        add("gwnode certificates add \(name) \(files.map(Self.quoted).joined(separator: " "))")
+        add("gwnode certificates add \(name) \(files.map(shellQuoted).joined(separator: " "))")
         return name
     }
 
@@ -94,7 +90,7 @@ struct Setup {
 
     /// Adds the command that writes a shell script, and returns its path.
     mutating func script(_ name: String, _ lines: [String]) -> Setting {
-        let (path, text) = ("/etc/gwnode/\(name)", (["#!/bin/sh"] + lines).map(Self.quoted).joined(separator: " "))
+        let (path, text) = ("/etc/gwnode/\(name)", (["#!/bin/sh"] + lines).map(shellQuoted).joined(separator: " "))
         add("printf '%s\\n' \(text) > \(path) && chmod 755 \(path)  # on each node")
         return .text(path)
     }

@@ -1,7 +1,7 @@
 import HTTP
 import Posix
 
-/// What happens to the requests of a route.
+/// The target, access rules and header changes of a route.
 struct Action: Equatable {
     /// The keys that do not depend on the route's path.
     var settings = Members()

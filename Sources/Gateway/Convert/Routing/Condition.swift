@@ -52,6 +52,8 @@ enum Test: Hashable {
     /// The client has the password of a consumer in this group.
     case group(String)
 
+    var isAboutListeners: Bool { if case .listeners = self { true } else { false } }
+
     /// Clients and passwords are tested last, because they can then become `allow` and `auth` of a route.
     var rank: Int {
         switch self {

@@ -29,8 +29,8 @@ struct Route {
 
 /// Turns rules into routes, of which the first that matches wins.
 ///
-/// At each test that is still open, it first lists the routes for the requests that pass, and then goes on with the
-/// others. The former routes take all requests that pass, so the latter need no negation, which routes lack.
+/// It builds a decision tree, and lists the routes of each test's true branch before those of its false branch. The true
+/// branch ends in a catch-all route, so the false branch needs no negation, which routes lack.
 struct RuleCompiler {
     private enum Verdict {
         case decided(Bool)
@@ -70,7 +70,9 @@ struct RuleCompiler {
                 branches.append(
                     (
                         test,
-                        routes(rules, narrowed, action, depth: depth + 1, cause: test.rank == 0 ? cause : rule.source),
+                        routes(
+                            rules, narrowed, action, depth: depth + 1,
+                            cause: test.isAboutListeners ? cause : rule.source),
                         match, rule.source
                     ))
                 failedTests.insert(test)

@@ -63,6 +63,9 @@ package final class Directive {
 
     var withDescendants: [Directive] { [self] + children.flatMap(\.withDescendants) }
 
+    /// The arguments of an HAProxy rule without its condition.
+    var wordsBeforeCondition: [String] { Array(arguments.prefix { $0 != "if" && $0 != "unless" }) }
+
     func argument(after keyword: String) -> String? { arguments.drop { $0 != keyword }.dropFirst().first }
 
     /// Returns the children that have one of the names, in their order.

@@ -2,7 +2,7 @@ import Posix
 
 /// Parses a file of nginx or keepalived, with the files that it includes.
 final class IncludeResolver {
-    /// What matters in the files that packages install, for a configuration that was copied without them.
+    /// The directives of packaged include files that affect the conversion, in case the files are missing.
     private static let stockFiles = [
         "mime.types": "", "fastcgi_params": "", "fastcgi.conf": "", "fastcgi-php.conf": "", "uwsgi_params": "",
         "options-ssl-nginx.conf": "", "proxy_params": "proxy_set_header Host $http_host;",

@@ -71,9 +71,9 @@ public enum Log {
         return fstat(STDERR_FILENO, &status) == 0 && String(cString: stream) == "\(status.st_dev):\(status.st_ino)"
     }()
 
-    private static func line(_ level: Level, _ message: String, _ fields: [LogField]) -> String {
+    static func line(_ level: Level, _ message: String, _ fields: [LogField], at time: WallTime = .now()) -> String {
         LogLine.make(
-            at: .now(), level, message, fields, format.withLock { $0 }, isForJournal: isForJournal)
+            at: time, level, message, fields, format.withLock { $0 }, isForJournal: isForJournal)
     }
 
     public static func debug(_ message: @autoclosure () -> String, _ fields: @autoclosure () -> [LogField] = []) {

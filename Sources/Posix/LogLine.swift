@@ -110,9 +110,9 @@ public enum LogLine {
     }
 
     private static let subsystems: Set<String> = [
-        "access-log", "acme", "admin", "authentication", "buffering", "change", "config", "fastcgi", "files", "guard",
-        "health", "join", "kubernetes", "limits", "listener", "log", "members", "names", "proxy", "raft", "scaling",
-        "secrets", "sign-in", "state", "tls", "tracing", "upgrade", "vip",
+        "access-log", "acme", "admin", "authentication", "buffering", "change", "config", "crash", "fastcgi", "files",
+        "guard", "health", "join", "kubernetes", "limits", "listener", "log", "members", "names", "proxy", "raft",
+        "scaling", "secrets", "sign-in", "state", "tls", "tracing", "upgrade", "vip",
     ]
 
     /// Splits the `subsystem: ` prefix off a message. Messages without a known prefix belong to the subsystem "gwnode".

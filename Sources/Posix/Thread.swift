@@ -37,7 +37,7 @@ public final class Thread: @unchecked Sendable {
     private static let main: @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = { argument in
         let start = Unmanaged<StartContext>.fromOpaque(argument!).takeRetainedValue()
         clinux_name_thread(start.name)
-        start.body()
+        withSignalStack(start.body)
         return nil
     }
 }

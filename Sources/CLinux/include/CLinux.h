@@ -43,6 +43,7 @@
 #include <unistd.h>
 
 #include "CLinuxAssertions.h"
+#include "CLinuxCrashes.h"
 #include "CLinuxLocks.h"
 #include "CLinuxRing.h"
 #include "CLinuxSends.h"

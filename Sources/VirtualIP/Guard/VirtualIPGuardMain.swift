@@ -19,6 +19,7 @@ package enum VirtualIPGuardMain {
         // gateway to remove its virtual addresses.
         for number in [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGPIPE] { _ = signal(number, SIG_IGN) }
         Log.inheritFormat()
+        CrashHandler.installInGuard(version: version)
         let channel = VirtualIPGuardChannel(owning: STDIN_FILENO)
         defer { Log.flush() }
         _ = channel.send(

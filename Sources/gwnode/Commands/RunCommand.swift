@@ -98,8 +98,8 @@ struct RunCommand: Command {
         return .removed
     }
 
-    /// Reads the node file and the gateway file that seeds a new cluster, and sets up logging, the allocator and
-    /// resource limits.
+    /// Reads the node file and the gateway file that seeds a new cluster, and sets up logging, crash reports, the
+    /// allocator and resource limits.
     static func prepare(_ path: String) throws(StartupError) -> (NodeConfiguration, SeedConfiguration?) {
         // Fix the mmap threshold. Otherwise glibc raises it after the first large block is freed, and then retains the
         // memory of a load peak.
@@ -107,6 +107,8 @@ struct RunCommand: Command {
         let configuration = try read(path)
         Log.setFormat(configuration.logFormat)
         Log.setLevel(configuration.logLevel)
+        CrashHandler.installInGateway(
+            version: gwnodeVersion, file: CrashFile.path(inDataDirectory: configuration.dataDirectory))
         for warning in configuration.warnings { Log.warning("config: \(path): \(warning)") }
         HostResolver.install(DNSConfigurationSources(servers: configuration.nameServers).lookUp)
         try checkHook(configuration)

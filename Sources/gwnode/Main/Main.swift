@@ -3,5 +3,5 @@ import Posix
 import gwnode
 
 @main enum Main {
-    static func main() { exit(Program.main(programArguments())) }
+    static func main() { exit(withSignalStack { Program.main(programArguments()) }) }
 }

@@ -141,7 +141,7 @@ package final class GatewayNode: Sendable {
             limits: limits, requests: requests,
             confirmations: ChangeConfirmationController(of: configuration.node.id) { events.post(.perform {}) },
             descriptorStore: migrationSetup.descriptorStore,
-            addressProblems: addressProblems
+            crashes: CrashFile(dataDirectory: configuration.dataDirectory), addressProblems: addressProblems
         ) { peers in
             setGuardPeers?(ReleaseNoticeRecipients(node: configuration.node.id, key: noticeKey, peers: peers))
         }

@@ -25,6 +25,7 @@ struct NodeContext: Sendable {
     let requests: RequestQueryController
     let confirmations: ChangeConfirmationController
     let descriptorStore: DescriptorStore?
+    let crashes: CrashFile
     let addressProblems: VirtualIPProblemReporter
     /// Tells the guard process, if there is one, the Raft addresses to which it sends release notices.
     let setGuardPeers: @Sendable ([SocketAddress]) -> Void

@@ -93,6 +93,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     case memberRemoved(NodeID, author: String)
     case memberDrained(NodeID, author: String)
     case memberUndrained(NodeID, author: String)
+    case nodeCrashed(NodeID, summary: String)
     case trustChanged(TrustEvent)
     case leadershipTransferRequested(to: NodeID?, author: String)
     case backendRegistered(BackendKey, id: String)
@@ -137,7 +138,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .backendHealthChanged, .backendRegistered, .backendDeregistered, .registrationExpired, .nameResolved:
             .backends
         case .secretChanged: .configuration
-        case .trustChanged: .nodes
+        case .trustChanged, .nodeCrashed: .nodes
         case .filesApplied: .configuration
         case .backendSelected, .endpointsChanged: .backends
         case .scalingDecided, .scalingHookEnded: .scaling
@@ -162,6 +163,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .memberRemoved: "member-removed"
         case .memberDrained: "member-drained"
         case .memberUndrained: "member-undrained"
+        case .nodeCrashed: "node-crashed"
         case .trustChanged(let event): event.kind
         case .leadershipTransferRequested: "leadership-move-wanted"
         case .backendRegistered: "backend-registered"
@@ -207,6 +209,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .memberRemoved(let node, let author): "\(nodeName(node)) removed by \(author)"
         case .memberDrained(let node, let author): "\(nodeName(node)) drained by \(author)"
         case .memberUndrained(let node, let author): "\(nodeName(node)) undrained by \(author)"
+        case .nodeCrashed(let node, let summary): "on \(nodeName(node)), \(summary)"
         case .trustChanged(let event): event.description
         case .backendRegistered(let backend, let id): "backend \(backend) registered as \(id)"
         case .backendDeregistered(let backend, let id): "backend \(backend) deregistered (\(id))"
@@ -248,6 +251,7 @@ extension ClusterEvent {
         case .nameResolved(let name, _, _, _): "name \(name)"
         case .endpointsChanged(let service, _, _, _): "\(service)"
         case .certificateFailed(let name, _): "certificate \(name)"
+        case .nodeCrashed(let node, _): "crashes of node \(node)"
         case _: nil
         }
     }
@@ -255,7 +259,7 @@ extension ClusterEvent {
     fileprivate var needsLogLine: Bool {
         switch self {
         case .leaderElected, .virtualAddressesTaken, .virtualAddressesReleased, .addressLent, .addressReturned,
-            .memberDescribed, .configurationApplied, .certificateIssued, .certificateFailed:
+            .memberDescribed, .configurationApplied, .certificateIssued, .certificateFailed, .nodeCrashed:
             false
         case _: group != .backends && group != .scaling
         }

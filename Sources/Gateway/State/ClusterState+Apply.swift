@@ -37,6 +37,7 @@ extension ClusterState {
         case .changeCertificates(let change): apply(change)
         case .changeSecrets(let change): apply(change)
         case .changeIssuerKeys(let change): apply(change)
+        case .recordCrash(let crash): apply(crash)
         case .raiseLevel(let level, let author, let time): raise(to: level, author: author, at: time)
         }
     }

@@ -44,6 +44,7 @@ package enum ClusterStateCommand: Equatable, Sendable {
     case changeCertificates(ACMEStateChange)
     case changeSecrets(SecretChange)
     case changeIssuerKeys(JWTIssuerKeysChange)
+    case recordCrash(NodeCrash)
     /// Raises the cluster's feature level, which determines the formats that all members must be able to read. The
     /// level never decreases.
     case raiseLevel(FeatureLevel, author: String, at: WallTime)

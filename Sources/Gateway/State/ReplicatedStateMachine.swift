@@ -81,7 +81,7 @@ extension ClusterStateCommand {
         case .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember, .removeHealthReports,
             .changeMember,
             .transferLeadership, .expireRegistrations, .decideScaling,
-            .acknowledgeScaling, .changeLoan, .changeResolvedBackends, .purgeCache, .raiseLevel:
+            .acknowledgeScaling, .changeLoan, .changeResolvedBackends, .purgeCache, .raiseLevel, .recordCrash:
             false
         }
     }

@@ -31,6 +31,7 @@ package struct NodeMetrics: Sendable {
     package var certificates: [CertificateExpiry] = []
     package var totals = TrafficTotals()
     package var failing: [FailingTraffic] = []
+    package var crashes: [CrashReport] = []
 
     package init(
         name: String, version: String, status: ClusterStatusInputs, raft: RaftCoreStatus?, proxy: ProxyStatistics,
@@ -305,6 +306,11 @@ package struct NodeMetrics: Sendable {
     }
 
     private func write(process page: inout PrometheusTextWriter) {
+        page.family(
+            "gwnode_crashes_total", .counter, "Crashes of this node's gateway and guard, counted across restarts.",
+            CrashReport.Process.allCases.map { process in
+                .init(Double(crashes.count { $0.process == process }), ("process", process.rawValue))
+            })
         page.family(
             "process_cpu_seconds_total", .counter, "Total user and system CPU time, in seconds.",
             [.init(process.cpuTime.seconds)])

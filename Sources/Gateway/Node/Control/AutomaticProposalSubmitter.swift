@@ -88,7 +88,7 @@ extension ClusterStateCommand {
         case .decideScaling, .acknowledgeScaling: "a scaling decision"
         case .setBackendMode, .leaderElected, .virtualAddressesMoved, .describeMember, .changeMember, .cleanUpMembers,
             .transferLeadership, .register, .deregister, .expireRegistrations, .rotateTicketKeys, .setStickySecret,
-            .changeLoan, .changeConsumer, .signOut, .importConsumers, .purgeCache, .raiseLevel:
+            .changeLoan, .changeConsumer, .signOut, .importConsumers, .purgeCache, .raiseLevel, .recordCrash:
             "a change"
         }
     }

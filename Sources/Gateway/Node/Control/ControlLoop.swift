@@ -44,6 +44,7 @@ final class ControlLoop {
     private let rollback: RollbackController
     private let access: AdminAccessController
     private var lastTiming: LastTimingFile
+    private var crashes: CrashMonitor
 
     /// Creates the controllers. Call this on the control thread, to which they are confined.
     init(_ context: NodeContext, _ reporter: NodeStatusReporter, _ admin: AdminListeners) {
@@ -93,6 +94,7 @@ final class ControlLoop {
             place: { placements in raft.perform { $0.placements = placements } })
         trust = TrustController(context, proposer)
         lastTiming = LastTimingFile(dataDirectory: node.dataDirectory)
+        crashes = CrashMonitor(context, proposer)
         rollback = RollbackController(context)
         access = AdminAccessController(context, certificate: admin.remoteCertificate)
     }
@@ -134,6 +136,7 @@ final class ControlLoop {
             trust.update(members.rosters.adopted)
             rollback.update()
             scaling.update()
+            crashes.update()
             lastTiming.saveIfDue(context.configuration.timing, at: .now())
             if hasChanges { admin.notifySubscribers() }
             // Sleep briefly, so that thousands of changes per second are batched into a few hundred loop iterations.

@@ -109,6 +109,7 @@ struct NodeStatusReporter: Sendable {
         metrics.routes = dataPlane.routeStats
         metrics.tcpListeners = dataPlane.tcpListenerStats
         metrics.rateLimits = dataPlane.limitRefusals
+        metrics.crashes = context.crashes.reports
         return metrics
     }
 

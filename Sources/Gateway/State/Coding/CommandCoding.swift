@@ -20,6 +20,7 @@ extension ClusterStateCommand {
     package var requiredLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
+        case .recordCrash: NodeCrash.level
         case .signOut, .importConsumers: .third
         case .changeSecrets: .third
         case .changeAdminToken, .changeKubernetesEndpoints: .third
@@ -94,6 +95,7 @@ extension ClusterStateCommand {
         case .changeSecrets(let change): writer.write(Kind.changeSecrets, change)
         case .changeCertificates(let change): writer.write(Kind.changeCertificates, change)
         case .changeIssuerKeys(let change): writer.write(Kind.changeIssuerKeys, change)
+        case .recordCrash(let crash): writer.write(Kind.recordCrash, crash)
         case .raiseLevel(let level, let author, let time):
             writer.write(Kind.raiseLevel.rawValue)
             writer.write(level.rawValue)
@@ -150,6 +152,7 @@ extension ClusterStateCommand {
         case .changeSecrets: self = .changeSecrets(try reader.read())
         case .changeCertificates: self = .changeCertificates(try reader.read())
         case .changeIssuerKeys: self = .changeIssuerKeys(try reader.read())
+        case .recordCrash: self = .recordCrash(try reader.read())
         case .raiseLevel:
             self = .raiseLevel(
                 try reader.readLevel(), author: try reader.readString("author", limit: GatewayLimits.nameBytes),
@@ -193,6 +196,7 @@ extension ClusterStateCommand {
         case changeCertificates = 30
         case changeSecrets = 90
         case changeIssuerKeys = 22
+        case recordCrash = 180
     }
 }
 

@@ -49,6 +49,8 @@ extension ClusterEvent: BinaryCodable {
         case 9: self = .memberPromoted(try reader.read(), author: try reader.readString("author", limit: textLimit))
         case 170 where reader.level >= .fourth:
             self = .memberDemoted(try reader.read(), author: try reader.readString("author", limit: textLimit))
+        case 180 where reader.level >= NodeCrash.level:
+            self = .nodeCrashed(try reader.read(), summary: try reader.readString("crash", limit: textLimit))
         case 10: self = .memberRemoved(try reader.read(), author: try reader.readString("author", limit: textLimit))
         case 11:
             self = .leadershipTransferRequested(
@@ -174,6 +176,10 @@ extension ClusterEvent: BinaryCodable {
             writer.write(UInt8(170))
             writer.write(node)
             writer.write(author)
+        case .nodeCrashed(let node, let summary):
+            writer.write(UInt8(180))
+            writer.write(node)
+            writer.write(summary)
         case .memberRemoved(let node, let author):
             writer.write(UInt8(10))
             writer.write(node)

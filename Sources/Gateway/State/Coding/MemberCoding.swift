@@ -92,3 +92,17 @@ struct DesiredRoleSnapshotEntry: BinaryCodable {
         writer.write(role.rawValue)
     }
 }
+
+extension NodeCrash: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        node = try reader.read()
+        summary = try reader.readString("crash", limit: GatewayLimits.nameBytes)
+        at = try reader.read()
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(node)
+        writer.write(summary)
+        writer.write(at)
+    }
+}

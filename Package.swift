@@ -136,6 +136,8 @@ let package = Package(
         .target(name: "AllocationCounter", path: "Tests/Support/AllocationCounter"),
         .target(name: "Harness", path: "Tests/Support/Harness"),
         .target(name: "Waiting", dependencies: ["Posix"], path: "Tests/Support/Waiting", swiftSettings: strict),
+        .target(
+            name: "Nodes", dependencies: ["Posix", "Waiting"], path: "Tests/Support/Nodes", swiftSettings: unoptimised),
         .target(name: "Ports", dependencies: ["Posix"], path: "Tests/Support/Ports", swiftSettings: strict),
         .target(name: "Namespaces", dependencies: ["Posix"], path: "Tests/Support/Namespaces", swiftSettings: strict),
         .target(
@@ -209,12 +211,14 @@ let package = Package(
         .testTarget(
             name: "ClusterTests",
             dependencies: gatewayModules + [
-                "CLinux", "Harness", "NameServer", "Raft", "TLS", "Ports", "Posix", "Waiting",
+                "CLinux", "Harness", "NameServer", "Nodes", "Raft", "TLS", "Ports", "Posix", "Waiting",
             ], path: "Tests/System/Cluster",
             swiftSettings: smallTest),
         .testTarget(
             name: "NetworkTests",
-            dependencies: ["CLinux", "Model", "Harness", "Namespaces", "Ports", "Posix", "VirtualIP", "Waiting"],
+            dependencies: [
+                "CLinux", "Model", "Harness", "Namespaces", "Nodes", "Ports", "Posix", "VirtualIP", "Waiting",
+            ],
             path: "Tests/System/Network",
             swiftSettings: smallTest),
     ]

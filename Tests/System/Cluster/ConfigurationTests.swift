@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Nodes
 import Posix
 import Testing
 import Waiting

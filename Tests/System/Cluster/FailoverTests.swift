@@ -1,5 +1,6 @@
 import Glibc
 import Model
+import Nodes
 import Posix
 import Testing
 import Waiting
@@ -79,7 +80,7 @@ extension ClusterTests {
                 let killed = cluster.nodes[0].process
                 cluster.killWithoutWaiting(1)
                 try cluster.start(1)
-                _ = killed?.wait()
+                killed?.wait()
                 try cluster.waitUntilServing()
             }
         }

@@ -129,7 +129,7 @@ extension ClusterTests {
             cluster.kill("c")
             try join(cluster, "d", host: 4)
             try cluster.ask("a", ["leader", "transfer", "--to", "d"])
-            try cluster.ask("d", ["members", "remove", "a"])
+            try cluster.remove("a", via: "d")
             try cluster.start("c")
             try cluster.waitFor(voters: ["b", "c", "d"], at: "c")
             #expect(becomesTrue(every: 20) { !cluster.text(of: "c/data/tls/peers").contains("\n1 ") })
@@ -160,9 +160,9 @@ extension ClusterTests {
                     "start or remove c first")
             }
             try #require(isRefused, "\(cluster.logs)")
-            try cluster.ask("a", ["members", "remove", "b", "--force"])
+            try cluster.remove("b", via: "a", options: ["--force"])
             try cluster.ask("a", ["keys", "put", "color", "red"])
-            try cluster.ask("a", ["members", "remove", "c"])
+            try cluster.remove("c", via: "a")
             try cluster.waitFor(voters: ["a"], at: "a")
         }
 

@@ -120,13 +120,13 @@ struct FaultTests {
             return { cluster.signal(SIGCONT, node) }
         case .stopAll:
             cluster.signal(SIGSTOP, node)
-            kill(guardPID, SIGSTOP)
+            cluster.signal(SIGSTOP, guard: guardPID, of: node)
             return {
                 kill(guardPID, SIGCONT)
                 cluster.signal(SIGCONT, node)
             }
         case .killAll:
-            kill(guardPID, SIGKILL)
+            cluster.signal(SIGKILL, guard: guardPID, of: node)
             cluster.signal(SIGKILL, node)
             return restart
         case .cutCable:
@@ -134,7 +134,7 @@ struct FaultTests {
             return { try network.reconnect(node) }
         case .crash:
             try network.disconnect(node)
-            kill(guardPID, SIGKILL)
+            cluster.signal(SIGKILL, guard: guardPID, of: node)
             cluster.signal(SIGKILL, node)
             return {
                 try network.reconnect(node)

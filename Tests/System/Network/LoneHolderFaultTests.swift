@@ -67,13 +67,13 @@ struct LoneHolderFaultTests {
         let guardPID = try cluster.guardProcess(of: node)
         switch fault {
         case .kill, .killAll:
-            if fault == .killAll { kill(guardPID, SIGKILL) }
+            if fault == .killAll { cluster.signal(SIGKILL, guard: guardPID, of: node) }
             cluster.signal(SIGKILL, node)
             cluster.waitForExit(node)
             return { try cluster.start(node) }
         case .hang, .pause:
             cluster.signal(SIGSTOP, node)
-            if fault == .pause { kill(guardPID, SIGSTOP) }
+            if fault == .pause { cluster.signal(SIGSTOP, guard: guardPID, of: node) }
             return {
                 kill(guardPID, SIGCONT)
                 cluster.signal(SIGCONT, node)

@@ -123,7 +123,7 @@ struct SpreadTests {
         case .stopFollower: cluster.signal(SIGSTOP, victim)
         case .stopFollowerAndGuard, .stopLeaderAndGuard:
             cluster.signal(SIGSTOP, victim)
-            kill(guardPID, SIGSTOP)
+            cluster.signal(SIGSTOP, guard: guardPID, of: victim)
         case .cutFollower, .cutLeader: try cluster.network.disconnect(victim)
         case .transfer: try cluster.transfer(from: victim)
         }

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import Nodes
 import Ports
 import Posix
 import Testing
@@ -12,7 +13,7 @@ final class JoinedCluster {
     /// A random network in 127.0.0.0/8 keeps concurrent test runs on one machine apart.
     private let network = "127.\(UInt8.random(in: 1...254)).\(UInt8.random(in: 1...254))"
     private let (raftPort, adminPort) = (freePort(), freePort())
-    private var processes: [String: ChildProcess] = [:]
+    private var processes: [String: NodeProcess] = [:]
 
     init() throws {
         var template = Array("/tmp/gwnode-test-XXXXXX".utf8CString)
@@ -65,15 +66,19 @@ final class JoinedCluster {
         return last.output
     }
 
-    func start(_ name: String) throws { processes[name] = try spawn(["run", "--config", nodeFile(name)], log: name) }
-
-    func kill(_ name: String) {
-        let process = processes.removeValue(forKey: name)
-        process?.signal(SIGKILL)
-        _ = process?.wait()
+    func start(_ name: String) throws {
+        processes[name] = try NodeProcess(
+            TestCluster.binary, ["run", "--config", nodeFile(name)], log: "\(directory)/\(name).log")
     }
 
-    func exit(of name: String) -> ChildProcess.Termination? { eventually { processes[name]?.poll() } }
+    func kill(_ name: String) { processes.removeValue(forKey: name)?.end() }
+
+    func remove(_ name: String, via other: String, options: [String] = []) throws {
+        processes[name]?.orderRemoval()
+        try ask(other, ["members", "remove", name] + options)
+    }
+
+    func exit(of name: String) -> ChildProcess.Termination? { processes[name]?.waitForOwnExit() }
 
     /// Waits until the node reports exactly these members, all of them reachable.
     @discardableResult

@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import Harness
 import Model
+import Nodes
 import Ports
 import Posix
 import Testing
@@ -16,7 +17,7 @@ final class TestCluster {
         var proxy = freeAddress()
         var admin = freeAddress()
         var raft = freeAddress()
-        var process: ChildProcess?
+        var process: NodeProcess?
     }
 
     struct Backend {
@@ -56,7 +57,7 @@ final class TestCluster {
     }
 
     deinit {
-        for node in nodes { killAndWait(node.process) }
+        for node in nodes { node.process?.end() }
         for backend in backends { killAndWait(backend.process) }
         killStrayNodes()
         _ = try? FileManager.default.removeItem(atPath: directory)
@@ -73,16 +74,14 @@ final class TestCluster {
 
     /// - Parameter wrapper: A command, with its arguments, that executes `gwnode`.
     func start(_ id: Int, through wrapper: [String] = []) throws {
-        let log = open("\(directory)/gw\(id).log", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
-        let descriptor = FileDescriptor(owning: log)
         let commandLine = wrapper + [TestCluster.binary, "run", "--config", "\(directory)/gw\(id).json5"]
-        nodes[id - 1].process = try ChildProcess(commandLine[0], Array(commandLine.dropFirst()), output: descriptor.raw)
+        nodes[id - 1].process = try NodeProcess(
+            commandLine[0], Array(commandLine.dropFirst()), log: "\(directory)/gw\(id).log")
     }
 
     /// Sends the node a signal, SIGKILL by default, and waits until the process has exited and its sockets are closed.
     func kill(_ id: Int, signal: Int32 = SIGKILL) {
-        nodes[id - 1].process?.signal(signal)
-        _ = nodes[id - 1].process?.wait()
+        nodes[id - 1].process?.end(with: signal)
         nodes[id - 1].process = nil
     }
 
@@ -94,7 +93,7 @@ final class TestCluster {
 
     /// Waits for node `id` to exit on its own. Returns nil on timeout.
     func waitForExit(of id: Int) -> ChildProcess.Termination? {
-        let termination = eventually { nodes[id - 1].process?.poll() }
+        let termination = nodes[id - 1].process?.waitForOwnExit()
         if termination != nil { nodes[id - 1].process = nil }
         return termination
     }

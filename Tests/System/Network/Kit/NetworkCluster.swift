@@ -3,6 +3,7 @@ import Glibc
 import Harness
 import Model
 import Namespaces
+import Nodes
 import Posix
 import Testing
 import Waiting
@@ -27,7 +28,7 @@ final class NetworkCluster {
     private let addresses: [String]
     private let isSpread: Bool
     private let withoutQuorum: WithoutQuorumPolicy
-    private var processes: [Int: ChildProcess] = [:]
+    private var processes: [Int: NodeProcess] = [:]
     private var backend: ChildProcess?
 
     /// Starts a backend and all nodes, and waits until the virtual address is served.
@@ -67,21 +68,26 @@ final class NetworkCluster {
     }
 
     deinit {
-        for process in processes.values + [backend].compactMap(\.self) {
-            process.signal(SIGKILL)
-            _ = process.wait()
-        }
+        for process in processes.values { process.end() }
+        backend?.signal(SIGKILL)
+        _ = backend?.wait()
         try? FileManager.default.removeItem(atPath: directory)
     }
 
     func start(_ node: Int) throws {
         let launcher = VirtualNetwork.launcher(for: node)
         let arguments = launcher.arguments + [Self.binary, "run", "--config", "\(directory)/gw\(node).json5"]
-        processes[node] = try launch(launcher.path, arguments, log: "gw\(node)")
+        processes[node] = try NodeProcess(launcher.path, arguments, log: "\(directory)/gw\(node).log")
     }
 
     /// Sends a signal to the node's gateway process without waiting for its effect.
     func signal(_ number: Int32, _ node: Int) { processes[node]?.signal(number) }
+
+    /// Kills or pauses the node's guard.
+    func signal(_ number: Int32, guard pid: pid_t, of node: Int) {
+        processes[node]?.orderGuardExit()
+        kill(pid, number)
+    }
 
     /// Returns the PID of the node's guard, which is a child of its gateway process.
     func guardProcess(of node: Int) throws -> pid_t {
@@ -123,7 +129,7 @@ final class NetworkCluster {
     /// Simulates the death of a node's machine: disconnects it, kills its processes and removes its addresses.
     func crash(_ node: Int) throws {
         try network.disconnect(node)
-        kill(try guardProcess(of: node), SIGKILL)
+        signal(SIGKILL, guard: try guardProcess(of: node), of: node)
         signal(SIGKILL, node)
         waitForExit(node)
         try network.flushAddresses(of: node)
@@ -222,7 +228,7 @@ final class NetworkCluster {
     }
 
     /// Waits for a node that was sent a signal to exit.
-    func waitForExit(_ node: Int) { _ = processes.removeValue(forKey: node)?.wait() }
+    func waitForExit(_ node: Int) { processes.removeValue(forKey: node)?.wait() }
 
     /// Waits until exactly one node holds the virtual address and serves the client, and returns that node.
     func waitForHolder(otherThan oldHolder: Int? = nil) throws -> Int {

@@ -99,6 +99,15 @@ package struct ConnectionForwarding {
         return status
     }
 
+    /// A description of the first violated invariant, or nil if all hold. Debug builds and tests assert this after every
+    /// event, and the simulator checks it after every turn.
+    package var brokenInvariant: StaticString? {
+        for own in owned {
+            if let broken = own.brokenInvariant(isHeld: held.contains(own.address)) { return broken }
+        }
+        return nil
+    }
+
     // MARK: Turns
 
     /// Handles one event, several that `canShareTurn`, or only the passing of time. The caller performs the actions in
@@ -109,7 +118,10 @@ package struct ConnectionForwarding {
         if isInputFiltered { conditions.links = [:] }
         if conditions.now > deadline + Self.stallGrace { graceEnd = conditions.now + Self.stallGrace }
         (conditions.graceEnd, conditions.isStopping) = (graceEnd, isStopping)
-        for event in events { handle(event, conditions, &actions) }
+        for event in events {
+            handle(event, conditions, &actions)
+            assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "") after an event")
+        }
         if isInputFiltered { paths.forget() }
         paths.turn(conditions, isInUse: owned.contains { $0.state == .owning }, &actions)
         let peers = paths.open
@@ -120,6 +132,7 @@ package struct ConnectionForwarding {
         }
         turnBatches(at: conditions.now, &actions)
         reportMove(conditions, &actions)
+        assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "") after a turn")
         deadline = (owned.map(\.deadline) + forwarded.map(\.deadline))
             .reduce(min(paths.deadline, batches.deadline(at: conditions.now)), min)
         return ordered(actions + changedRules(at: conditions.now) + changedDrain(at: conditions.now))

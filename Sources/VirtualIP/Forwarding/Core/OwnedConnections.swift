@@ -98,6 +98,26 @@ struct OwnedConnections {
 
     func isGranted(at now: Instant) -> Bool { state == .owning && holder != nil && now < grantedUntil }
 
+    /// A description of the first violated rule among the fields, or nil if all hold.
+    func brokenInvariant(isHeld: Bool) -> StaticString? {
+        if isHeld != (state != .none && !hasLeft) { return "the state disagrees with whether the address is held" }
+        if flows.count > Self.maxConnections { return "too many connections are listed" }
+        if endedSilently.count > Self.maxConnections { return "too many connections await a reset" }
+        if !flows.isDisjoint(with: refused) { return "a connection that continues elsewhere is listed" }
+        if hasDroppedRebuildable, !hasLeft { return "connections count as dropped although the address has not left" }
+        if timeout == nil, endsAt != .distantFuture { return "the ownership ends without a timeout" }
+        if !needsGrant {
+            if !flows.isEmpty || !refused.isEmpty { return "connections are listed although none needs a grant" }
+            if streams.values.contains(where: { !$0.pending.isEmpty }) { return "forgotten connections are reported" }
+        }
+        if state != .owning {
+            if holder != nil { return "a node that is not an owner has a holder" }
+            if timeout != nil { return "a node that is not an owner has an owner's timeout" }
+            if grantedUntil != .zero, state != .handingOver { return "a node that is not an owner has a grant" }
+        }
+        return nil
+    }
+
     private var role: ConnectionReport.Role {
         switch state {
         case .none: .none

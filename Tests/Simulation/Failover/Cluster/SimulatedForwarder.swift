@@ -72,7 +72,9 @@ final class SimulatedForwarder {
             links: Dictionary(uniqueKeysWithValues: cluster.addresses.map { ($0, mac) }),
             isFromThisMachine: { _ in false },
             listConnections: flows, listNewConnections: acceptedFlows, isHalfOpen: { _ in false })
-        perform(forwarding.turn(events, conditions)[...])
+        let actions = forwarding.turn(events, conditions)
+        if let broken = forwarding.brokenInvariant { cluster.fail("node \(machine.id): \(broken)") }
+        perform(actions[...])
     }
 
     private func flows(to address: IPAddress) -> Set<TCPFlow> {

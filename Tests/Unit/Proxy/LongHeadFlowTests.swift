@@ -40,6 +40,27 @@ import Testing
         #expect(backend.connectionCount == 1)
     }
 
+    /// After an interim response, one receive can deliver a head that is longer than the buffer's headroom.
+    @Test(arguments: EngineHarness.engines, [20_000, 30_000, 60_000, 200_000])
+    func forwardsLongResponseHeadThatArrivesAtOnce(engine: IOEngineKind, length: Int) throws {
+        let (ticket, body) = (String(repeating: "x", count: length), String(repeating: "b", count: 50_000))
+        let backend = try TestBackend { socket, backend in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 103 Early Hints\r\n\r\n")
+            guard backend.waitForRelease() else { return }
+            try socket.send("HTTP/1.1 200 OK\r\nX-Ticket: \(ticket)\r\nContent-Length: 50000\r\n\r\n\(body)")
+        }
+        let gateway = try TestGateway(
+            TestGateway.configuration([backend.address], clients: Self.clients()),
+            options: DataPlaneOptions(limits: TestGateway.limits, engine: engine))
+        let client = try gateway.connect()
+        #expect(try client.get().status == 103)
+        backend.release()
+        let response = try client.readMessage()
+        #expect(response["X-Ticket"] == ticket)
+        #expect(response.text == body)
+    }
+
     /// TLS delivers whole records. The first two records fit in the engine's buffer, and the third completes the head.
     @Test func parsesLongHeadCompletedByTheRecordThatOverflowsTheBuffer() throws {
         let backend = try Self.echoBackend()

@@ -87,6 +87,7 @@ package struct BufferPool: ~Copyable {
     /// The size of the largest buffer. It exceeds both what the I/O engine can receive for one connection before it
     /// stops receiving, and two HTTP heads of the maximum length.
     static let hugeCapacity = 4 << 20
+    static let longHeadHeadroom = hugeCapacity / 2
 
     private var tiny: FreeList
     private var small: FreeList
@@ -121,7 +122,7 @@ package struct BufferPool: ~Copyable {
     /// Returns a buffer for an HTTP head of the maximum length, with equally large headroom into which the head can be
     /// rewritten.
     mutating func acquireForLongHead() -> PooledBuffer {
-        PooledBuffer(base: acquire(.huge), start: BufferPool.hugeCapacity / 2, size: .huge)
+        PooledBuffer(base: acquire(.huge), start: BufferPool.longHeadHeadroom, size: .huge)
     }
 
     /// Returns a pooled buffer that is as large as the I/O engine's receive buffer (`ReceiveBufferLayout.total` bytes).

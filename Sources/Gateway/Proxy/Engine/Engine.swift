@@ -13,7 +13,8 @@ package enum IOCompletion {
     case connected(ConnectionSlot)
     case connectFailed(ConnectionSlot, code: Int32)
     /// Data was received. The bytes stay valid until the next call of `next()`. The receiver may overwrite
-    /// `ReceiveBufferLayout.headroom` bytes before them and `ReceiveBufferLayout.tailroom` bytes after them.
+    /// `ReceiveBufferLayout.headroom` bytes before them and `ReceiveBufferLayout.tailroom` bytes after them. After
+    /// `receiveMore`, the bytes that were put back may take up part of the headroom.
     case received(ConnectionSlot, UnsafeMutableRawBufferPointer)
     case receivedEOF(ConnectionSlot)
     case receiveFailed(ConnectionSlot, code: Int32)

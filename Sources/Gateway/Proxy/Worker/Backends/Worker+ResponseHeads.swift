@@ -31,7 +31,7 @@ extension Worker where E: ~Copyable {
     /// Parses and handles the interim response heads and the final response head, as far as they have arrived.
     mutating func readResponseHeads(
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
-        _ bytes: UnsafeMutableRawBufferPointer
+        _ bytes: UnsafeMutableRawBufferPointer, in buffer: ResponseHeadBuffer = .received
     ) {
         let request = requests[connection.pointee.request]
         var rest = bytes
@@ -49,6 +49,7 @@ extension Worker where E: ~Copyable {
             case .invalid(let error): return handleInvalidResponseHead(error, connection, request)
             case .complete(let head):
                 connection.pointee.parseProgress = HeadParseProgress()
+                if buffer == .received, !buffer.canRewrite(head) { return readAsLongHead(slot, connection, source) }
                 connection.pointee.hasResponded = true
                 if request.pointee.isNTLMChallenge(status: head.traits.status), deferChallenge(head, source, request) {
                     return
@@ -75,7 +76,7 @@ extension Worker where E: ~Copyable {
                     if request.pointee.isSubrequest {
                         return handleSubrequestResponse(head, slot, connection, rest, firstBodyPart)
                     }
-                    return forwardResponseHead(head, slot, connection, actions, rest, firstBodyPart)
+                    return forwardResponseHead(head, slot, connection, actions, rest, in: buffer, firstBodyPart)
                 }
                 guard request.pointee.exchange.phase == .awaitingResponse else { return perform(actions, request) }
                 rest = UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...])
@@ -84,7 +85,7 @@ extension Worker where E: ~Copyable {
                     continueRequestBody(request)
                 }
                 if actions.contains(.forwardInterim), !request.pointee.isSubrequest {
-                    switch sendInterimResponse(head, of: source, request) {
+                    switch sendInterimResponse(head, of: source, in: buffer, request) {
                     case .done: break
                     case .pending:
                         engine.unread(slot, UnsafeRawBufferPointer(rest))

@@ -44,7 +44,7 @@ extension Worker where E: ~Copyable {
             head.traits.framing, to: request.pointee.exchange.request,
             isRequestRead: request.pointee.exchange.requestEnded)
         request.pointee.response.framing = responseFraming.framing
-        guard let written = writeResponseHead(head, of: source, responseFraming, request) else {
+        guard let written = writeResponseHead(head, of: source, in: .scratch, responseFraming, request) else {
             return handleEvent(.clientLost, request)
         }
         // The I/O engine merges short plaintext sends as it copies them, so the cached body need not be copied behind

@@ -35,7 +35,18 @@ extension Worker where E: ~Copyable {
         connection.pointee.longHead = .none
         defer { buffers.release(&buffer) }
         connection.pointee.parseProgress = HeadParseProgress()
-        readResponseHeads(slot, connection, buffer.mutableBytes)
+        readResponseHeads(slot, connection, buffer.mutableBytes, in: .longHead)
+    }
+
+    /// Copies a complete response head, and what follows it, to a buffer with enough headroom, and parses it there.
+    @inline(never)
+    mutating func readAsLongHead(
+        _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>, _ bytes: UnsafeRawBufferPointer
+    ) {
+        var buffer = buffers.acquireForLongHead()
+        defer { buffers.release(&buffer) }
+        buffers.append(bytes, to: &buffer)
+        readResponseHeads(slot, connection, buffer.mutableBytes, in: .longHead)
     }
 }
 

@@ -7,17 +7,14 @@ import Posix
 extension Worker where E: ~Copyable {
     /// The number of remaining body bytes from which splicing is cheaper than copying.
     private static var spliceThreshold: UInt64 { 64 << 10 }
-    /// The extra bytes that a response head may need beyond its original length when it is rewritten for the client.
-    /// `fieldGrowth` is added for each field, because malformed lines grow when they are repaired.
-    private static var headGrowth: Int { 2048 }
-    private static var fieldGrowth: Int { 3 }
 
     /// Forwards the final response head together with the part of the body that has arrived.
     ///
     /// - Parameter firstBodyPart: The result of decoding that part of the body. It is not used for a tunnel.
     mutating func forwardResponseHead(
         _ head: ResponseHead, _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
-        _ actions: ExchangeActions, _ bytes: UnsafeMutableRawBufferPointer, _ firstBodyPart: BodyDecodeResult?
+        _ actions: ExchangeActions, _ bytes: UnsafeMutableRawBufferPointer, in buffer: ResponseHeadBuffer,
+        _ firstBodyPart: BodyDecodeResult?
     ) {
         let request = requests[connection.pointee.request]
         counters.pointee.countResponse(status: head.traits.status)
@@ -35,7 +32,10 @@ extension Worker where E: ~Copyable {
             startBodyFilter(by: plan, &head, UnsafeRawBufferPointer(bytes), firstBodyPart, request)
         }
         let responseFraming = decideResponseFraming(head.traits.framing, actions, request)
-        guard let written = writeResponseHead(head, of: UnsafeRawBufferPointer(bytes), responseFraming, request) else {
+        guard
+            let written = writeResponseHead(
+                head, of: UnsafeRawBufferPointer(bytes), in: buffer, responseFraming, request)
+        else {
             return handleEvent(.clientLost, request)
         }
         let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[head.byteCount...])
@@ -64,27 +64,28 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func sendInterimResponse(
-        _ head: ResponseHead, of source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
+        _ head: ResponseHead, of source: UnsafeRawBufferPointer, in buffer: ResponseHeadBuffer,
+        _ request: UnsafeMutablePointer<Request>
     ) -> SendOutcome {
         let responseFraming = HTTP1Session.ResponseFraming()
-        guard let written = writeResponseHead(head, of: source, responseFraming, request) else {
+        guard let written = writeResponseHead(head, of: source, in: buffer, responseFraming, request) else {
             return .failed(code: EMSGSIZE)
         }
         return send(UnsafeRawBufferPointer(written), to: request)
     }
 
-    /// Rewrites a response head for the client into the headroom that `ReceiveBufferLayout` guarantees before `source`.
+    /// Rewrites a response head for the client into the headroom that `buffer` guarantees before `source`.
     /// Returns nil if the rewritten head or the route's added fields do not fit. The caller must then close the client
     /// connection, because the exchange has already advanced.
     func writeResponseHead(
-        _ head: ResponseHead, of source: UnsafeRawBufferPointer, _ responseFraming: HTTP1Session.ResponseFraming,
-        _ request: UnsafeMutablePointer<Request>
+        _ head: ResponseHead, of source: UnsafeRawBufferPointer, in buffer: ResponseHeadBuffer,
+        _ responseFraming: HTTP1Session.ResponseFraming, _ request: UnsafeMutablePointer<Request>
     ) -> UnsafeMutableRawBufferPointer? {
         let editor = ResponseHeadEditor(request, tables.current, isForPeer: servesPeers)
         var edits = AddedHeaderLines()
         edits.add(stickyCookieField(request))
         var replacedFields: ResponseHeaderEdits.GatewayFields = []
-        var headroom = head.byteCount + Worker.headGrowth + Worker.fieldGrowth * head.fieldCount
+        var headroom = ResponseHeadBuffer.maxRewrittenBytes(of: head)
         if let plan = request.pointee.plan, !plan.pointee.features.isDisjoint(with: .affectingResponses),
             !head.traits.isInterim
         {
@@ -97,6 +98,7 @@ extension Worker where E: ~Copyable {
         }
         if !replacedFields.contains(.strictTransport) { edits.add(listenerFields(request)) }
         edits.add(editor.requestIDLine(for: head, source, fields))
+        assertInvariant(headroom <= buffer.headroom(before: head), "a response head is written outside its buffer")
         let start = UnsafeMutableRawPointer(mutating: source.baseAddress! - headroom)
         let target = UnsafeMutableRawBufferPointer(start: start, count: headroom)
         var settings = ResponseHeadWriteOptions(

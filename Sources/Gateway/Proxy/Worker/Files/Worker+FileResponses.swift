@@ -56,7 +56,7 @@ extension Worker where E: ~Copyable {
         let responseFraming = clients[request.pointee.client].pointee.session.forward(
             head.traits.framing, to: traits, isRequestRead: request.pointee.exchange.requestEnded)
         request.pointee.response.framing = responseFraming.framing
-        return writeResponseHead(head, of: source, responseFraming, request)
+        return writeResponseHead(head, of: source, in: .scratch, responseFraming, request)
     }
 
     /// A 206 is never compressed, but has the `Vary` that the full response would have (RFC 9110 section 15.3.7).

@@ -16,7 +16,6 @@ QUICK = .build-quick
 UNOPTIMISED = -c release -debug-info-format none -Xswiftc -Onone -Xswiftc -disable-cmo $(NO_VERIFIERS)
 # A changed line takes seconds to compile in a debug build, and minutes in a release build.
 CHECK = $(CURDIR)/.build/debug/gwnodePackageTests.xctest --testing-library swift-testing
-SIMULATORS = Simulation FailoverSimulation
 PACKAGES = .build/packages
 PREFIX ?= /usr/local
 BASE_PORT ?= 8080
@@ -24,6 +23,8 @@ FUZZ_SECONDS ?= 60
 SEEDS ?= 1000000000
 SECONDS ?= 600
 SUITES ?= nightly
+# The targets whose results are in place, so that the suites do not make them again.
+PREBUILT ?=
 # The nightly tests upgrade a cluster from this release.
 RELEASED_COMMIT = 1ecded7
 
@@ -92,16 +93,23 @@ build-quick-tests: setup-check
 	@echo "Building the tests without optimisation. From scratch, this takes about 7 minutes on two cores."
 	$(BUILD) $(UNOPTIMISED) --scratch-path $(QUICK) --build-tests
 
-build-tests: build-quick-tests build
-	for module in $(SIMULATORS); do $(BUILD) $(RELEASE) --target $$module || exit; done
-	Tests/Support/link-optimised $(QUICK)/release .build/release $(SIMULATORS)
+# This builds the release binary too.
+build-tests: setup-check
+	@echo "Building the tests against the release build. From scratch, this takes about 12 minutes on two cores."
+	$(BUILD) $(RELEASE) --build-tests
 
-test: build-quick-tests
-	Tests/run quick
+test:
+	@if $(PRODUCT_IS_CURRENT); then \
+		echo "The tests use the release build, which is up to date."; \
+		$(MAKE) --no-print-directory build-tests && Tests/run optimised; \
+	else \
+		$(MAKE) --no-print-directory build-quick-tests && Tests/run quick; \
+	fi
 
 # The runner's table names the targets that the suites need. They are made one at a time, because they share apt and build folders.
 define run-suites
-	@targets=$$(Tests/run --make-targets $(1)) && $(MAKE) -j 1 --no-print-directory setup-check $$targets
+	@targets=$$(Tests/run --make-targets $(1)) && \
+		$(MAKE) -j 1 --no-print-directory $(addprefix --assume-old=,$(PREBUILT)) setup-check $$targets
 	Tests/run $(1)
 endef
 

@@ -120,7 +120,7 @@ def main(tiers: dict[str, list[Suite]], words: list[str]) -> int:
     if options.list:
         for suite in suites:
             its_tiers = ",".join(tier for tier in tiers if any(other.name == suite.name for other in tiers[tier]))
-            print(f"{suite.name:22}{its_tiers:17}{' '.join(needed.name for needed in suite.requires)}".rstrip())
+            print(f"{suite.name:22}{its_tiers:32}{' '.join(needed.name for needed in suite.requires)}".rstrip())
     elif options.make_targets:
         # Tools come first, so that a password prompt or a failed installation does not wait for a build.
         requirements = [tool for suite in suites for tool in suite.requires] + [suite.program for suite in suites]

@@ -71,7 +71,13 @@ nightly = partial(system, cores=math.inf, timeout_minutes=120)
 # Each run has its own cluster and mostly waits, so several share the machine.
 mixed = partial(system, command=python("System/Moves/mixed.py"), requires=MIX, uses_ports=False, cores=0.5)
 lifecycle = partial(mixed, command=python("System/Lifecycle/main.py"))
+mutants_apply = partial(
+    Suite, command="""copy=$(mktemp -d); trap 'rm -rf "$copy"' EXIT; "$PROGRAM" "$PWD" "$copy" """, uses_ports=False
+)
 
+RUNNER = Suite("runner", 'python3 Tests/System/Runner/main.py "$@"', uses_ports=False)
+
+# `make test` runs these if there is no current release build. Only they check for access to stale slots.
 QUICK = [
     in_process(
         "units",
@@ -93,14 +99,22 @@ QUICK = [
         # With unoptimised nodes, all ClusterTests would take minutes of processor time.
         shards="^ClusterTests.*/(Drill|Failover|FaultyNode|Membership|Recovery|Restart|Witness)Tests/",
     ),
-    in_process("fuzz-corpus", program=QUICK_TESTS, arguments=["--filter ^FuzzTests"], allowed_skips=[]),
-    Suite(
-        "mutants-apply",
-        """copy=$(mktemp -d); trap 'rm -rf "$copy"' EXIT; "$PROGRAM" "$PWD" "$copy" """,
-        Requirement(".build-quick/release/write-mutants", "build-quick-tests"),
-        uses_ports=False,
+    in_process("quick-fuzz-corpus", program=QUICK_TESTS, arguments=["--filter ^FuzzTests"], allowed_skips=[]),
+    mutants_apply(
+        "quick-mutants-apply", program=Requirement(".build-quick/release/write-mutants", "build-quick-tests")
     ),
-    Suite("runner", 'python3 Tests/System/Runner/main.py "$@"', uses_ports=False),
+    RUNNER,
+]
+
+# Otherwise it runs these. Property tests try more cases here, and allocations are counted only here.
+OPTIMISED = [
+    in_process("optimised-units", arguments=UNITS, allowed_skips=[*UNIT_SKIPS, "needs an unoptimised build"]),
+    in_process("simulations", arguments=["--filter ^SimulationTests"], allowed_skips=[]),
+    in_process("one-mistake", arguments=["--filter ^FuzzTests.OneMistakeTests"], allowed_skips=[]),
+    clusters("clusters", program=OPTIMISED_TESTS, shards="^ClusterTests"),
+    in_process("fuzz-corpus", arguments=["--filter ^FuzzTests --skip OneMistakeTests"], allowed_skips=[]),
+    mutants_apply("mutants-apply", program=Requirement(".build/release/write-mutants", "build-tests")),
+    RUNNER,
 ]
 
 CLIENTS = system(
@@ -120,10 +134,6 @@ SYSTEM = [
         arguments=["--filter ^NetworkTests --skip LoneHolderFaultTests"],
         cores=0.2,
     ),
-    # Property tests try more cases here, and allocations are counted only here.
-    in_process("optimised-units", arguments=UNITS, allowed_skips=[*UNIT_SKIPS, "needs an unoptimised build"]),
-    in_process("simulations", arguments=["--filter ^SimulationTests"], allowed_skips=[]),
-    in_process("one-mistake", arguments=["--filter ^FuzzTests.OneMistakeTests"], allowed_skips=[]),
     namespaced("upgrade", python("System/Upgrade/main.py"), arguments=["--lab"], cores=0.5),
     system("acme", python("Interop/ACME/main.py"), requires=PEBBLE, cores=0.2),
     CLIENTS,
@@ -200,17 +210,11 @@ SYSTEM = [
     ),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
     namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
-    in_process(
-        "proxy-whole-buffers",
-        command=f"GWNODE_WHOLE_BUFFERS=1 {SWIFT} {IO_ONLY}",
-        arguments=["--filter '^ProxyTests.*(Engine|Flow|Tunnel)Tests'"],
-    ),
     system(
         "tls",
         f"{python('Interop/TLS/main.py', CHECKERS.name)}; {python('Interop/TLS/records.py', CHECKERS.name)}",
         requires=[CHECKERS],
     ),
-    clusters("clusters", program=OPTIMISED_TESTS, shards="^ClusterTests"),
     system(
         "released",
         f"""[ $# != 0 ] || exec echo 'SKIPPED released: GWNODE_RELEASED is not set'
@@ -327,6 +331,17 @@ INTEROP = [
     nightly("planned-moves", debian_python("System/Moves/planned.py"), requires=[PYTHON_H2]),
 ]
 
+# A release must pass these in addition to CI.
+RELEASE = [
+    *QUICK,
+    in_process(
+        "proxy-whole-buffers",
+        command=f"GWNODE_WHOLE_BUFFERS=1 {SWIFT} {IO_ONLY}",
+        arguments=["--filter '^ProxyTests.*(Engine|Flow|Tunnel)Tests'"],
+    ),
+    nightly("last-release", python("System/Released/main.py"), arguments=LAST_RELEASES, requires=LAST_RELEASE_BUILD),
+]
+
 NIGHTLY = [
     nightly(
         "address-sanitizer",
@@ -441,12 +456,6 @@ NIGHTLY = [
         requires=COMBINATIONS,
     ),
     nightly("acme-scale", python("Interop/ACME/scale.py"), requires=PEBBLE),
-    nightly(
-        "last-release",
-        python("System/Released/main.py"),
-        arguments=LAST_RELEASES,
-        requires=LAST_RELEASE_BUILD,
-    ),
     replace(
         CLIENTS, name="all-clients", requires=[*CLIENTS.requires, Requirement("php", "setup-clients")], allowed_skips=[]
     ),
@@ -474,7 +483,15 @@ NIGHTLY = [
         arguments=[f"--released {program} --transfers 10 --drains 1" for program in LAST_RELEASES],
         requires=[*MIX, *LAST_RELEASE_BUILD],
     ),
+    *RELEASE,
     *INTEROP,
 ]
 
-TIERS = {"quick": QUICK, "system": SYSTEM, "nightly": NIGHTLY, "interop": INTEROP}
+TIERS = {
+    "quick": QUICK,
+    "optimised": OPTIMISED,
+    "system": SYSTEM,
+    "nightly": NIGHTLY,
+    "release": RELEASE,
+    "interop": INTEROP,
+}

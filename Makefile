@@ -30,7 +30,7 @@ RELEASED_COMMIT = 1ecded7
 
 .PHONY: help deps checkers build demo check build-quick-tests build-tests test nightly interop mutants sanitize fuzz soak benchmark \
 	build-address build-thread build-forward-messages build-soak build-head-benchmark build-mutants build-released \
-	lint format docs docs/reference/configuration.md deb rpm dist image install clean
+	build-write-mutants lint format docs docs/reference/configuration.md deb rpm dist image install clean
 
 help:
 	@echo "make demo     a three-node cluster on this machine, with sample backends (BASE_PORT=8080)"
@@ -145,15 +145,14 @@ build-thread: setup-check
 	$(BUILD) $(UNOPTIMISED) -Xswiftc -gline-tables-only --build-tests --sanitize=thread \
 		-Xswiftc -DTHREAD_SANITIZER --scratch-path .build-thread
 
-build-forward-messages: setup-build
-	$(BUILD) $(UNOPTIMISED) --scratch-path $(QUICK) --product forward-messages
+build-forward-messages build-write-mutants: build-%: setup-build
+	$(BUILD) $(UNOPTIMISED) --scratch-path $(QUICK) --product $*
 
 build-soak build-head-benchmark: build-%: setup-build
 	$(BUILD) $(RELEASE) --product $*
 
 # The old copy is removed first, because it may hold files that have been renamed since.
-build-mutants: setup-build
-	$(BUILD) $(UNOPTIMISED) --scratch-path $(QUICK) --product write-mutants
+build-mutants: setup-build build-write-mutants
 	rm -rf .build-mutants/Sources
 	$(QUICK)/release/write-mutants $(CURDIR) $(CURDIR)/.build-mutants
 	nice env $(BUILD) $(RELEASE) --package-path .build-mutants --product hunt

@@ -61,9 +61,15 @@ jobs:
           path: packages
           if-no-files-found: error
 
+  release-tests:
+    if: github.ref_type == 'tag'
+    uses: ./.github/workflows/nightly.yml
+    with:
+      suites: release
+
   release:
     if: github.ref_type == 'tag'
-    needs: test
+    needs: [test, release-tests]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -49,7 +49,7 @@ help:
 	@echo "make interop  long runs, and real counterparts: Tomcat, Patroni, Consul, Kubernetes and more"
 	@echo "make benchmark  every published figure, as root on an idle machine (ARGS=--resume, --smoke or sections)"
 	@echo "make deps     the Debian packages for tests, interop and benchmarks; other targets install their own"
-	@echo "make dist     the release files: a Debian package, an RPM and an archive, in .build/packages"
+	@echo "make dist     the release files: a Debian package, an RPM, an archive and their symbols, in .build/packages"
 	@echo "make deb      the Debian package alone; make rpm, the RPM"
 	@echo "make image    a container image, with docker, podman or buildah"
 	@echo "make install  binary, systemd unit, manual page and completions below PREFIX (/usr/local)"
@@ -188,6 +188,7 @@ rpm: setup-rpm build
 
 dist: deb rpm
 	packaging/archive/build $(PRODUCT) $(PACKAGES)
+	packaging/symbols/build $(PRODUCT) $(PACKAGES)
 
 image: deb
 	packaging/docker/build

@@ -51,9 +51,9 @@ jobs:
             exit 1
           fi
           mkdir packages
-          cp .build/packages/*.deb .build/packages/*.rpm .build/packages/*.tar.gz packages
+          cp .build/packages/*.deb .build/packages/*.rpm .build/packages/*.tar.gz .build/packages/*.debug packages
           cd packages
-          sha256sum -- *.deb *.rpm *.tar.gz > SHA256SUMS
+          sha256sum -- *.deb *.rpm *.tar.gz *.debug > SHA256SUMS
       - uses: actions/upload-artifact@v4
         if: github.ref_type == 'tag'
         with:

@@ -170,6 +170,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}{{ $labels.instance }} is running out of file descriptors"
+      - alert: GatewayCrashed
+        expr: increase(gwnode_crashes_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ with $labels.cluster }}{{ . }}: {{ end }}The {{ $labels.process }} of {{ $labels.instance }} has crashed"
+          description: Run `gwnode status`, which names the file with the report.
       - alert: GatewayConfigurationDiffers
         expr: max by (cluster) (gwnode_config_revision) != min by (cluster) (gwnode_config_revision)
         for: 1m

@@ -198,6 +198,18 @@ tests:
         expr: *firing
         exp_samples: [{ labels: '{alertname="GatewayDescriptorsShort", severity="warning"}', value: 1 }]
 
+  - name: a node with an old crash restarts, and later crashes again
+    interval: 15s
+    input_series:
+      - { series: 'gwnode_crashes_total{job="gwnode",instance="gw1",process="gateway"}', values: "1x4 stale 1x6 2x8" }
+      - { series: 'gwnode_crashes_total{job="gwnode",instance="gw1",process="guard"}', values: "0x4 stale 0x15" }
+    promql_expr_test:
+      - eval_time: 2m
+        expr: *firing
+      - eval_time: 5m
+        expr: *firing
+        exp_samples: [{ labels: '{alertname="GatewayCrashed", severity="warning"}', value: 1 }]
+
   # From here on, cluster a is in trouble. Cluster b must neither hide that nor be blamed for it.
   - name: one of two clusters dies
     interval: 15s

@@ -208,6 +208,9 @@ SYSTEM = [
     namespaced(
         "combinations", debian_python("System/Combinations/main.py"), arguments=["--cases 100"], requires=COMBINATIONS
     ),
+    namespaced(
+        "crashes", python("System/Crashes/main.py"), requires=[*NAMESPACE_TOOLS, Requirement("curl", "setup-test")]
+    ),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
     namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
     system(

@@ -1,0 +1,125 @@
+"""Crashes the gateway and the guard of a stripped binary, and looks for their reports. Argument: the binary."""
+
+import contextlib
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import tempfile
+from datetime import datetime
+from pathlib import Path
+
+from lab import ROOT
+from lab.checks import check
+from lab.machines import Machine
+from lab.network import VIP, Network, enter_namespaces, launcher, on
+from lab.process import run, send_signal
+from lab.waiting import TIMEOUT, wait_for
+
+
+def reports(machine):
+    return (machine.data / "crashes").read_text().splitlines()
+
+
+def warnings(machine):
+    return [problem["what"] for problem in machine.status()["problems"] if "crashed" in problem["what"]]
+
+
+def events(machine):
+    listed = map(json.loads, machine.execute("events", "--format", "json").stdout.splitlines())
+    return [event["text"] for event in listed if event["kind"] == "node-crashed"]
+
+
+def counts(machine):
+    socket = next(machine.disk.rglob("*.sock"))
+    page = on(None, f"curl -sf --unix-socket {socket} http://localhost/metrics")
+    return {name: int(count) for name, count in re.findall(r'gwnode_crashes_total{process="(\w+)"} (\d+)', page)}
+
+
+def crash(machine):
+    send_signal(signal.SIGILL, [machine.gateway])
+    machine.wait_for_end()
+    machine.exits.check()
+
+
+def the_next_start_shows_a_crash(machine):
+    check("a new node counts no crashes", holds=counts(machine) == {"gateway": 0, "guard": 0})
+    crash(machine)
+    machine.start()
+    check("the first scrape counts the crash", holds=counts(machine) == {"gateway": 1, "guard": 0})
+    summary = f"the gateway crashed with SIGILL from pid {os.getpid()} in thread gwnode"
+    wait_for("the warning", lambda: warnings(machine) == [f"gw1: {summary}"])
+    wait_for("the event", lambda: events(machine) == [f"on gw1, {summary}"])
+
+
+def the_report_resolves_to_a_line(machine, symbols):
+    for source in (machine.data / "crashes", machine.exits.log):
+        resolved = run(ROOT / "packaging/symbols/resolve", symbols, text=source.read_text()).stdout
+        check(f"{source.name} resolves to a line", holds=bool(re.search(r"RunCommand\.swift:[1-9]", resolved)))
+    of_another_build = reports(machine)[0].replace("build ID ", "build ID 00")
+    refusal = run(ROOT / "packaging/symbols/resolve", symbols, text=of_another_build, check=False)
+    check("another build's symbols are refused", holds=refusal.returncode == 1 and ".swift" not in refusal.stdout)
+
+
+def a_running_node_shows_the_crash_of_its_guard(machine):
+    machine.exits.check()
+    send_signal(signal.SIGSEGV, [machine.exits.newest_guard])
+    wait_for("the count", lambda: counts(machine) == {"gateway": 1, "guard": 1})
+    wait_for("one event for each crash", lambda: len(events(machine)) == 2)
+    (machine.data / "crashes").unlink()
+    wait_for("the end of the warning", lambda: not warnings(machine))
+
+
+def the_report_has_the_format_of_the_log(machine):
+    machine.node_file.write_text(machine.node_file.read_text().replace("cluster:", 'logFormat: "json", cluster:', 1))
+    machine.stop()
+    machine.start()
+    crash(machine)
+    lines = [json.loads(line) for line in machine.exits.log.read_text().splitlines() if line.startswith("{")]
+    [line] = [line for line in lines if line.get("event") == "crashed"]
+    milliseconds = round(datetime.fromisoformat(line["time"]).timestamp() * 1000)
+    check("the log and the file agree", holds=reports(machine) == [f"{milliseconds} {line['message']}"])
+
+
+def a_crash_loop_does_not_fill_the_disk(machine):
+    report = f"{reports(machine)[0]}\n"
+    (machine.data / "crashes").write_text(report * (1 + 65536 // len(report)))
+    machine.start()
+    crash(machine)
+    check("a full file starts anew", holds=len(reports(machine)) == 1)
+
+
+def a_blocked_log_does_not_lose_the_report(machine):
+    _, log = os.pipe2(os.O_NONBLOCK)
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            os.write(log, bytes(4096))
+    os.set_blocking(log, True)
+    gateway = subprocess.Popen([*launcher(machine.name), machine.program, "run", machine.node_file], stderr=log)
+    wait_for("the start", machine.status)
+    gateway.send_signal(signal.SIGBUS)
+    check("the process ends with its signal", holds=gateway.wait(TIMEOUT) == -signal.SIGBUS)
+    check("the file has the report", holds="SIGBUS" in reports(machine)[-1])
+
+
+def main():
+    enter_namespaces(or_skip="crashes")
+    folder = Path(tempfile.mkdtemp(dir="/run"))
+    run("strip", "--strip-unneeded", "-o", folder / "gwnode", sys.argv[1])
+    symbols = run(ROOT / "packaging/symbols/build", sys.argv[1], folder).stdout.strip()
+    machine = Machine(1, Network(1), folder, folder / "gwnode")
+    machine.set_up("init", "--address", VIP, "--timing", "cautious")
+
+    the_next_start_shows_a_crash(machine)
+    the_report_resolves_to_a_line(machine, symbols)
+    a_running_node_shows_the_crash_of_its_guard(machine)
+    the_report_has_the_format_of_the_log(machine)
+    a_crash_loop_does_not_fill_the_disk(machine)
+    a_blocked_log_does_not_lose_the_report(machine)
+    machine.exits.check()
+
+
+if __name__ == "__main__":
+    main()

@@ -22,8 +22,6 @@ extension Worker where E: ~Copyable {
                 ? client.pointee.isSecure && client.pointee.tunnelMobility != .none
                 : client.pointee.isMigratableWithKeys
             if needsKeys, !departing.migratesTLS { departing.recordTLSConnectionLeftBehind() }
-            // The guard closes a killed holder's gate, but an owner's grant would let the FIN out.
-            if isTunnel, client.pointee.isTCP, departing.isBackground { resetOnKill(slot) }
             if isTunnel { continue }
             checkTLSMobility(slot, client)
             let mustClose = !migration.migrates(client.pointee)

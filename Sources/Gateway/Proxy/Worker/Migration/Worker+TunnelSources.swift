@@ -51,6 +51,8 @@ extension Worker where E: ~Copyable {
             // What the kernel has queued still reaches a former primary while this node is cut off.
             Socket.limitUnsentBytes(engine.descriptor(backendSlot))
         }
+        // A killed gateway's FIN can leave before the guard has closed the gate.
+        if client.pointee.isTCP { resetOnKill(slot) }
         if client.pointee.tunnelMobility != .none {
             // The guard gets the sockets only with a later scan.
             resetOnKill(slot)
@@ -62,7 +64,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// The kernel would close a killed process's socket with a FIN, which passes for the end of the stream.
-    func resetOnKill(_ slot: ConnectionSlot) {
+    private func resetOnKill(_ slot: ConnectionSlot) {
         if !clients[slot].pointee.resetsOnKill { Socket.resetOnClose(engine.descriptor(slot)) }
         clients[slot].pointee.resetsOnKill = true
     }

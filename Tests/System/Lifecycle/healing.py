@@ -6,7 +6,7 @@ import re
 import operations
 from lab.checks import CheckError
 from lab.waiting import WaitError, wait_for
-from machines import TIMING
+from service import TIMING
 
 HEALING_SECONDS = 45
 IN_FORCE_SECONDS = 5

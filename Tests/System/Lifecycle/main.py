@@ -18,13 +18,14 @@ from healing import heal
 from lab.checks import CheckError, skip
 from lab.cluster import unpacked
 from lab.holders import HolderWatch
+from lab.machines import Machine
 from lab.mix.driver import Mix
 from lab.mix.results import STREAMS, Outcome
-from lab.network import VIP, enter_namespaces, on
+from lab.network import VIP, Network, enter_namespaces, on
 from lab.process import ending_descendants
-from machines import make_machines
 from service import SPREAD_ADDRESSES, Service
 
+MACHINES = 6
 CALM_STEPS, FAULTY_STEPS = 10, 15
 RESTORE_SHARE = 0.15
 
@@ -114,7 +115,8 @@ def run(options, folder):
     dice = random.Random(options.seed)
     program = shutil.copy(options.binary, folder / "gwnode")
     first_program = unpacked(str(options.released.resolve()), folder) if options.released else program
-    network, machines = make_machines(folder, Path(shutil.copy(first_program, folder / "gwnode-first")))
+    installed, network = Path(shutil.copy(first_program, folder / "gwnode-first")), Network(MACHINES)
+    machines = [Machine(number, network, folder, installed) for number in network.numbers]
     count, addresses = dice.randint(2, 5), SPREAD_ADDRESSES if dice.random() < 0.3 else [VIP]
     service = Service(
         machines, Mix(folder, addresses), dice, holds=count == 2 or dice.random() < 0.2, keeps_going=options.keep_going

@@ -7,7 +7,7 @@ import needs
 from lab.mix.messages import HTTP_PORT
 from lab.network import VIP
 from lab.waiting import wait_for
-from machines import TIMING, ask
+from service import TIMING, ask
 
 MAX_MEMBERS = 5
 # This covers the longest backoff.

@@ -1,23 +1,47 @@
 """The cluster as its operator knows it, and the checks of what it has promised."""
 
 import contextlib
+import http.client
 import itertools
 import json
+import re
 import time
+from pathlib import Path
 
 from lab.checks import CheckError
-from lab.mix.messages import Request
+from lab.mix.messages import HTTP_PORT, Request
 from lab.mix.results import Kind, time_of_day
-from lab.network import VIP
+from lab.network import VIP, on
 from lab.waiting import WaitError, wait_for
-from machines import ask
 from needs import Needs
 
+TIMING = "cautious"
 SPREAD_ADDRESSES = [VIP, "10.78.0.101"]
 # This covers the slowest timing, and a holder that hands over because it reaches no backend.
 FAILOVER_SECONDS = 20
 # What a node may use beyond twice the most that any node used at the first look.
 GROWTH = {"descriptors": 50, "megabytes of memory": 30, "megabytes on disk": 30, "words in nftables": 200}
+
+
+def ask(address, path, headers=None):
+    """Returns the status and the body of a response, or 0 and the error."""
+    with contextlib.closing(http.client.HTTPConnection(address, HTTP_PORT, timeout=1)) as connection:
+        try:
+            connection.request("GET", path, headers=headers or {})
+            response = connection.getresponse()
+            return response.status, response.read().decode(errors="replace").strip()
+        except (OSError, http.client.HTTPException) as error:
+            return 0, repr(error)
+
+
+def usage(machine):
+    process = Path("/proc", str(machine.gateway))
+    return {
+        "descriptors": len(list((process / "fd").iterdir())),
+        "megabytes of memory": int(re.search(r"RssAnon:\s+(\d+)", (process / "status").read_text())[1]) >> 10,
+        "megabytes on disk": int(on(None, f"du -sm --exclude=previous {machine.data}", check=False).split()[0]),
+        "words in nftables": len(on(machine.name, "nft list ruleset").split()),
+    }
 
 
 class Service:
@@ -123,8 +147,8 @@ class Service:
         """Call this without clients."""
 
         def highest():
-            usages = [machine.usage() for machine in self.members]
-            return {what: max(usage[what] for usage in usages) for what in GROWTH}
+            usages = [usage(machine) for machine in self.members]
+            return {what: max(used[what] for used in usages) for what in GROWTH}
 
         def excess():
             return {what: used for what, used in highest().items() if used > 2 * self.first_usage[what] + GROWTH[what]}

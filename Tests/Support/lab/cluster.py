@@ -13,10 +13,11 @@ from pathlib import Path
 from typing import Any, Self
 
 from lab.checks import CheckError
+from lab.exits import ExitWatch
 from lab.network import Network, launcher
 from lab.ports import free_ports
-from lab.process import spawn, stop
-from lab.waiting import TIMEOUT, wait_for
+from lab.process import final_checks, spawn, stop
+from lab.waiting import TIMEOUT, WaitError, wait_for
 
 TOKEN_FILE = "admin.token"
 
@@ -35,6 +36,7 @@ def unpacked(program: str, directory: Path | str) -> str:
 class Cluster:
     """Node N reads gwN.json5 in `folder` and logs to gwN.log. Leaving a `with` block kills the nodes.
 
+    After an exit that the test has not ordered, the next command, stop or kill fails, or else the end of the test.
     For another topology, override `raft`, `admin`, `launcher` and `node_file`.
     """
 
@@ -51,6 +53,8 @@ class Cluster:
         self.admin_ports: dict[int, int] = {}
         self.binaries: dict[int, str] = {}
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.exits: dict[int, ExitWatch] = {}
+        final_checks.append(self.check_exits)
 
     def __enter__(self) -> Self:
         return self
@@ -125,15 +129,24 @@ class Cluster:
     def start(self, *nodes: int, binary: str | None = None) -> None:
         for node in nodes:
             self.binaries[node] = binary or self.installed.get(node, self.binary)
-            self.processes[node] = spawn(self.command(node), self.folder / f"gw{node}.log", self.environment)
+            log = self.folder / f"gw{node}.log"
+            watch = self.exits.setdefault(node, ExitWatch(log))
+            self.processes[node] = spawn(self.command(node), log, self.environment)
+            watch.add(self.processes[node])
 
     def stop(self, *nodes: int) -> None:
         stop(*(self.processes.pop(node) for node in nodes))
+        self.check_exits()
 
     def kill(self, *nodes: int) -> None:
         for node in nodes:
             self.processes[node].kill()
             self.processes.pop(node).wait()
+        self.check_exits()
+
+    def check_exits(self) -> None:
+        for watch in self.exits.values():
+            watch.check()
 
     def restart(self, node: int, binary: str | None = None) -> None:
         self.stop(node)
@@ -143,6 +156,7 @@ class Cluster:
         self, *arguments: str, via: Iterable[int] | None = None, binary: str | None = None
     ) -> subprocess.CompletedProcess[str]:
         """Runs a command of gwnode. `via` selects the nodes for --admin, by default all."""
+        self.check_exits()
         admin = ",".join(map(self.admin, self.nodes if via is None else via))
         token = ["--token-file", TOKEN_FILE] if self.admin_headers else []
         return subprocess.run(
@@ -210,7 +224,7 @@ class Cluster:
         """Waits until `gwnode status` exits with one of `codes`. It exits with 0 if the cluster is healthy."""
         try:
             wait_for(f"a status with an exit code in {codes}", lambda: self.run("status")[0] in codes, timeout)
-        except CheckError as error:
+        except WaitError as error:
             error.add_note(f"{self.run('status')[1]}\n{self.log_tails()}")
             raise
 

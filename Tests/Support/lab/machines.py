@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.checks import CheckError
+from lab.exits import ExitWatch
 from lab.network import Network, launcher, on, pids
 from lab.process import send_signal, spawn
 from lab.waiting import TIMEOUT, wait_for
@@ -18,7 +19,10 @@ DISK_MEGABYTES = 200
 
 
 class Machine:
-    """Its node logs to gwN.log in `folder`. `program` must be on the file system of that folder."""
+    """Its node logs to gwN.log in `folder`. `program` must be on the file system of that folder.
+
+    A test calls `exits.check` to fail on an exit that it has not ordered. A benchmark can ask for `exits.unordered`.
+    """
 
     def __init__(self, number: int, network: Network, folder: Path, program: Path) -> None:
         self.number, self.name, self.address = number, f"gw{number}", network.address(number)
@@ -26,6 +30,7 @@ class Machine:
         self.disk = folder / self.name
         self.data, self.node_file = self.disk / "data", self.disk / "node.json5"
         self.program = folder / f"{self.name}-bin/gwnode"
+        self.exits = ExitWatch(folder / f"{self.name}.log")
         self.is_witness = False
         self.environment: dict[str, str] = {}
         self.program.parent.mkdir()
@@ -91,13 +96,17 @@ class Machine:
     def start(self) -> None:
         wait_for(f"the end of the processes on {self}", lambda: not self.is_running)
         command = [*launcher(self.name), str(self.program), "run", "--config", str(self.node_file)]
-        spawn(command, self.folder / f"{self.name}.log", os.environ | self.environment)
+        self.exits.add(spawn(command, self.exits.log, os.environ | self.environment))
         wait_for(f"the start of {self}", lambda: self.execute("status", "--stale").stdout)
 
     def stop(self) -> None:
         if self.is_running:
             send_signal(signal.SIGTERM, [self.gateway])
         self.wait_for_end()
+
+    def kill(self) -> None:
+        """The guard keeps running."""
+        send_signal(signal.SIGKILL, [self.gateway])
 
     def wait_for_end(self) -> None:
         """The old process of an upgrade can outlast its successor. A service manager ends it too."""

@@ -1,11 +1,12 @@
 """Starts and stops programs."""
 
+import collections
 import contextlib
 import ctypes
 import os
 import signal
 import subprocess
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from lab.checks import CheckError
@@ -13,6 +14,17 @@ from lab.ports import accepts
 from lab.waiting import TIMEOUT, WaitError, wait_for
 
 PR_SET_CHILD_SUBREAPER = 36
+# The signals that the test has sent to each process, by which `lab.exits` knows the exits that it has ordered.
+ordered_signals: dict[int, set[int]] = collections.defaultdict(set)
+# `ending_descendants` calls these before it kills anything.
+final_checks: list[Callable[[], None]] = []
+
+
+class Child(subprocess.Popen[bytes]):
+    def send_signal(self, sig: int) -> None:
+        """`terminate` and `kill` call this too."""
+        if self.poll() is None:
+            send_signal(signal.Signals(sig), [self.pid])
 
 
 def run(*command: str | Path, text: str | None = None, check: bool = True) -> subprocess.CompletedProcess[str]:
@@ -27,9 +39,7 @@ def run(*command: str | Path, text: str | None = None, check: bool = True) -> su
 def spawn(command: Sequence[str], log: Path, environment: Mapping[str, str] | None = None) -> subprocess.Popen[bytes]:
     """Starts a program in the folder of `log`, and appends its output to that file."""
     with log.open("ab") as output:
-        return subprocess.Popen(
-            command, cwd=log.parent, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output
-        )
+        return Child(command, cwd=log.parent, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
 
 
 def stop(*processes: subprocess.Popen[bytes]) -> None:
@@ -72,8 +82,35 @@ def serving(
 def send_signal(number: signal.Signals, pids: Iterable[int]) -> None:
     """Ignores processes that have ended."""
     for pid in pids:
+        expect_signal(number, pid)
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, number)
+
+
+def expect_signal(number: signal.Signals, pid: int) -> None:
+    """Announces a signal, or a command with the same effect. It does not excuse an exit that has already happened."""
+    if exit_status(pid) is None:
+        ordered_signals[pid].add(number)
+
+
+def exit_status(pid: int) -> int | None:
+    """Returns the status of a child that has ended, in the form of `Popen.returncode`, and does not reap it."""
+    with contextlib.suppress(ChildProcessError):
+        if pid > 0 and (ended := os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)):
+            return ended.si_status if ended.si_code == os.CLD_EXITED else -ended.si_status
+    return None
+
+
+def wait_for_exit(pid: int) -> None:
+    """Waits for a child, and leaves its status for `exit_status`."""
+    with contextlib.suppress(ChildProcessError):
+        os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+
+
+def adopt_orphans() -> None:
+    """Descendants that lose their parents become children of this process."""
+    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)) != 0:
+        raise OSError(ctypes.get_errno(), "orphans cannot be adopted")
 
 
 @contextlib.contextmanager
@@ -82,18 +119,25 @@ def ending_descendants() -> Iterator[None]:
 
     A node that was upgraded and the helpers of a browser outlive their parents, and write into the test's folder.
     """
-    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)) != 0:
-        raise OSError(ctypes.get_errno(), "orphans cannot be adopted")
+    adopt_orphans()
     try:
         yield
     finally:
-        # This process adopts the children of each killed process, so the next round finds them.
-        while pids := children():
-            for pid in pids:
-                # A thread of asyncio may wait for it too.
-                with contextlib.suppress(ProcessLookupError, ChildProcessError):
-                    os.kill(pid, signal.SIGKILL)
-                    os.waitpid(pid, 0)
+        try:
+            while final_checks:
+                final_checks.pop()()
+        finally:
+            kill_descendants()
+
+
+def kill_descendants() -> None:
+    # This process adopts the children of each killed process, so the next round finds them.
+    while pids := children():
+        send_signal(signal.SIGKILL, pids)
+        for pid in pids:
+            # A thread of asyncio may wait for it too.
+            with contextlib.suppress(ChildProcessError):
+                os.waitpid(pid, 0)
 
 
 def children() -> list[int]:

@@ -25,6 +25,7 @@ import references
 from lab import ROOT
 from lab.checks import skip
 from lab.network import bring_up, unshare
+from lab.process import expect_signal
 from lab.waiting import TIMEOUT
 from testbed import BACKENDS, Lab
 
@@ -131,6 +132,9 @@ def run_command(lab: Lab, command: str) -> None:
     if port := next((port for pattern, port in SERVERS.items() if re.search(pattern, command)), None):
         serve(lab, command, port)
         return
+    if "drill --kind kill" in command:
+        for process in lab.processes.values():
+            expect_signal(signal.SIGKILL, process.pid)
     wanted = next((codes for pattern, codes in EXITS.items() if re.search(pattern, command)), {0})
     deadline = time.monotonic() + TIMEOUT
     code, output = lab.shell(command)

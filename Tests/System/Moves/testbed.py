@@ -1,12 +1,12 @@
 """The machines, their clients behind a rough link, and the cluster."""
-import contextlib, json, os, re, signal
+import contextlib, json, re, signal
 from pathlib import Path
 
 from lab.checks import CheckError
 from lab.cluster import Cluster
 from lab.failover.observer import Observer
 from lab.network import CLIENT, CLIENT6, SWITCH, VIP, Network, add_cable, add_machine, bring_up, on, pids, plug_in
-from lab.process import send_signal
+from lab.process import send_signal, wait_for_exit
 from lab.waiting import WaitError, wait_for
 from link import Link
 
@@ -109,18 +109,7 @@ class Nodes(Cluster):
 
     def wait_for_end(self, n):
         """Of the gateway, which this process has started, or inherited from the one that it replaced."""
-        try:
-            os.waitpid(self.gateways.pop(n), 0)
-        except ChildProcessError:
-            pass
-
-    def bury(self):
-        """Guards and replaced gateways are children of this process, the first one here, when their parents have ended."""
-        try:
-            while os.waitpid(-1, os.WNOHANG)[0]:
-                pass
-        except ChildProcessError:
-            pass
+        wait_for_exit(self.gateways.pop(n))
 
     def crash(self, n):
         """Nothing leaves the machine any more, and nothing of it is left."""
@@ -163,7 +152,6 @@ class Nodes(Cluster):
         return None if self.holders() else f"the addresses are on {self.network.holders(self.addresses)}"
 
     def wait_until_well(self):
-        self.bury()
         try:
             self.wait_until("all is well", lambda: self.complaint() is None)
         except CheckError as failure:

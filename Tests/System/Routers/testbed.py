@@ -64,6 +64,7 @@ class Lab(Cluster):
             on(None, f"ip netns delete {machine}")
         for process in [*self.processes.values(), *(each for group in self.daemons.values() for each in group)]:
             process.wait()
+        self.check_exits()
 
     @property
     def nodes(self):

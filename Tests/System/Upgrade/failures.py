@@ -1,10 +1,10 @@
 """New programs that can not take over."""
 
 import asyncio
-import os
 import signal
 
 from lab.checks import check
+from lab.process import send_signal
 from load import Load
 
 PRETENDER = """#!/usr/bin/env python3
@@ -76,7 +76,7 @@ async def failures(cluster):
         now = await cluster.pid(node)
         return now if now not in (pid, None) else None
 
-    os.kill(await cluster.wait(replaced, "the new process serves"), signal.SIGKILL)
+    send_signal(signal.SIGKILL, [await cluster.wait(replaced, "the new process serves")])
     code, output = await asked
     check(f"a new process that is killed soon: {output}", holds=code == 1 and "is running again" in output)
     await cluster.wait(cluster.is_serving, "all nodes serve")

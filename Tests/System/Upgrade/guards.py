@@ -6,6 +6,7 @@ from pathlib import Path
 
 from lab.checks import check
 from lab.network import addresses_of, on
+from lab.process import expect_signal, send_signal
 from load import Load
 
 
@@ -39,7 +40,8 @@ async def guards(cluster):
     check(f"the first one, its guard and its clients do not notice: {load.failures[:3]}", holds=same and not load.failures)
 
     os.kill(guard, signal.SIGSTOP)
-    os.kill(gateway, signal.SIGKILL)
+    expect_signal(signal.SIGKILL, guard)
+    send_signal(signal.SIGKILL, [gateway])
     cluster.start_node(node)
     await cluster.wait(cluster.is_serving, "all nodes serve")
     new = await cluster.guard(node)
@@ -61,7 +63,7 @@ async def leftovers(cluster):
           holds=cluster.count_in_log(node, "vip: released") == releases)
 
     async def end(number):
-        os.kill(await cluster.pid(node), number)
+        send_signal(number, [await cluster.pid(node)])
 
         async def is_gone():
             return not pids([cluster.installed[node]])

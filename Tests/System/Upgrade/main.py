@@ -53,7 +53,8 @@ async def run(cluster, options):
             await leftovers(cluster)
         await spread_upgrades(cluster)
         if not options.no_failures:
-            await failures(cluster)
+            with cluster.expecting_failed_upgrades():
+                await failures(cluster)
         await cutoffs(cluster)
         await revocation(cluster)
     except (CheckError, asyncio.TimeoutError, TimeoutExpired) as error:

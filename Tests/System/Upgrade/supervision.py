@@ -10,6 +10,7 @@ import subprocess
 
 from guards import pids
 from lab.checks import check
+from lab.process import send_signal
 from succession import begin_upload, receives_whole_response
 
 
@@ -63,7 +64,7 @@ async def stop(cluster, node, meanwhile=None):
     async def is_gone():
         return not pids([cluster.installed[node]])
 
-    os.kill(await cluster.pid(node), signal.SIGTERM)
+    send_signal(signal.SIGTERM, [await cluster.pid(node)])
     if meanwhile:
         await meanwhile()
     await cluster.wait(is_gone, "all processes of the node end")

@@ -1,6 +1,7 @@
 """Three nodes, each with its own copy of the program. Blocking calls run on threads, so that the load continues."""
 
 import asyncio
+import contextlib
 import json
 import os
 import random
@@ -48,6 +49,17 @@ class Testbed:
 
     def count_in_log(self, node, text):
         return (self.directory / f"gw{node}.log").read_text().count(text)
+
+    @contextlib.contextmanager
+    def expecting_failed_upgrades(self):
+        """Within the block, the new process of an upgrade may end."""
+        self.cluster.check_exits()
+        for watch in self.cluster.exits.values():
+            watch.expects_failed_upgrades = True
+        yield
+        for watch in self.cluster.exits.values():
+            watch.check()
+            watch.expects_failed_upgrades = False
 
     async def start(self):
         await self.backend.start(self.host, self.backend_port)

@@ -6,18 +6,16 @@ flight in a killed gateway may fail.
 
 import contextlib
 import json
-import os
-import select
 import signal
 import sys
 import tempfile
 from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
-from callers import SECONDS, Callers
+from callers import Callers
 from lab.cluster import Cluster
 from lab.ports import free_ports
-from lab.process import ending_descendants
+from lab.process import ending_descendants, send_signal, wait_for_exit
 
 CALLERS, MOVES = 4, 3
 
@@ -33,10 +31,9 @@ def gateway_file(port: int, service: SplitResult) -> str:
 
 def kill(cluster: Cluster, node: int) -> None:
     """Kills the node by the PID that it reports, because an upgrade replaces the process that was started."""
-    process = os.pidfd_open(json.loads(cluster.get(node, "/v1/node"))["pid"])
-    signal.pidfd_send_signal(process, signal.SIGKILL)
-    assert select.select([process], [], [], SECONDS)[0], f"gw{node} does not end"
-    os.close(process)
+    pid = json.loads(cluster.get(node, "/v1/node"))["pid"]
+    send_signal(signal.SIGKILL, [pid])
+    wait_for_exit(pid)
 
 
 def main() -> None:

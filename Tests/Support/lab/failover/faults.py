@@ -15,7 +15,7 @@ from lab.failover.clients import one_round
 from lab.failover.gwnode import Gwnode
 from lab.failover.observer import NoSingleOwner, Observer
 from lab.network import VIP, Network, addresses_of, inside, on
-from lab.process import run, send_signal
+from lab.process import expect_signal, run, send_signal
 from lab.waiting import WaitError, wait_for
 
 # What stays as it is until it is repaired, and the words that `gwnode status` then has beside the machine's name.
@@ -73,9 +73,9 @@ class Cluster(Gwnode):
     def inject(self, fault, n):
         guards = [pid for pid in self.everything(n) if pid not in self.serving(n)]
         if fault == "guard_killed":
-            return lambda: [os.kill(pid, signal.SIGKILL) for pid in guards]
+            return lambda: send_signal(signal.SIGKILL, guards)
         if fault == "guard_stopped":
-            return lambda: [os.kill(pid, signal.SIGSTOP) for pid in guards]
+            return lambda: send_signal(signal.SIGSTOP, guards)
         if fault == "packet_loss":
             return lambda: self.lab.block(n, "numgen random mod 100 < 20")
         if fault == "large_packets_lost":
@@ -83,6 +83,9 @@ class Cluster(Gwnode):
         if fault == "disk_full":
             return lambda: self.fill_disk(n)
         if fault == "interface_gone":
+            # The gateway replaces a guard whose interface is gone.
+            for pid in guards:
+                expect_signal(signal.SIGKILL, pid)
             return lambda: self.lab.remove_interface(n)
         if fault == "port_taken":
             return lambda: self.terminate(n)
@@ -220,6 +223,7 @@ def main(options, context):
                       flush=True)
             elif number % 50 == 0:
                 print(f"{number} faults", flush=True)
+        cluster.cluster.check_exits()
         last = cluster.usage({})
     finally:
         if cluster:

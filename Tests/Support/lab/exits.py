@@ -1,6 +1,6 @@
 """Notices when a gateway or guard ends although the test has not ordered it.
 
-A test orders an exit by sending SIGTERM or SIGKILL through `lab.process`, or announces it with `expect_signal`. An
+A test orders an exit by sending a fatal signal through `lab.process`, or announces it with `expect_signal`. An
 upgrade orders the clean exit of the old process, and a gateway's end that of its guard.
 """
 
@@ -23,7 +23,7 @@ EVENTS = re.compile(
     r"|vip: the guard (?:process )?(?P<guard_ended>ended[^;\n]*);"
     r"|upgrade: [^:\n]*(?P<taken_over>has taken over)"
     r"|: the new process (?P<successor_ended>ended.*)"
-    r"| (?P<crashed>crashed with SIG\w+)"
+    r"|crash: the \w+ crashed with (?P<crashed>SIG\w+)"
 )
 
 
@@ -42,10 +42,10 @@ class Process:
         return self.child.poll() if self.child else exit_status(self.pid)
 
     def may_end_with(self, status: int) -> bool:
-        orders = ordered_signals[self.pid] & {signal.SIGTERM, signal.SIGKILL}
+        orders = ordered_signals[self.pid]
         # Popen also reports 0 for a child that `ending_descendants` has killed and reaped.
         if status == 0:
-            return self.may_exit_cleanly or bool(orders)
+            return self.may_exit_cleanly or bool(orders & {signal.SIGTERM, signal.SIGKILL})
         return -status in orders
 
 
@@ -122,5 +122,5 @@ class ExitWatch:
                 guard_orders.add(signal.SIGKILL)
             case "guard_ended" if signal.SIGKILL not in guard_orders:
                 self.findings.setdefault(f"the guard (pid {self.newest_guard})", text)
-            case "crashed":
-                self.findings["a process"] = text
+            case "crashed" if not any(process.may_end_with(-signal.Signals[text]) for process in self.running):
+                self.findings["the log"] = f"reports a crash with {text}"

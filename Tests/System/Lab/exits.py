@@ -21,7 +21,9 @@ def running_node(network):
     with tempfile.TemporaryDirectory() as folder, ending_descendants():
         cluster = Cluster(sys.argv[1], Path(folder), network=network)
         listeners = [{"name": "web", "port": 8080}]
-        cluster.write("gateway.json5", {"virtualAddresses": [VIP], "listeners": listeners, "routes": [], "upstreams": []})
+        cluster.write(
+            "gateway.json5", {"virtualAddresses": [VIP], "listeners": listeners, "routes": [], "upstreams": []}
+        )
         cluster.configure([None], timing="wan", workers=1)
         cluster.start(1)
         cluster.wait_for_status(0)

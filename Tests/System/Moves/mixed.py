@@ -1,7 +1,7 @@
 """Runs scenarios under the mix of clients, one after the other, on a cluster with default settings.
 
 In all of them, no POST may arrive twice, no byte may be wrong, no address may have two holders and no connection two
-owners. scenarios.py says which failures of clients each one excuses.
+owners. lab/mix/excuses.py says which clients may fail.
 """
 
 import argparse
@@ -40,7 +40,6 @@ SCENARIOS = {
     "cut-offs": (Scenarios.cut_offs, "partitions of a previous holder, which must stop serving"),
     "random-events": (Scenarios.random_events, "transfers, pauses, kills, dead machines and partitions"),
 }
-NEVER_EXCUSED = (Outcome.DUPLICATED, Outcome.CORRUPTED)
 SHOWN_FAILURES = 40
 
 
@@ -53,12 +52,12 @@ def run_scenario(scenarios, name, count, seed):
         scenarios.cluster.wait_for_shares(testbed.LIMIT_SECONDS)
     mix.start(seed)
     try:
-        is_excused = SCENARIOS[name][0](scenarios, count)
+        SCENARIOS[name][0](scenarios, count)
         scenarios.settle()
     finally:
         result = mix.finish()
         print(result.table())
-    problems = [str(entry) for entry in result.failures if entry.outcome in NEVER_EXCUSED or not is_excused(entry)]
+    problems = [str(entry) for entry in mix.excuses.unexcused(result.failures)]
     print(f"{name}: {len(result.failures) - len(problems)} excused failures, {time.monotonic() - began:.0f} s")
     # Random events can cut every stream of a kind before it ends.
     tried = {entry.kind for entry in result.entries if entry.outcome in (Outcome.COMPLETED, Outcome.CUT)}
@@ -105,12 +104,13 @@ def main():
         return 0
     enter_namespaces(or_skip="the mix of clients")
     print(f"seed {options.seed}", flush=True)
-    folder, has_passed = Path(tempfile.mkdtemp(prefix="gwnode-mix-", dir="/var/tmp")), False
-    with ending_descendants():
-        try:
+    folder = Path(tempfile.mkdtemp(prefix="gwnode-mix-", dir="/var/tmp"))
+    try:
+        with ending_descendants():
             has_passed = run(options, folder)
-        except CheckError as error:
-            print(f"FAILED: {error}")
+    except CheckError as error:
+        has_passed = False
+        print(f"FAILED: {error}")
     if not has_passed:
         print(f"the logs and the clients' journal are in {folder}; repeat the events with --seed {options.seed}")
         return 1

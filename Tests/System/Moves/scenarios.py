@@ -1,24 +1,22 @@
-"""What happens to the cluster under the mix. Each scenario returns a function that says which failures it excuses."""
+"""What happens to the cluster under the mix. Each scenario records the periods in which clients may fail."""
 
+import contextlib
 import enum
 import itertools
 import time
 
 from events import Event, cause
 from lab.checks import CheckError
-from lab.mix.results import MIGRATING, QUICK, STREAMS, Kind, Outcome, time_of_day
+from lab.mix.excuses import Cause
+from lab.mix.results import time_of_day
 from lab.network import on
 
-# The default `moveTimeout` of a drain or stop.
-MOVE_TIMEOUT_SECONDS = 10
 BACK_TO_BACK_SHARE = 0.3
 PAUSE_SECONDS = (0.05, 0.7)
 # A busy machine can prolong a pause. One that exceeds its range by more than this proves nothing, and is repeated.
 PAUSE_SLACK_SECONDS = 0.1
 # A pause has no effect later than this: the default `pauseTolerance` and the probes that follow it.
 PAUSE_EFFECT_SECONDS = 3
-# An owner drops these if the address has changed hands twice in a pause, because another node may have rebuilt them.
-REBUILDABLE = {Kind.IDLE_HTTP, Kind.VIRTUAL_TCP}
 # An owner that is cut off has lost its grant after this time, and is then observed for as long again.
 GRANT_SECONDS = 1.5
 # A ban outlasts the time in which an owner would blame its firewall.
@@ -39,6 +37,13 @@ class Paused(enum.StrEnum):
     SWITCH = "switch"
 
 
+def cause_of(fault):
+    """Names a fault that hits a holder, or a pause that may exceed `pauseTolerance`, as the table of excuses does."""
+    if fault in (Paused.FOLLOWERS, Paused.SWITCH):
+        return Cause.NO_QUORUM
+    return Cause.HOLDER_KILLED if fault in (Event.KILL, Event.KILL_AND_START) else Cause.HOLDER_SILENT
+
+
 class Scenarios:
     def __init__(self, cluster, mix, watch, dice, *, forwards):
         """Unless the cluster `forwards`, a planned move may end all but quick requests and migrating connections."""
@@ -48,10 +53,12 @@ class Scenarios:
     def say(self, text):
         print(f"{time_of_day(time.monotonic())} {text}", flush=True)
 
+    def holders(self):
+        return list(self.cluster.wait_until("one holder for each address", self.cluster.holders, pause=0.01).values())
+
     def holder(self):
         """With spread addresses, this is one of the holders."""
-        holders = self.cluster.wait_until("one holder for each address", self.cluster.holders, pause=0.01)
-        return self.dice.choice(list(holders.values()))
+        return self.dice.choice(self.holders())
 
     def settle(self):
         self.cluster.wait_until_well()
@@ -63,38 +70,26 @@ class Scenarios:
         successor = successor or self.dice.choice([n for n in self.cluster.nodes if n != leader])
         self.say(f"transfer from gw{leader} to gw{successor}")
         command = ("leader", "transfer", "--to", f"gw{successor}")
-        if may_be_refused:
-            self.cluster.order(leader, *command)
-        else:
-            self.cluster.check_output(*command, via=[leader])
-        self.cluster.wait_until("the move", lambda: self.cluster.spreads or self.holder() != leader, pause=0.01)
+        with self.planned_move():
+            if may_be_refused:
+                self.cluster.order(leader, *command)
+            else:
+                self.cluster.check_output(*command, via=[leader])
+            self.cluster.wait_until("the move", lambda: self.cluster.spreads or self.holder() != leader, pause=0.01)
         self.site.forget_path_mtu()
         return leader
 
-    def is_excused_in_move(self, entry):
-        return not self.forwards and entry.kind not in QUICK | MIGRATING
-
-    def is_excused_after_timeouts(self, periods):
-        """Streams may be cut once `moveTimeout` has passed in one of the periods, each that of a drain or stop."""
-        return lambda entry: (
-            self.is_excused_in_move(entry)
-            or (
-                entry.kind in STREAMS
-                and entry.outcome is Outcome.CUT
-                and any(began + MOVE_TIMEOUT_SECONDS - 0.5 < entry.at < ended + 1 for began, ended in periods)
-            )
-        )
+    def planned_move(self):
+        return contextlib.nullcontext() if self.forwards else self.mix.excuses.during(Cause.MOVE_WITHOUT_FORWARDING)
 
     def calm(self, seconds):
         time.sleep(seconds)
-        return lambda _: False
 
     def transfers(self, count):
         for _ in range(count):
             self.transfer()
             if self.dice.random() > BACK_TO_BACK_SHARE:
                 time.sleep(self.dice.uniform(0.2, 2))
-        return self.is_excused_in_move
 
     def returns(self, count):
         """The address returns while its guard still relays SYNs to the other node, which by then owns connections."""
@@ -103,7 +98,6 @@ class Scenarios:
             time.sleep(0.4)
             self.transfer(first)
             time.sleep(1)
-        return self.is_excused_in_move
 
     def flushes(self, count):
         """A firewall reload removes the tables of a holder that forwards."""
@@ -118,7 +112,6 @@ class Scenarios:
                 on(f"gw{n}", "nft flush ruleset")
                 self.cluster.wait_until("the repair", lambda n=n: "fwd to" in on(f"gw{n}", "nft list ruleset"))
                 self.mix.wait_until_served()
-        return self.is_excused_in_move
 
     def transfer_to_owner(self):
         """Returns the previous holder, once it reports its connections and all clients have been served again."""
@@ -138,15 +131,14 @@ class Scenarios:
             if "does not forward" in status:
                 raise CheckError(status)
             self.settle()
-        return self.is_excused_in_move
 
     def killed_owners(self, count):
         """A FIN would pass for the end of a TCP tunnel's stream."""
         for _ in range(count):
             n = self.transfer_to_owner()
-            cause(Event.KILL, n, self.cluster)()
+            with self.mix.excuses.during(Cause.HOLDER_KILLED):
+                cause(Event.KILL, n, self.cluster)()
             self.settle()
-        return lambda entry: entry.kind is not Kind.TCP or "reset" in entry.reason.lower()
 
     def reloads(self, count):
         """The previous holder and the new one take turns. Their new processes know neither paths nor owners."""
@@ -158,57 +150,55 @@ class Scenarios:
             self.say(f"reload of gw{n}")
             self.cluster.upgrade(n)
             self.settle()
-        return self.is_excused_in_move
 
     def filtered_owners(self, count):
         """The previous holder's firewall drops its clients' packets. They must not hang, and `status` must say why."""
         for _ in range(count):
             n = self.cluster.wait_until("a leader", self.cluster.leader)
             on(f"gw{n}", "nft -f -", LOCAL_ONLY_FIREWALL)
+            filtered = self.mix.excuses.begin(Cause.OWNER_FILTERED)
             self.transfer()
             reason = f"gw{n} does not forward connections, because its firewall drops"
             self.cluster.wait_until(reason, lambda reason=reason: reason in self.cluster.execute("status").stdout)
+            filtered.end()
             self.mix.wait_until_served()
             on(f"gw{n}", "nft delete table inet local-only")
             cause(Event.STOP, n, self.cluster)()
             self.settle()
-        return lambda _: True
 
     def restarts(self, count):
         """Each round restarts all nodes. It takes the holder whenever it can, so that most restarts move addresses."""
-        periods = []
         for _ in range(count):
             waiting = list(self.cluster.nodes)
             while waiting:
                 n = holder if (holder := self.holder()) in waiting else waiting[0]
                 waiting.remove(n)
                 self.say(f"restart of gw{n}")
-                began = time.monotonic()
-                cause(Event.STOP, n, self.cluster)()
-                periods.append((began, time.monotonic()))
+                with self.planned_move(), self.mix.excuses.during(Cause.DRAIN_OR_STOP):
+                    cause(Event.STOP, n, self.cluster)()
                 self.settle()
-        return self.is_excused_after_timeouts(periods)
 
     def drain_and_switch_off(self, *options):
-        """Returns when the command began and ended."""
-        n, began = self.holder(), time.monotonic()
+        n = self.holder()
         self.say(" ".join(["drain", f"gw{n}", *options]))
-        self.say(self.cluster.check_output("node", "drain", f"gw{n}", *options))
-        ended = time.monotonic()
+        with (
+            self.planned_move(),
+            contextlib.nullcontext() if "--wait" in options else self.mix.excuses.during(Cause.DRAIN_OR_STOP),
+        ):
+            self.say(self.cluster.check_output("node", "drain", f"gw{n}", *options))
         self.cluster.crash(n)
         time.sleep(1)
         self.cluster.reboot(n)
         self.cluster.order(n, "node", "undrain", f"gw{n}")
         self.settle()
-        return began, ended
 
     def drains(self, count):
-        return self.is_excused_after_timeouts([self.drain_and_switch_off() for _ in range(count)])
+        for _ in range(count):
+            self.drain_and_switch_off()
 
     def waiting_drains(self, count):
         for _ in range(count):
             self.drain_and_switch_off("--wait")
-        return self.is_excused_in_move
 
     def pause(self, paused, seconds):
         holder = self.holder()
@@ -218,27 +208,25 @@ class Scenarios:
         return self.site.pause(nodes, seconds, only_switch=paused is Paused.SWITCH)
 
     def pauses(self, count):
-        prolonged, repeated = [], []
+        prolonged = 0
         for paused in itertools.islice(itertools.cycle(Paused), count):
             term, began = self.term(), time.monotonic()
             while (took := self.pause(paused, self.dice.uniform(*PAUSE_SECONDS))) > PAUSE_SECONDS[
                 1
             ] + PAUSE_SLACK_SECONDS:
                 self.say(f"it took {took:.2f} s, and does not count")
-                prolonged.append((time.monotonic() - took, time.monotonic() + PAUSE_EFFECT_SECONDS))
-                if len(prolonged) > 2 + count // 10:
+                prolonged += 1
+                if prolonged > 2 + count // 10:
                     raise CheckError("this machine is too busy for pauses of a given length")
-                time.sleep(PAUSE_EFFECT_SECONDS)
+                with self.mix.excuses.during(cause_of(paused), time.monotonic() - took):
+                    time.sleep(PAUSE_EFFECT_SECONDS)
                 self.settle()
             self.settle()
             # A lender and its successor are two holders in turn, even within one term.
             if self.term() > term + 1 or self.cluster.spreads:
-                repeated.append((began, time.monotonic() + PAUSE_EFFECT_SECONDS))
+                self.mix.excuses.begin(Cause.TWO_MOVES_IN_PAUSE, began).end()
             # TCP's backoff would add up pauses that follow each other closely.
             time.sleep(took + self.dice.uniform(0.2, 0.6))
-        return lambda entry: any(
-            began < entry.at < ended for began, ended in prolonged + (repeated if entry.kind in REBUILDABLE else [])
-        )
 
     def term(self):
         return max(self.cluster.status(n).get("term", 0) for n in self.cluster.nodes)
@@ -260,28 +248,34 @@ class Scenarios:
             time.sleep(0.5)
             self.cluster.wait_until("data from the previous holder", lambda n=n: self.watch.seconds_since_data(n) < 0.3)
             self.say(f"partition of gw{n}")
+            self.mix.excuses.begin(Cause.HOLDER_SILENT).end()
             self.partition(n)
             self.check_silence(n)
             self.site.unblock()
             self.settle()
-        return lambda _: True
 
     def random_events(self, count):
         """Half of the faults follow a transfer at once, so that they hit a cluster with two owners."""
         faults = [Event.KILL, Event.KILL_AND_START, Event.CRASH, Event.CUT, Event.PAUSE_GATEWAY, "partition", *Paused]
-        previous = None
+        # A node that has held an address may have connections until it is restarted.
+        previous, owners = None, set()
         for _ in range(count):
+            owners.update(self.holders())
             if previous is None and self.dice.random() < 0.5:
                 previous = self.transfer(may_be_refused=True)
                 time.sleep(self.dice.choice([0, self.dice.random()]))
                 continue
             n = self.dice.choice([previous or self.holder(), self.holder(), self.dice.choice(self.cluster.nodes)])
-            self.cause_fault(self.dice.choice(faults), n, self.dice.uniform(0.05, 2))
+            fault = self.dice.choice(faults)
+            hits_clients = n in owners or isinstance(fault, Paused)
+            with self.mix.excuses.during(cause_of(fault) if hits_clients else Cause.TOLERATED_FAULT):
+                self.cause_fault(fault, n, self.dice.uniform(0.05, 2))
+                self.settle()
+            if fault in (Event.KILL, Event.KILL_AND_START, Event.CRASH):
+                owners.discard(n)
             previous = None
-            self.settle()
             if problems := self.watch.problems():
                 raise CheckError(problems[0])
-        return lambda _: True
 
     def cause_fault(self, fault, n, seconds):
         if isinstance(fault, Paused):

@@ -23,10 +23,18 @@ from lab.mix.echoes import Exchange, GRPCClient, tcp_stream, websocket
 from lab.mix.http1 import HTTP1Client, Target, tls_context
 from lab.mix.http2 import HTTP2Client
 from lab.mix.messages import PIECE_SECONDS, Body, CorruptionError, Request, ip_version
-from lab.mix.results import IDLE_CLIENTS, MIGRATING, QUICK, STREAMS, WARM_UP_SECONDS, Journal, Kind, Outcome
+from lab.mix.results import (
+    ALL_STREAMS,
+    IDLE_CLIENTS,
+    MIGRATING,
+    QUICK,
+    TIMEOUT_SECONDS,
+    WARM_UP_SECONDS,
+    Journal,
+    Kind,
+    Outcome,
+)
 
-# A client gives up if a byte is this late. It allows for three retransmissions of a SYN.
-TIMEOUT_SECONDS = 10
 REQUEST_SECONDS, STREAM_SECONDS = (0, 5), (2, 20)
 # The pauses between two requests or messages.
 BUSY_SECONDS, IDLE_SECONDS = (0.01, 0.15), (0.5, 3)
@@ -42,6 +50,7 @@ class Attempt:
     def __init__(self, warm_at: float) -> None:
         self.warm_at = warm_at
         self.began, self.delay, self.received = time.monotonic(), 0.0, 0
+        self.connected_at = self.began
         self.timeout = asyncio.timeout(TIMEOUT_SECONDS)
 
     def expect(self, due: float) -> None:
@@ -72,9 +81,11 @@ class Clients:
             next(self.addresses)
 
     def of_kind(self, kind: Kind, address: str, *, prefers_http2: bool) -> list[Coroutine[None, None, None]]:
+        client: HTTP1Client | HTTP2Client
+
         def on_end(reason: str, is_orderly: bool) -> None:  # noqa: FBT001
             if not is_orderly or kind in MIGRATING:
-                self.journal.add(kind, Outcome.LOST, reason)
+                self.journal.add(kind, Outcome.LOST, reason, connected_at=client.connected_at)
 
         https, version = Target(address, messages.HTTPS_PORT, self.http1_tls), ip_version(address)
         streams: dict[Kind, Callable[[], AbstractAsyncContextManager[Exchange]]] = {
@@ -89,13 +100,14 @@ class Clients:
             return [self.run_streams(kind, streams[kind])]
         has_choice = kind in (Kind.UPLOAD, Kind.DOWNLOAD, Kind.EVENTS)
         if kind in (Kind.QUICK_HTTP2, Kind.SLOW_HTTP2) or (has_choice and prefers_http2):
-            shared = HTTP2Client(Target(address, messages.HTTPS_PORT, self.http2_tls), on_end)
-            return [self.run_requests(kind, shared) for _ in range(3 if kind is Kind.SLOW_HTTP2 else 1)]
+            client = HTTP2Client(Target(address, messages.HTTPS_PORT, self.http2_tls), on_end)
+            return [self.run_requests(kind, client) for _ in range(3 if kind is Kind.SLOW_HTTP2 else 1)]
         targets = {
             Kind.IDLE_HTTP: Target(address, messages.HTTP_PORT),
             Kind.PROXY: Target(address, messages.PROXY_PORT, self.http1_tls, sends_proxy_header=True),
         }
-        return [self.run_requests(kind, HTTP1Client(targets.get(kind, https), on_end))]
+        client = HTTP1Client(targets.get(kind, https), on_end)
+        return [self.run_requests(kind, client)]
 
     def next_request(self, kind: Kind) -> Request:
         request, seconds = partial(Request, kind, next(self.names)), self.dice.uniform(*REQUEST_SECONDS)
@@ -122,14 +134,16 @@ class Clients:
                 async with attempt.timeout:
                     yield attempt
         except (OSError, EOFError, CorruptionError) as error:
-            is_stream = kind in STREAMS | {Kind.VIRTUAL_WEBSOCKET, Kind.VIRTUAL_TCP} and attempt.received
+            is_stream = kind in ALL_STREAMS and attempt.received
             outcome = Outcome.CUT if is_stream else Outcome.FAILED
             if isinstance(error, CorruptionError):
                 outcome = Outcome.CORRUPTED
+            elif attempt.timeout.expired():
+                outcome = Outcome.TIMED_OUT
             reason = (
                 f"{error!r} after {time.monotonic() - attempt.began:.2f} s and {attempt.received} bytes{describe()}"
             )
-        self.journal.add(kind, outcome, reason, attempt.delay)
+        self.journal.add(kind, outcome, reason, attempt.delay, attempt.connected_at)
 
     async def run_requests(self, kind: Kind, client: HTTP1Client | HTTP2Client) -> None:
         while True:
@@ -154,7 +168,11 @@ class Clients:
             request.kind, lambda: f", {request.method} {request.path}, port {client.port}"
         ) as attempt:
             attempt.expect(attempt.began + request.due(0))
-            await client.send(request, receive)
+            try:
+                await client.send(request, receive)
+            finally:
+                # With HTTP/2, another request may have opened the next connection meanwhile.
+                attempt.connected_at = min(attempt.began, client.connected_at)
             if attempt.received != request.response.size:
                 raise CorruptionError("the response is complete, but too short")
 

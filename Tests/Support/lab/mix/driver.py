@@ -10,6 +10,7 @@ from lab import ROOT
 from lab.certificates import make_certificate
 from lab.checks import CheckError
 from lab.mix import messages
+from lab.mix.excuses import Excuses
 from lab.mix.messages import BACKEND_HOSTS, endpoint, ip_version
 from lab.mix.results import IDLE_CLIENTS, Entry, Kind, Outcome, Result, parse_entry
 from lab.network import CLIENT, launcher, on
@@ -77,7 +78,7 @@ class Mix:
 
     def start(self, seed: object = 0) -> None:
         self.read()
-        self.entries = []
+        self.entries, self.excuses = [], Excuses()
         self.clients = self.launch(self.machine, "clients", str(self.certificate.path), str(seed), *self.addresses)
         # All clients connect at once, and an idle one sends its second request at least half a second after its first.
         self.wait_for_responses(Kind.IDLE_HTTPS, IDLE_CLIENTS + 1)

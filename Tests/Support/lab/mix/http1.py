@@ -2,6 +2,7 @@
 
 import asyncio
 import ssl
+import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -48,9 +49,11 @@ class HTTP1Client:
         """`on_end` learns why a connection ended between requests, and whether that was orderly."""
         self.target, self.on_end = target, on_end
         self.streams: Streams | None = None
-        self.port = 0
+        self.port, self.connected_at = 0, 0.0
 
     async def send(self, request: Request, receive: Callable[[bytes], None]) -> None:
+        if not self.streams:
+            self.connected_at = time.monotonic()
         reader, writer, self.port = self.streams = self.streams or await self.target.connect()
         try:
             length = f"Content-Length: {request.body.size}\r\n" if request.body.size else ""

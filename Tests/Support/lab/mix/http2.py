@@ -1,6 +1,7 @@
 """Sends requests with HTTP/2."""
 
 import asyncio
+import time
 from collections.abc import Callable
 
 import h2.connection
@@ -124,12 +125,13 @@ class HTTP2Client:
         self.target, self.on_end = target, on_end
         self.connection: Connection | None = None
         self.connecting = asyncio.Lock()
-        self.port = 0
+        self.port, self.connected_at = 0, 0.0
 
     async def send(self, request: Request, receive: Callable[[bytes], None]) -> None:
         while True:
             async with self.connecting:
                 if not self.connection or not self.connection.is_usable:
+                    self.connected_at = time.monotonic()
                     self.connection = Connection(await self.target.connect(), self.on_end)
             self.port = self.connection.port
             try:

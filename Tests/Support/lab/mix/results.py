@@ -34,18 +34,23 @@ class Kind(enum.StrEnum):
 QUICK = {Kind.NEW, Kind.QUICK_HTTP1, Kind.QUICK_HTTP2}
 # These last for up to 20 s, and cannot migrate.
 STREAMS = {Kind.EVENTS, Kind.GRPC, Kind.WEBSOCKET, Kind.TCP}
+ALL_STREAMS = STREAMS | {Kind.VIRTUAL_WEBSOCKET, Kind.VIRTUAL_TCP}
 # These connections can migrate. Their clients never end them, so even an orderly close counts as a loss.
 MIGRATING = {Kind.IDLE_HTTP, Kind.IDLE_HTTPS, Kind.VIRTUAL_WEBSOCKET, Kind.VIRTUAL_TCP}
 # The number of clients of each kind that spends most of its time waiting.
 IDLE_CLIENTS = 4
 # Delays do not count at first, because all clients connect at once and keep their own process busy.
 WARM_UP_SECONDS = 1
+# A client gives up if a byte is this late. It allows for three retransmissions of a SYN.
+TIMEOUT_SECONDS = 10
 
 
 class Outcome(enum.StrEnum):
     COMPLETED = "completed"
     FAILED = "failed"
     CUT = "cut"
+    # The client gave up, because it got neither a response nor an error.
+    TIMED_OUT = "timed-out"
     # The connection ended between two requests.
     LOST = "lost"
     # The backend got a POST again.
@@ -62,9 +67,12 @@ class Entry:
     delay: float
     """The seconds by which the latest byte came later than was asked for."""
     reason: str
+    connected_at: float
+    """When the client began to open the connection."""
 
     def __str__(self) -> str:
-        return f"{time_of_day(self.at)} {self.kind} {self.outcome}: {self.reason}"
+        connected = f", connected at {time_of_day(self.connected_at)}" if self.connected_at else ""
+        return f"{time_of_day(self.at)} {self.kind} {self.outcome}: {self.reason}{connected}"
 
 
 def time_of_day(monotonic: float) -> str:
@@ -77,8 +85,9 @@ class Journal:
     def __init__(self, path: Path) -> None:
         self.file = path.open("ab", buffering=0)
 
-    def add(self, kind: Kind, outcome: Outcome, reason: str = "", delay: float = 0) -> None:
-        self.file.write(json.dumps(astuple(Entry(kind, outcome, time.monotonic(), delay, reason))).encode() + b"\n")
+    def add(self, kind: Kind, outcome: Outcome, reason: str = "", delay: float = 0, connected_at: float = 0) -> None:
+        entry = Entry(kind, outcome, time.monotonic(), delay, reason, connected_at)
+        self.file.write(json.dumps(astuple(entry)).encode() + b"\n")
 
 
 def parse_entry(line: bytes) -> Entry:

@@ -61,6 +61,7 @@ class ExitWatch:
         self.log, self.offset = log, log.stat().st_size if log.exists() else 0
         self.tail: list[str] = []
         self.expects_failed_upgrades = False
+        self.expected_statuses: dict[int, int] = {}
         self.running: list[Process] = []
         self.newest_gateway = self.newest_guard = 0
         self.findings: dict[str, str] = {}
@@ -71,6 +72,10 @@ class ExitWatch:
             # An earlier upgrade in the log must not count as the replacement of this process.
             self.read_log()
             self.running.append(Process("gateway", gateway.pid, child=gateway))
+
+    def expect_status(self, pid: int, status: int) -> None:
+        """Announces a command that ends the process."""
+        self.expected_statuses[pid] = status
 
     def check(self) -> None:
         if exits := self.unordered():
@@ -85,7 +90,7 @@ class ExitWatch:
             self.read_log()
             for process, status in ended:
                 self.running.remove(process)
-                if not process.may_end_with(status):
+                if not process.may_end_with(status) and status != self.expected_statuses.get(process.pid):
                     self.findings[f"the {process.role} (pid {process.pid})"] = describe(status)
             return [f"{self.log.stem}: {who} {how}" for who, how in self.findings.items()]
 

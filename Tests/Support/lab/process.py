@@ -88,7 +88,7 @@ def send_signal(number: signal.Signals, pids: Iterable[int]) -> None:
 
 
 def expect_signal(number: signal.Signals, pid: int) -> None:
-    """Announces a signal, or a command with the same effect. It does not excuse an exit that has already happened."""
+    """Announces a signal that a process will get. It does not excuse an exit that has already happened."""
     if exit_status(pid) is None:
         ordered_signals[pid].add(number)
 

@@ -1,16 +1,20 @@
 """What goes wrong with a machine. Each fault returns what removes its physical cause. The rest is left to `healing`."""
 
-import os
 import shutil
-import signal
 from pathlib import Path
 
 import operations
 from healing import heal
-from lab.network import CLIENT, on
-from lab.process import run, send_signal
+from lab.mix.excuses import Cause
+from lab.network import CLIENT, on, pids
+from lab.process import run
+from lab.troubles import disks, links, processes
 from lab.waiting import WaitError, wait_for
 from service import FAILOVER_SECONDS
+
+# No client may notice this much. benchmarks/bad-days measures what happens beyond it.
+ROUND_TRIPS = {"lan": 0.005, "cautious": 0.04}
+LOSS_PERCENT, SYNC_SECONDS = 2, 0.05
 
 
 def nothing():
@@ -18,7 +22,7 @@ def nothing():
 
 
 def kill(_, machine):
-    send_signal(signal.SIGKILL, [machine.gateway])
+    machine.kill()
     return machine.wait_for_end
 
 
@@ -44,20 +48,49 @@ def loss_for_good(service, machine):
     return machine.boot
 
 
-def pause(service, machine):
+def pause(_, machine):
+    """The machine freezes, and its frames are dropped without a loss of carrier."""
+    frozen = processes.frozen(pids(machine.name))
+    drops = [
+        links.filtered("pause", None, "netdev", f"{hook} device to-{machine}", "counter drop")
+        for hook in ("ingress", "egress")
+    ]
+
+    def resume():
+        for trouble in (*drops, frozen):
+            trouble.repair()
+
+    return resume
+
+
+def brief_pause(service, machine):
+    """The machine returns around the time at which the others notice."""
     machine.network.pause([machine.number], service.dice.uniform(0.05, 2))
     return nothing
 
 
 def partition(_, machine):
-    """The machine still reaches clients and backends."""
-    rule = "meta l4proto { tcp, udp } th dport 8101 drop"
-    rules = "".join(
-        f"chain {hook} {{ type filter hook {hook} device to-{machine} priority 0; {rule}; }}\n"
-        for hook in ("ingress", "egress")
-    )
-    on(None, "nft -f -", f"table netdev {machine} {{ {rules} }}")
-    return lambda: on(None, f"nft delete table netdev {machine}")
+    return links.partition(machine.name).repair
+
+
+def on_all_machines(service, machine, trouble):
+    """Every node must keep working, so none counts as affected. A change makes them all talk and write."""
+    service.affected.discard(machine)
+    operations.apply(service)
+    wait_for(f"an effect of the {trouble.name}", trouble.has_effect)
+    return trouble.repair
+
+
+def delay(service, machine):
+    return on_all_machines(service, machine, links.delay(machine.network, ROUND_TRIPS[service.timing]))
+
+
+def packet_loss(service, machine):
+    return on_all_machines(service, machine, links.loss(LOSS_PERCENT))
+
+
+def slow_disks(service, machine):
+    return on_all_machines(service, machine, service.storage.slow(SYNC_SECONDS))
 
 
 def broken_link(service, machine):
@@ -66,16 +99,16 @@ def broken_link(service, machine):
         return nothing
     peer = service.any_node()
     service.affected.add(peer)
-    repair = filter_output(machine, "link", f"ip daddr {peer.address} meta l4proto {{ tcp, udp }} drop")
+    repair = links.firewall(machine.name, "output", f"ip daddr {peer.address} meta l4proto {{ tcp, udp }}").repair
     wait_for_report(service, "cannot reach each other")
     return repair
 
 
 def cut_cable(service, machine):
-    machine.network.cable(machine.number, "down").wait()
+    trouble = links.cut_cable(machine.name)
     if machine.is_running and not machine.is_witness:
         wait_for_report(service, "no carrier")
-    return lambda: machine.network.cable(machine.number, "up").wait()
+    return trouble.repair
 
 
 def flushed_firewall(_, machine):
@@ -85,21 +118,13 @@ def flushed_firewall(_, machine):
 
 def removed_address(service, machine):
     for address in service.mix.addresses:
-        on(machine.name, f"ip address delete {address}/32 dev eth0", check=False)
+        links.removed_address(machine.name, address)
     return nothing
 
 
-def filter_output(machine, name, rule):
-    on(
-        machine.name,
-        "nft -f -",
-        f"table ip {name} {{ chain output {{ type filter hook output priority 0; {rule}; }}; }}",
-    )
-    return lambda: on(machine.name, f"nft delete table ip {name}", check=False)
-
-
 def failing_backends(_, machine):
-    return filter_output(machine, "backends", f"ip daddr {CLIENT} tcp dport < 10000 reject with tcp reset")
+    to_backends = f"ip daddr {CLIENT} tcp dport < 10000"
+    return links.firewall(machine.name, "output", to_backends, "reject with tcp reset").repair
 
 
 def wait_for_report(service, what):
@@ -115,8 +140,7 @@ def wait_for_report(service, what):
 
 
 def full_disk(service, machine):
-    with (machine.disk / "filler").open("wb") as file:
-        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(machine.disk).free - 4096)
+    disks.full_disk(machine.disk, spare_bytes=4096)
     wait_for_report(service, "disk")
     return nothing
 
@@ -164,7 +188,8 @@ ANY_TIME = {
     kill: 3,
     power_loss: 3,
     loss_for_good: 1,
-    pause: 2,
+    pause: 1,
+    brief_pause: 1,
     partition: 2,
     cut_cable: 1,
     flushed_firewall: 1,
@@ -172,6 +197,9 @@ ANY_TIME = {
 }
 # These are the first fault of an episode.
 FIRST = ANY_TIME | {
+    delay: 1,
+    packet_loss: 1,
+    slow_disks: 1,
     broken_link: 1,
     failing_backends: 1,
     full_disk: 1,
@@ -180,4 +208,12 @@ FIRST = ANY_TIME | {
     rolled_back_disk: 1,
 }
 # The other nodes stop hearing the machine.
-SILENCING = {kill, power_loss, partition, cut_cable}
+SILENCING = {kill, power_loss, pause, partition, cut_cable}
+# What a fault means for clients if it hits a holder. They may not notice any other.
+CAUSES = {
+    **dict.fromkeys(
+        (*SILENCING, loss_for_good, brief_pause, broken_link, wrong_clock, rolled_back_disk), Cause.HOLDER_SILENT
+    ),
+    kill: Cause.HOLDER_KILLED,
+    failing_backends: Cause.NO_BACKENDS,
+}

@@ -6,7 +6,6 @@ import re
 import operations
 from lab.checks import CheckError
 from lab.waiting import WaitError, wait_for
-from service import TIMING
 
 HEALING_SECONDS = 45
 IN_FORCE_SECONDS = 5
@@ -44,16 +43,16 @@ def force_new_cluster(service, machine):
 
 def repair_clocks(service):
     for machine in service.members:
-        if machine.environment:
-            machine.environment = {}
+        if machine.environment != service.storage.environment:
+            machine.environment = service.storage.environment
             machine.stop()
             machine.start()
 
 
 def repair_timing(service):
     for machine in service.members:
-        if f'"{TIMING}"' not in machine.node_file.read_text():
-            machine.set_timing(TIMING)
+        if f'"{service.timing}"' not in machine.node_file.read_text():
+            machine.set_timing(service.timing)
             machine.execute("upgrade")
 
 
@@ -88,6 +87,7 @@ def heal(service):
     service.affected.clear()
 
     def is_healed():
+        service.check_exits()
         if not any(machine.is_running for machine in service.members):
             service.say(f"no node responds, so {service.members[0]} is started")
             service.members[0].start()

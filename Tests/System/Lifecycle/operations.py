@@ -4,12 +4,14 @@ While a fault lasts, a command may fail, and its change may or may not take effe
 """
 
 import needs
+from lab.mix.excuses import Cause
 from lab.mix.messages import HTTP_PORT
 from lab.network import VIP
 from lab.waiting import wait_for
-from service import TIMING, ask
+from service import ask
 
 MAX_MEMBERS = 5
+REMOVED_STATUS = 4
 # This covers the longest backoff.
 FAILBACK_SECONDS = 80
 
@@ -98,14 +100,16 @@ def rotate_authority(service):
 
 
 def voting_gateways(service):
-    voters = {node["name"] for node in service.status().get("nodes", []) if node["member"] == "voter"}
-    return [machine for machine in service.sound if machine.name in voters and not machine.is_witness]
+    voters = service.voters()
+    return [machine for machine in service.sound if machine in voters and not machine.is_witness]
 
 
 def transfer(service):
     if len(gateways := voting_gateways(service)) < 2:
         return False
-    return attempt(service, "leader", "transfer", "--to", service.dice.choice(gateways).name)
+    holders = service.holders()
+    successor = service.dice.choice([machine for machine in gateways if machine not in holders] or gateways)
+    return attempt(service, "leader", "transfer", "--to", successor.name)
 
 
 def drain(service):
@@ -160,6 +164,7 @@ def remove(service):
     gateways, machine = voting_gateways(service), service.dice.choice(service.members)
     if len(service.members) < 3 or gateways == [machine]:
         return False
+    machine.exits.expect_status(machine.gateway, REMOVED_STATUS)
     attempt(service, "members", "remove", machine.name, "--yes")
     service.members.remove(machine)
     machine.wait_for_end()
@@ -174,7 +179,7 @@ def demote(service):
 
 
 def found(service, machines):
-    machines[0].set_up("init", "--address", f"{VIP}:{HTTP_PORT}", "--timing", TIMING)
+    machines[0].set_up("init", "--address", f"{VIP}:{HTTP_PORT}", "--timing", service.timing)
     service.members = machines[:1]
     wait_for("a healthy node", lambda: machines[0].status()["isHealthy"])
     apply(service)
@@ -219,5 +224,5 @@ WITHOUT_FAULT = ANY_TIME | {
     remove: 2,
     demote: 0.5,
 }
-# These may cut streams after `moveTimeout`.
-ENDING_STREAMS = {drain, restart, remove}
+# No client may notice any other operation.
+CAUSES = {drain: Cause.DRAIN_OR_STOP, restart: Cause.DRAIN_OR_STOP, remove: Cause.REMOVAL, restore: Cause.NO_QUORUM}

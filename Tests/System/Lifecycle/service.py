@@ -10,12 +10,12 @@ from pathlib import Path
 
 from lab.checks import CheckError
 from lab.mix.messages import HTTP_PORT, Request
-from lab.mix.results import Kind, time_of_day
-from lab.network import VIP, on
+from lab.mix.results import TIMEOUT_SECONDS, Kind, time_of_day
+from lab.network import VIP, addresses_of, on
+from lab.troubles.disks import Storage
 from lab.waiting import WaitError, wait_for
 from needs import Needs
 
-TIMING = "cautious"
 SPREAD_ADDRESSES = [VIP, "10.78.0.101"]
 # This covers the slowest timing, and a holder that hands over because it reaches no backend.
 FAILOVER_SECONDS = 20
@@ -23,9 +23,9 @@ FAILOVER_SECONDS = 20
 GROWTH = {"descriptors": 50, "megabytes of memory": 30, "megabytes on disk": 30, "words in nftables": 200}
 
 
-def ask(address, path, headers=None):
+def ask(address, path, headers=None, timeout=TIMEOUT_SECONDS):
     """Returns the status and the body of a response, or 0 and the error."""
-    with contextlib.closing(http.client.HTTPConnection(address, HTTP_PORT, timeout=1)) as connection:
+    with contextlib.closing(http.client.HTTPConnection(address, HTTP_PORT, timeout=timeout)) as connection:
         try:
             connection.request("GET", path, headers=headers or {})
             response = connection.getresponse()
@@ -45,9 +45,12 @@ def usage(machine):
 
 
 class Service:
-    def __init__(self, machines, mix, dice, *, holds, keeps_going):
+    def __init__(self, machines, mix, dice, options, *, holds):
         self.machines, self.mix, self.dice, self.holds = machines, mix, dice, holds
-        self.keeps_going, self.findings = keeps_going, []
+        self.timing, self.keeps_going, self.findings = options.timing, options.keep_going, []
+        self.storage = Storage(mix.folder)
+        for machine in machines:
+            machine.environment = self.storage.environment
         self.members, self.needs = [], Needs()
         # The machines that a fault affects. Nothing is expected of them.
         self.affected = set()
@@ -56,7 +59,7 @@ class Service:
         self.valid_keys, self.revoked_keys = {}, {}
         self.first_usage = None
         # A release that is about to be upgraded does not wait until a change is in force.
-        self.awaits_upgrade = False
+        self.awaits_upgrade = bool(options.released)
 
     @staticmethod
     def say(text):
@@ -68,6 +71,23 @@ class Service:
             raise CheckError(finding)
         self.findings.append(finding)
         self.say(f"FOUND: {finding}")
+
+    def check_exits(self):
+        for machine in self.machines:
+            machine.exits.check()
+
+    def holders(self):
+        """Spread addresses also depend on the leader, which lends them."""
+        holders = {machine for machine in self.members if addresses_of(machine.name) & set(self.mix.addresses)}
+        if len(self.mix.addresses) > 1:
+            status = self.status()
+            holders |= {
+                self.member(node["name"]) for node in status.get("nodes", []) if node["id"] == status.get("leader")
+            }
+        return holders
+
+    def voters(self):
+        return {self.member(node["name"]) for node in self.status().get("nodes", []) if node["member"] == "voter"}
 
     @property
     def sound(self):
@@ -107,7 +127,7 @@ class Service:
 
     def is_served(self):
         path = Request(Kind.QUICK_HTTP1, f"probe-{next(self.counter)}").path
-        return all(ask(address, path)[0] == 200 for address in self.mix.addresses)
+        return all(ask(address, path, timeout=1)[0] == 200 for address in self.mix.addresses)
 
     def wait_until_served(self, promise):
         try:
@@ -116,15 +136,17 @@ class Service:
             self.fail(f"{promise}, but clients are not served")
 
     def missing_changes(self, addresses):
-        """Yields each acknowledged change that is lost, and each revoked key that works."""
+        """Yields each response that is not the one that the acknowledged changes demand."""
         for address in addresses:
             status, body = ask(address, "/generation")
-            if status == 200 and (int(body) if body.isdigit() else 0) < self.acknowledged:
-                yield f"{address} serves generation {body}, but {self.acknowledged} was acknowledged"
-            for keys, wrong in ((self.valid_keys, 401), (self.revoked_keys, 200)):
+            # A change whose command has failed may still have taken effect.
+            if status != 200 or not body.isdigit() or int(body) < self.acknowledged:
+                yield f"{address} responds with {status} {body}, but generation {self.acknowledged} was acknowledged"
+            for keys, expected in ((self.valid_keys, 200), (self.revoked_keys, 401)):
                 for name in list(keys)[-3:]:
-                    if ask(address, "/private", {"apikey": keys[name]})[0] == wrong:
-                        yield f"{address} responds with {wrong} to the key of {name}"
+                    status, body = ask(address, "/private", {"apikey": keys[name]})
+                    if status != expected:
+                        yield f"{address} responds to the key of {name} with {status} {body}, not with {expected}"
 
     def check_changes(self, addresses):
         for finding in self.missing_changes(addresses):

@@ -15,6 +15,15 @@ from lab.checks import CheckError
 from lab.process import adopt_orphans, exit_status, ordered_signals
 
 TAIL_LINES = 30
+FATAL_TO_GUARD = {
+    signal.SIGKILL,
+    signal.SIGILL,
+    signal.SIGTRAP,
+    signal.SIGABRT,
+    signal.SIGBUS,
+    signal.SIGFPE,
+    signal.SIGSEGV,
+}
 # The log names the processes that a node starts, and reports the end of those that the node reaps itself.
 EVENTS = re.compile(
     r"guard: pid (?P<guard_started>\d+) runs"
@@ -125,7 +134,7 @@ class ExitWatch:
             case "guard_hangs" if signal.SIGSTOP in guard_orders:
                 # The gateway must kill a guard that the test has stopped.
                 guard_orders.add(signal.SIGKILL)
-            case "guard_ended" if signal.SIGKILL not in guard_orders:
+            case "guard_ended" if not guard_orders & FATAL_TO_GUARD:
                 self.findings.setdefault(f"the guard (pid {self.newest_guard})", text)
             case "crashed" if not any(process.may_end_with(-signal.Signals[text]) for process in self.running):
                 self.findings["the log"] = f"reports a crash with {text}"

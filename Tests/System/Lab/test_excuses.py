@@ -32,6 +32,9 @@ class ExcusesTests(unittest.TestCase):
         for cause in (Cause.HOLDER_KILLED, Cause.HOLDER_SILENT, Cause.OWNER_FILTERED):
             assert excused(cause) == [RESET]
 
+    def test_a_kill_may_close_a_connection_whose_client_can_detect_the_truncation(self):
+        assert excused(Cause.HOLDER_KILLED, kind=Kind.DOWNLOAD) == [RESET, CLOSE]
+
     def test_a_connection_that_has_just_opened_may_also_time_out(self):
         for cause in (Cause.HOLDER_KILLED, Cause.HOLDER_SILENT):
             assert excused(cause, connected_at=99.9, at=110) == [RESET, TIMEOUT]

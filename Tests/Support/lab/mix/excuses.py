@@ -6,6 +6,7 @@ A test records a period for each event that it causes. A failure that no row of 
 import contextlib
 import enum
 import math
+import re
 import time
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
@@ -37,9 +38,18 @@ class Cause(enum.Enum):
 
 class Symptom(enum.Enum):
     RESET = enum.auto()
-    # An error response, a refused connection or an orderly close.
+    CLOSE = enum.auto()
+    # An error response, or a connection that cannot be opened.
     ERROR = enum.auto()
     TIMEOUT = enum.auto()
+
+
+ALL_BUT_TIMEOUT = set(Symptom) - {Symptom.TIMEOUT}
+# The journal has errors only as text, as has gRPC's library.
+ERROR_TEXTS = {
+    Symptom.RESET: re.compile("ConnectionResetError|reset by peer|Broken pipe"),
+    Symptom.CLOSE: re.compile("IncompleteReadError|EOFError|Socket closed|^closed"),
+}
 
 
 @dataclass(frozen=True)
@@ -58,17 +68,19 @@ class Row:
 # TOLERATED_FAULT has no row, so nothing may fail. The same holds for planned moves, reloads and short pauses.
 TABLE = [
     Row(Cause.HOLDER_KILLED, {Symptom.RESET}),
+    # The kernel closes the sockets of a killed process. Only in plain TCP would that pass for the end of the stream.
+    Row(Cause.HOLDER_KILLED, {Symptom.CLOSE}, set(Kind) - {Kind.TCP, Kind.VIRTUAL_TCP}),
     Row(Cause.HOLDER_KILLED, {Symptom.TIMEOUT}, max_age=YOUNG_SECONDS),
     Row(Cause.HOLDER_SILENT, {Symptom.RESET}),
     Row(Cause.HOLDER_SILENT, {Symptom.TIMEOUT}, max_age=YOUNG_SECONDS),
-    Row(Cause.NO_QUORUM, {Symptom.RESET, Symptom.ERROR}),
+    Row(Cause.NO_QUORUM, ALL_BUT_TIMEOUT),
     Row(Cause.NO_QUORUM, {Symptom.TIMEOUT}),
-    Row(Cause.NO_BACKENDS, {Symptom.RESET, Symptom.ERROR}),
+    Row(Cause.NO_BACKENDS, ALL_BUT_TIMEOUT),
     Row(Cause.OWNER_FILTERED, {Symptom.RESET}),
     Row(Cause.TWO_MOVES_IN_PAUSE, {Symptom.RESET}, {Kind.IDLE_HTTP, Kind.VIRTUAL_TCP}, notice=3),
-    Row(Cause.MOVE_WITHOUT_FORWARDING, {Symptom.RESET, Symptom.ERROR}, set(Kind) - QUICK - MIGRATING),
-    Row(Cause.DRAIN_OR_STOP, {Symptom.RESET, Symptom.ERROR}, STREAMS, after=MOVE_TIMEOUT_SECONDS - 0.5, notice=1),
-    Row(Cause.REMOVAL, {Symptom.RESET, Symptom.ERROR}, STREAMS, notice=1),
+    Row(Cause.MOVE_WITHOUT_FORWARDING, ALL_BUT_TIMEOUT, set(Kind) - QUICK - MIGRATING),
+    Row(Cause.DRAIN_OR_STOP, ALL_BUT_TIMEOUT, STREAMS, after=MOVE_TIMEOUT_SECONDS - 0.5, notice=1),
+    Row(Cause.REMOVAL, ALL_BUT_TIMEOUT, STREAMS, notice=1),
 ]
 
 
@@ -77,9 +89,7 @@ def symptom_of(entry: Entry) -> Symptom | None:
     if entry.outcome is Outcome.TIMED_OUT:
         return Symptom.TIMEOUT
     if entry.outcome in (Outcome.FAILED, Outcome.CUT, Outcome.LOST):
-        # gRPC's library reports the system's error only as text.
-        is_reset = any(text in entry.reason for text in ("ConnectionResetError", "reset by peer", "Broken pipe"))
-        return Symptom.RESET if is_reset else Symptom.ERROR
+        return next((symptom for symptom, text in ERROR_TEXTS.items() if text.search(entry.reason)), Symptom.ERROR)
     return None
 
 

@@ -77,6 +77,9 @@ TABLE = [
     Row(Cause.NO_QUORUM, {Symptom.TIMEOUT}),
     Row(Cause.NO_BACKENDS, ALL_BUT_TIMEOUT),
     Row(Cause.OWNER_FILTERED, {Symptom.RESET}),
+    # A previous holder closes these after an idle second, which a request whose packets were dropped can cross.
+    Row(Cause.OWNER_FILTERED, {Symptom.CLOSE}, {Kind.PROXY}),
+    Row(Cause.HOLDER_SILENT, {Symptom.CLOSE}, {Kind.PROXY}),
     Row(Cause.TWO_MOVES_IN_PAUSE, {Symptom.RESET}, {Kind.IDLE_HTTP, Kind.VIRTUAL_TCP}, notice=3),
     Row(Cause.MOVE_WITHOUT_FORWARDING, ALL_BUT_TIMEOUT, set(Kind) - QUICK - MIGRATING),
     Row(Cause.DRAIN_OR_STOP, ALL_BUT_TIMEOUT, STREAMS, after=MOVE_TIMEOUT_SECONDS - 0.5, notice=1),

@@ -5,6 +5,7 @@ import re
 
 import operations
 from lab.checks import CheckError
+from lab.mix.excuses import Cause
 from lab.waiting import WaitError, wait_for
 
 HEALING_SECONDS = 45
@@ -23,6 +24,12 @@ def advice(status):
     ]
 
 
+def restart(service, machine):
+    with service.mix.excuses.during(Cause.DRAIN_OR_STOP):
+        machine.stop()
+    machine.start()
+
+
 def rejoin(service, machine):
     machine.stop()
     service.affected.add(machine)
@@ -32,9 +39,12 @@ def rejoin(service, machine):
 
 
 def force_new_cluster(service, machine):
-    machine.stop()
-    machine.require("force-new-cluster", "--yes")
-    machine.start()
+    # This stops the only node that can serve.
+    with service.mix.excuses.during(Cause.NO_QUORUM):
+        machine.stop()
+        machine.require("force-new-cluster", "--yes")
+        machine.start()
+        service.wait_until_served("the new cluster has started")
     others = [member for member in service.members if member != machine]
     service.members = [machine]
     for other in others:
@@ -45,8 +55,7 @@ def repair_clocks(service):
     for machine in service.members:
         if machine.environment != service.storage.environment:
             machine.environment = service.storage.environment
-            machine.stop()
-            machine.start()
+            restart(service, machine)
 
 
 def repair_timing(service):
@@ -63,8 +72,7 @@ def follow(service, machine, problem):
     if "systemctl start gwnode" in command and not host.is_running:
         host.start()
     elif "systemctl restart gwnode" in command:
-        host.stop()
-        host.start()
+        restart(service, host)
     elif re.match(r"gwnode members (promote|demote)", command):
         machine.execute(*command.split()[1:])
     elif "rolled back" in problem["what"] and "join-tokens create" in command:

@@ -29,6 +29,7 @@ class Mix:
         self.path.touch()
         self.journal, self.partial_line = self.path.open("rb"), b""
         self.entries: list[Entry] = []
+        self.excuses = Excuses()
         self.backend = self.launch(None, "backend", *(BACKEND_HOSTS[version] for version in self.versions))
         wait_for("the backend", self.is_listening)
 

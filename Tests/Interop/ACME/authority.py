@@ -38,6 +38,8 @@ class Gate:
             self.is_open.wait()
         with contextlib.suppress(OSError):
             backend = socket.create_connection(("127.0.0.1", self.target))
+            for end in (client, backend):
+                end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             threading.Thread(target=self.copy, args=(client, backend), daemon=True).start()
             self.copy(backend, client)
 
@@ -48,6 +50,19 @@ class Gate:
                 target.sendall(data)
         with contextlib.suppress(OSError):
             target.shutdown(socket.SHUT_WR)
+
+
+class SerialGate(Gate):
+    """Forwards one connection, and so one request, at a time. Pebble can deadlock under concurrent orders."""
+
+    def __init__(self, target: int) -> None:
+        self.turn = threading.Lock()
+        super().__init__(target, passes=0)
+        self.is_open.set()
+
+    def serve(self, client: socket.socket, is_held: bool) -> None:  # noqa: FBT001
+        with self.turn:
+            super().serve(client, is_held)
 
 
 class Authority:

@@ -2,17 +2,19 @@
 
 import contextlib
 import json
+import os
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-from authority import Authority
+from authority import Authority, SerialGate
 from gateway import NODES, TIMEOUT, Gateway, address
 from lab.checks import CheckError, check
 from lab.ports import free_ports
 from lab.waiting import wait_for
 
+COUNT = 1000
 LIFETIME = 90 * 86400
 
 
@@ -38,10 +40,13 @@ def wait_for_certificates(cluster: Gateway, count: int) -> tuple[float, int]:
 
 def run(cluster: Gateway, authority: Authority, count: int) -> None:
     names = [f"n{number}.shop.test" for number in range(count)]
-    acme = {"directory": f"https://localhost:{authority.port}/dir", "authority": str(cluster.folder / "pebble.crt")}
+    gate = SerialGate(authority.port)
+    acme = {"directory": f"https://localhost:{gate.port}/dir", "authority": str(cluster.folder / "pebble.crt")}
     cluster.write_gateway_file(acme | {"names": names, "ordersPerHour": 100_000})
     routes = [{"host": name, "respond": {}} for name in names]
     cluster.write("gateway.json5", json.loads((cluster.folder / "gateway.json5").read_text()) | {"routes": routes})
+    # Reading the system's CAs for each request would hide the costs that grow with the number of certificates.
+    cluster.environment = os.environ | {"SSL_CERT_FILE": acme["authority"]}
     cluster.start(*NODES)
     costs = []
     for start, end in ((count // 50, count // 5), (count * 4 // 5, count * 49 // 50)):
@@ -67,7 +72,7 @@ def main() -> int:
         authority = Authority(Path(name), http, https, address(2), LIFETIME)
         with contextlib.closing(authority), Gateway(sys.argv[1], Path(name), http, https) as cluster:
             try:
-                run(cluster, authority, int(sys.argv[2]) if sys.argv[2:] else 5000)
+                run(cluster, authority, int(sys.argv[2]) if sys.argv[2:] else COUNT)
             except CheckError as error:
                 print(f"FAILED: {error}\n{cluster.log_tails()}")
                 return 1

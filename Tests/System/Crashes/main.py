@@ -1,10 +1,13 @@
 """Crashes the gateway and the guard of a stripped binary, and looks for their reports. Argument: the binary."""
 
 import contextlib
+import errno
 import json
 import os
 import re
+import select
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -13,8 +16,10 @@ from pathlib import Path
 
 from lab import ROOT
 from lab.checks import check
+from lab.cluster import Cluster
 from lab.machines import Machine
 from lab.network import VIP, Network, enter_namespaces, launcher, on
+from lab.ports import free_ports
 from lab.process import run, send_signal
 from lab.waiting import TIMEOUT, wait_for
 
@@ -33,8 +38,8 @@ def events(machine):
 
 
 def counts(machine):
-    socket = next(machine.disk.rglob("*.sock"))
-    page = on(None, f"curl -sf --unix-socket {socket} http://localhost/metrics")
+    path = next(machine.disk.rglob("*.sock"))
+    page = on(None, f"curl -sf --unix-socket {path} http://localhost/metrics")
     return {name: int(count) for name, count in re.findall(r'gwnode_crashes_total{process="(\w+)"} (\d+)', page)}
 
 
@@ -104,6 +109,27 @@ def a_blocked_log_does_not_lose_the_report(machine):
     check("the file has the report", holds="SIGBUS" in reports(machine)[-1])
 
 
+def a_tcp_stream_does_not_look_complete_after_a_kill(folder):
+    """On loopback, no gate can hide the FIN of a killed process."""
+    (folder / "tcp").mkdir()
+    [port] = free_ports(1)
+    with socket.create_server(("127.0.0.1", 0)) as backend, Cluster(sys.argv[1], folder / "tcp") as cluster:
+        upstream = {"name": "db", "backends": [f"127.0.0.1:{backend.getsockname()[1]}"], "health": {"type": "none"}}
+        listener = {"name": "db", "port": port, "forwardTo": "db"}
+        cluster.write("gateway.json5", {"listeners": [listener], "upstreams": [upstream]})
+        cluster.configure([{"db": f"127.0.0.1:{port}"}])
+        cluster.start(1)
+        client = wait_for("the listener", lambda: socket.create_connection(("127.0.0.1", port)), ignoring=(OSError,))
+        connection, _ = backend.accept()
+        connection.sendall(b"x")
+        check("the stream is relayed", holds=client.recv(1) == b"x")
+        cluster.kill(1)
+        select.select([client], [], [], TIMEOUT)
+        check(
+            "the client gets a reset", holds=client.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) == errno.ECONNRESET
+        )
+
+
 def main():
     enter_namespaces(or_skip="crashes")
     folder = Path(tempfile.mkdtemp(dir="/run"))
@@ -119,6 +145,7 @@ def main():
     a_crash_loop_does_not_fill_the_disk(machine)
     a_blocked_log_does_not_lose_the_report(machine)
     machine.exits.check()
+    a_tcp_stream_does_not_look_complete_after_a_kill(folder)
 
 
 if __name__ == "__main__":

@@ -50,7 +50,8 @@ SANITIZER_SKIPS = [*UNIT_SKIPS, "needs an optimised", "needs an unsanitised buil
 RELEASED_PROGRAMS = [shlex.quote(path) for path in os.environ.get("GWNODE_RELEASED", "").split(":") if path]
 LAST_RELEASES = RELEASED_PROGRAMS or ['"$PWD/.build-released/gwnode"']
 LAST_RELEASE_BUILD = [] if RELEASED_PROGRAMS else [Requirement(".build-released/gwnode", "build-released")]
-DEBIAN_PACKAGE = 'package=$(packaging/debian/build "$PROGRAM" .build/packages)'
+# The default compression takes half a minute.
+DEBIAN_PACKAGE = 'package=$(DPKG_DEB_COMPRESSOR_LEVEL=0 packaging/debian/build "$PROGRAM" .build/packages)'
 
 
 def python(path: str, interpreter: str = "python3") -> str:
@@ -178,12 +179,6 @@ SYSTEM = [
         cores=0.5,
     ),
     system("examples", python("Interop/Examples/main.py"), requires=[Requirement("curl", "setup-test")], cores=0.2),
-    in_process(
-        "proxy-tls",
-        command=f"GWNODE_TEST_TLS=1 {SWIFT} {IO_ONLY} --skip requestsComeThroughOrAreRefused",
-        arguments=["--filter '^ProxyTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests'"],
-        allowed_skips=[*UNIT_SKIPS, "counts what a plain socket takes"],
-    ),
     namespaced("faults", python("System/Faults/main.py"), arguments=["--faults 8 --seed 49 --timing cautious"]),
     namespaced(
         "moves",
@@ -337,6 +332,12 @@ INTEROP = [
 # A release must pass these in addition to CI.
 RELEASE = [
     *QUICK,
+    in_process(
+        "proxy-tls",
+        command=f"GWNODE_TEST_TLS=1 {SWIFT} {IO_ONLY} --skip requestsComeThroughOrAreRefused",
+        arguments=["--filter '^ProxyTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests'"],
+        allowed_skips=[*UNIT_SKIPS, "counts what a plain socket takes"],
+    ),
     in_process(
         "proxy-whole-buffers",
         command=f"GWNODE_WHOLE_BUFFERS=1 {SWIFT} {IO_ONLY}",

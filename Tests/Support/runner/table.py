@@ -199,7 +199,7 @@ SYSTEM = [
     namespaced("cutover", python("System/Convert/cutover.py"), requires=ORIGINALS, cores=0.5),
     system("php", python("System/PHP/main.py"), requires=[Requirement("nginx", "setup-test")], cores=0.3),
     system("plans", python("System/Plans/main.py"), cores=0.3),
-    lifecycle("lifecycle", arguments=["--steps 15 --seed 1"]),
+    lifecycle("lifecycle", arguments=["--seed 1"]),
     namespaced(
         "combinations", debian_python("System/Combinations/main.py"), arguments=["--cases 100"], requires=COMBINATIONS
     ),
@@ -228,6 +228,8 @@ SYSTEM = [
         requires=[*NAMESPACE_TOOLS, *(Requirement(name, "setup-test") for name in ("curl", "jq"))],
         uses_ports=False,
     ),
+    namespaced("exits", python("System/Lab/exits.py")),
+    Suite("excuses", "python3 -m unittest discover Tests/System/Lab", uses_ports=False),
     Suite("move-checks", "python3 -m unittest discover Tests/System/Moves", uses_ports=False),
     Suite("setup", "Tests/System/Setup/run", uses_ports=False),
 ]
@@ -467,6 +469,14 @@ NIGHTLY = [
         "long-lifecycle",
         arguments=[*["--steps 100"] * 10, *(f"--released {program} --steps 50" for program in LAST_RELEASES[-1:])],
         requires=[*MIX, *LAST_RELEASE_BUILD],
+        timeout_minutes=60,
+    ),
+    nightly(
+        "default-lifecycle",
+        python("System/Lifecycle/main.py"),
+        arguments=["--steps 50 --timing lan"] * 2,
+        requires=MIX,
+        uses_ports=False,
     ),
     mixed("mix-transfers", arguments=["--transfers 100 --returns 20 --flushes 10 --reloads 10"]),
     mixed("mix-maintenance", arguments=["--restarts 2 --drains 2 --waiting-drains 2"]),

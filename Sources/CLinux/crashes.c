@@ -131,15 +131,26 @@ static void write_to_log(const siginfo_t *signal, uint64_t milliseconds) {
     if (poll(&log, 1, 0) == 1 && log.revents == POLLOUT) write(STDERR_FILENO, line.bytes, line.length);
 }
 
+// A full disk or an editor can leave the last line without its newline.
+static bool ends_within_line(int file, off_t size) {
+    char last;
+    return size > 0 && pread(file, &last, 1, size - 1) == 1 && last != '\n';
+}
+
 static void write_to_file(const siginfo_t *signal, uint64_t milliseconds) {
     struct text line = {0};
     append_number(&line, "", milliseconds, 10, 1);
     append(&line, " ");
     append_report(&line, signal);
     append(&line, "\n");
-    int file = open(settings.path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int file = open(settings.path, O_RDWR | O_APPEND | O_CREAT | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (file < 0) return;
-    if (lseek(file, 0, SEEK_END) + line.length > CLINUX_CRASH_FILE_BYTES) ftruncate(file, 0);
+    off_t size = lseek(file, 0, SEEK_END);
+    if (size + line.length > CLINUX_CRASH_FILE_BYTES) {
+        ftruncate(file, 0);
+    } else if (ends_within_line(file, size)) {
+        write(file, "\n", 1);
+    }
     write(file, line.bytes, line.length);
 }
 

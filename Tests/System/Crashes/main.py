@@ -96,6 +96,13 @@ def a_crash_loop_does_not_fill_the_disk(machine):
     check("a full file starts anew", holds=len(reports(machine)) == 1)
 
 
+def a_torn_line_does_not_hide_the_next_report(machine):
+    (machine.data / "crashes").write_text("1700000000000 the gatew")
+    machine.start()
+    crash(machine)
+    check("the report has a line of its own", holds=len(reports(machine)) == 2)
+
+
 def a_blocked_log_does_not_lose_the_report(machine):
     _, log = os.pipe2(os.O_NONBLOCK)
     with contextlib.suppress(BlockingIOError):
@@ -143,6 +150,7 @@ def main():
     a_running_node_shows_the_crash_of_its_guard(machine)
     the_report_has_the_format_of_the_log(machine)
     a_crash_loop_does_not_fill_the_disk(machine)
+    a_torn_line_does_not_hide_the_next_report(machine)
     a_blocked_log_does_not_lose_the_report(machine)
     machine.exits.check()
     a_tcp_stream_does_not_look_complete_after_a_kill(folder)

@@ -7,8 +7,8 @@ import Simulation
 /// Runs each mutant's simulation against it, and prints the seed that caught it. This file is compiled only in the
 /// generated mutants package.
 ///
-/// `hunt [NUMBER [SEEDS]]` exits with status 1 if a mutant survives that many seeds. `hunt list` prints the mutant
-/// numbers, so that they can be run in parallel.
+/// `hunt [NUMBER [SEEDS]]` exits with status 1 if a mutant survives that many seeds, or if a seed fails without the
+/// mutant too. `hunt list` prints the mutant numbers, so that they can be run in parallel.
 @main
 enum Hunt {
     private static let seeds: UInt64 = 10_000
@@ -21,19 +21,26 @@ enum Hunt {
         Log.setLevel(nil)
         let arguments = CommandLine.arguments.dropFirst().compactMap { UInt64($0) }
         let limit = arguments.count < 2 ? seeds : arguments[1]
-        var missed = 0
+        var failures = 0
         for (number, mutant) in mutants.enumerated() where arguments.isEmpty || arguments[0] == UInt64(number) {
-            activeMutant = number
             var found: (seed: UInt64, violation: String)?
             for seed in mutant.firstSeed..<mutant.firstSeed + limit where found == nil {
-                found = mutant.violation(seed).map { (seed, $0) }
+                activeMutant = number
+                guard let violation = mutant.violation(seed) else { continue }
+                activeMutant = -1
+                if let unrelated = mutant.violation(seed) {
+                    print("\(number)\t\(seed)\tfails without the mutant too: \(unrelated)")
+                    failures += 1
+                } else {
+                    found = (seed, violation)
+                }
             }
             let seeds = found.map { String($0.seed) } ?? "not in \(limit)"
             print("\(number)\t\(seeds)\t\(mutant.name) (\(mutant.source)): \(found?.violation.prefix(100) ?? "")")
             fflush(nil)
-            if found == nil { missed += 1 }
+            if found == nil { failures += 1 }
         }
-        exit(missed == 0 ? 0 : 1)
+        exit(failures == 0 ? 0 : 1)
     }
 
     static func raft(_ seed: UInt64) -> String? {

@@ -4,7 +4,7 @@ import Posix
 import Simulation
 
 /// Runs a simulation for consecutive seeds. At the first violation, it prints a transcript and the seed and exits with
-/// status 1. A seed always reproduces the same run.
+/// status 1. A seed always reproduces the same run. It also fails if too many clients hang with an excuse.
 @main
 enum Soak {
     static func main() {
@@ -33,6 +33,10 @@ enum Soak {
         let seconds = Int((Instant.now() - startedAt).seconds)
         let totals = counts.isEmpty ? "\(coverage)" : counts.map { "\n\($0): \($1)" }.sorted().joined()
         print("\(completed) seeds from \(options.first) on without a violation in \(seconds) s, in all: \(totals)")
+        if let violation = HangExcuse.violation(in: counts) {
+            print(violation)
+            exit(1)
+        }
     }
 
     private static func check(_ violation: String?, _ transcript: ArraySlice<String>, seed: UInt64) {

@@ -16,6 +16,7 @@ import VirtualIP
             check(report, "seed \(seed)")
             totals.merge(report.counts, uniquingKeysWith: +)
         }
+        #expect(HangExcuse.violation(in: totals) == nil)
         return totals
     }
 
@@ -55,6 +56,7 @@ import VirtualIP
     /// Unoptimised, this checks only the usual move of each layout, without faults.
     @Test func everyPhaseOfAMoveSurvivesEveryFault() {
         var reached: Set<PlannedMove.Phase> = [.ended]
+        var totals: [String: Int] = [:]
         for (layout, plans) in MovePlan.Layout.allCases.flatMap({ [($0, MovePlan.all), ($0, MovePlan.forwarding)] }) {
             var tried: Set<PlannedMove.Phase> = []
             for plan in plans.filter({ $0.layout == layout }).prefix(isOptimizedBuild ? .max : 1) {
@@ -62,13 +64,16 @@ import VirtualIP
                 check(report, "\(plan)")
                 for phase in phases where isOptimizedBuild && tried.insert(phase).inserted {
                     for fault in MovePlan.Fault.allCases {
-                        check(MoveScenario.run(plan, fault, in: phase, seed: 1), "\(plan), \(fault) in \(phase)")
+                        let disturbed = MoveScenario.run(plan, fault, in: phase, seed: 1)
+                        check(disturbed, "\(plan), \(fault) in \(phase)")
+                        totals.merge(disturbed.counts, uniquingKeysWith: +)
                     }
                 }
             }
             reached.formUnion(tried)
         }
         #expect(!isOptimizedBuild || reached == Set(PlannedMove.Phase.allCases))
+        #expect(HangExcuse.violation(in: totals) == nil)
     }
 
     @Test func runsAreDeterministic() {

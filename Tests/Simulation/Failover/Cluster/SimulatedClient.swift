@@ -19,6 +19,8 @@ final class SimulatedClient {
     }
 
     private static let retransmissionTimeout = Nanoseconds.milliseconds(200)
+    /// The age from which the manual promises that a lost connection is reset.
+    private static let sharedAge = Nanoseconds.milliseconds(200)
 
     private unowned let cluster: SimulatedCluster
     let number: Int
@@ -39,8 +41,9 @@ final class SimulatedClient {
     /// The moves from which each gateway, by its boot ID, has had a record of this connection. Nil stands for sharing.
     private var recordSources: [UInt64: Set<UInt64?>] = [:]
     private(set) var hasLostMachine = false
-    /// Whether the next holder may have no record of the lost connection, and so cannot reset the client.
-    var mayHang = false
+    /// The excuse ends with the next response, which shows that the connection has survived.
+    private(set) var hangExcuse: HangExcuse?
+    private var connectedAt = Instant.zero
     private var executedRequests = 0
     /// The machine that the router has chosen for an anycast address.
     private var anycastTarget: Int?
@@ -57,6 +60,8 @@ final class SimulatedClient {
     }
 
     var isOpen: Bool { state != .closed && state != .reset }
+
+    var isPending: Bool { isOpen && state != .idle }
 
     var flow: ConnectionRebuildRecord.Flow {
         .init(
@@ -153,7 +158,7 @@ final class SimulatedClient {
     // MARK: Receiving
 
     func didConnect() {
-        state = .idle
+        (state, connectedAt) = (.idle, cluster.now)
         think()
     }
 
@@ -164,7 +169,7 @@ final class SimulatedClient {
 
     func receiveResponse(from socket: SimulatedSocket) {
         guard state == .waiting, socket.position == position else { return }
-        (state, position) = (.idle, position + 1)
+        (state, position, hangExcuse) = (.idle, position + 1, nil)
         think()
     }
 
@@ -177,7 +182,7 @@ final class SimulatedClient {
     func receiveKeepalive(from socket: SimulatedSocket) {
         guard socket.state == .served else { return }
         if socket.position != position { socket.state = .closed }
-        if state == .waiting, socket.position != position || !socket.hasRequest { mayHang = true }
+        if state == .waiting, socket.position != position || !socket.hasRequest { excuse(.staleCopy) }
     }
 
     func end(_ end: State) {
@@ -193,7 +198,7 @@ final class SimulatedClient {
 
     func didCancel(_ move: UInt64, on gateway: SimulatedGateway) {
         guard recordSources[gateway.boot]?.remove(move) != nil else { return }
-        if hasLostMachine, !isKnown(to: gateway) { mayHang = true }
+        if hasLostMachine, !isKnown(to: gateway) { excuse(.cancelledMove) }
     }
 
     private func isKnown(to gateway: SimulatedGateway) -> Bool { recordSources[gateway.boot]?.isEmpty == false }
@@ -202,10 +207,14 @@ final class SimulatedClient {
         hasLostMachine = true
         // Records do not outlive a process, so with two nodes down the next holder may be one that has restarted.
         let running = cluster.gateways
-        if running.count < cluster.machines.count - 1 || !running.allSatisfy(isKnown) {
-            mayHang = true
+        if running.count < cluster.machines.count - 1 {
+            excuse(.twoNodesDown)
+        } else if !running.allSatisfy(isKnown) {
+            excuse(cluster.now - connectedAt < Self.sharedAge ? .youngConnection : .missedRecord)
         }
     }
+
+    private func excuse(_ reason: HangExcuse) { hangExcuse = hangExcuse ?? reason }
 
     private func think() {
         guard let thinkTime else { return }

@@ -139,6 +139,23 @@ final class SimulatedCluster {
 
     func fail(_ violation: String) { report.violation = report.violation ?? violation }
 
+    var hasPendingClients: Bool { clients.contains(where: \.isPending) }
+
+    /// Call this once every client has had the time to get a response or a reset.
+    func checkNoClientHangs() {
+        for client in clients {
+            count(HangExcuse.checkedClients)
+            guard client.isPending else { continue }
+            // A client that still retransmits must get a reset, even from a holder without a record.
+            if client.state == .waiting, let excuse = client.hangExcuse {
+                trace("client \(client.number) hangs because \(excuse.rawValue)")
+                count(excuse.countName)
+            } else {
+                fail("client \(client.number) hangs in the state \(client.state)")
+            }
+        }
+    }
+
     /// Call this whenever a gate opens. `LoneScenario` checks the limits of holding without a quorum.
     func checkHolders(of address: IPAddress) {
         guard !options.isAnycast, case let holders = holders(of: address), holders.count > 1 else { return }

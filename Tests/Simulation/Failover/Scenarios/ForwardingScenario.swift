@@ -241,12 +241,11 @@ package final class ForwardingScenario {
             (client.thinkTime, client.serviceTime) = (nil, microseconds(100...3000))
             client.sendRequest()
         }
-        func hung() -> SimulatedClient? { cluster.clients.first { $0.isOpen && $0.state != .idle && !$0.mayHang } }
         func owner() -> SimulatedGateway? {
             cluster.gateways.first { $0.forwarder?.forwarding.status.ownedConnections != 0 }
         }
-        cluster.run(for: .seconds(20)) { hung() == nil && owner() == nil }
-        if let client = hung() { cluster.fail("client \(client.number) hangs in the state \(client.state)") }
+        cluster.run(for: .seconds(20)) { !cluster.hasPendingClients && owner() == nil }
+        cluster.checkNoClientHangs()
         if let owner = owner() { cluster.fail("node \(owner.machine.id) still has connections without their address") }
         if let client = mustSurvive.first(where: { $0.state == .reset || !$0.isOpen && $0.kind != .unmovable }) {
             cluster.fail("client \(client.number) (\(client.kind)) was \(client.state)")

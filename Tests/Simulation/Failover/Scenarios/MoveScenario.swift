@@ -283,9 +283,8 @@ package final class MoveScenario {
             client.thinkTime = nil
             client.sendRequest()
         }
-        func hung() -> SimulatedClient? { cluster.clients.first { $0.isOpen && $0.state != .idle && !$0.mayHang } }
-        cluster.run(for: SimulatedImporter.keepaliveTimeout + .seconds(2)) { hung() == nil }
-        if let client = hung() { cluster.fail("client \(client.number) hangs in the state \(client.state)") }
+        cluster.run(for: SimulatedImporter.keepaliveTimeout + .seconds(2)) { !cluster.hasPendingClients }
+        cluster.checkNoClientHangs()
         if !mayEndIdleClients, let client = idleClients.first(where: { !$0.isOpen }) {
             cluster.fail("the idle client \(client.number) was \(client.state)")
         }

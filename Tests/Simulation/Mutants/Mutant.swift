@@ -11,4 +11,6 @@ struct Mutant {
     /// The first seed to try. For a bug that takes seconds to find, this is a seed that has found it. If that seed
     /// stops finding the bug, one of the following seeds must.
     var firstSeed: UInt64 = 1
+    /// The function of `Hunt` that runs a written scenario, for a bug that random faults rarely show.
+    var scenario: String?
 }

@@ -20,7 +20,7 @@ private let lendingMutants = [
         name: "no margin for the drift of clocks", source: "Gray and Cheriton 1989, section 5", file: "Lending.swift",
         original: ".issueGrant(round: round, lasting: timing.leaseWaitTime,",
         mutated: ".issueGrant(round: round, lasting: MUTANT ? timing.leaseDuration : timing.leaseWaitTime,",
-        firstSeed: 162),
+        scenario: "clockDrift"),
     Mutant(
         name: "the end of one process frees what the next one has", source: "found here", file: "Lending.swift",
         original: "end { $0.boot == boot }", mutated: "end { MUTANT || $0.boot == boot }"),

@@ -13,7 +13,7 @@ enum WriteMutants {
         ("raft", mutants), ("spread", spreadMutants), ("lone", loneMutants), ("moves", moveMutants),
         ("forwarding", forwardingMutants),
     ]
-    .flatMap { simulation, mutants in mutants.map { (mutant: $0, simulation: simulation) } }
+    .flatMap { simulation, mutants in mutants.map { (mutant: $0, simulation: $0.scenario ?? simulation) } }
 
     static func main() throws {
         guard CommandLine.arguments.count == 3 else {

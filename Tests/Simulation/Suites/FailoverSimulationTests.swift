@@ -35,6 +35,10 @@ import VirtualIP
         #expect(totals["changes of loans", default: 0] > 0 && totals["changes of needs", default: 0] > 5, "\(totals)")
     }
 
+    @Test func aLeaderWithAFastClockWaitsForABorrowerWithASlowOne() {
+        check(ClockDriftScenario.run(seed: 1), "clock drift")
+    }
+
     @Test func holdersWithoutAQuorumKeepThePromise() {
         let totals = run(LoneScenario.run, seeds: (20, 6))
         #expect(totals["lone claims", default: 0] > 5 && totals["overlaps", default: 0] > 0, "\(totals)")

@@ -23,6 +23,8 @@ final class SimulatedCluster {
         let stablePeriod = Nanoseconds.milliseconds(100)
         /// The largest difference between a clock's rate and true time, in parts per million.
         var clockDrift: UInt64 = 10_000
+        /// Replaces the random drift with each machine's nanoseconds per million true ones.
+        var clockRates: [UInt64]?
         var diskDelay = Nanoseconds.microseconds(100)...Nanoseconds.milliseconds(3)
         /// Whether a node sees its connection to a peer close as soon as the link is cut.
         var detectsCuts = false

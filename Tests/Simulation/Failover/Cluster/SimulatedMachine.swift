@@ -32,7 +32,8 @@ final class SimulatedMachine {
         self.index = index
         id = NodeID(UInt64(index) + 1)
         clockStart = 1 << 40 + cluster.draw() % 1_000_000
-        clockRate = 1_000_000 - cluster.options.clockDrift + cluster.draw() % (2 * cluster.options.clockDrift + 1)
+        let drift = cluster.options.clockDrift
+        clockRate = cluster.options.clockRates?[index] ?? 1_000_000 - drift + cluster.draw() % (2 * drift + 1)
         durable = RecoveredRaftState(initialMembership: membership)
         gate = SimulatedGate(self)
     }

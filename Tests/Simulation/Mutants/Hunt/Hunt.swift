@@ -50,6 +50,8 @@ enum Hunt {
 
     static func spread(_ seed: UInt64) -> String? { SpreadScenario.run(seed: seed, recovers: false).violation }
 
+    static func clockDrift(_ seed: UInt64) -> String? { ClockDriftScenario.run(seed: seed).violation }
+
     static func lone(_ seed: UInt64) -> String? { LoneScenario.run(seed: seed).violation }
 
     static func moves(_ seed: UInt64) -> String? { MoveScenario.run(seed: seed).violation }

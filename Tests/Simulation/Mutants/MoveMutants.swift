@@ -20,7 +20,7 @@ private let mendedMoveMutants = [
     Mutant(
         name: "a cancelled move removes the records of the holder", source: "3bc5b2b2",
         file: "ConnectionRebuildRecordTable.swift",
-        original: "retain { $0.key.move != move }", mutated: "retain { !MUTANT && $0.key.move != move }"),
+        original: "retain { $0.key.move != move }", mutated: "retain { !MUTANT && $0.key.move != move }", firstSeed: 27),
     Mutant(
         name: "a late offer hides the records of the holder", source: "3bc5b2b2", file: "AddressView.swift",
         original: "&& loans.permitsHandover(addresses, from: node, to: raft)",
@@ -39,7 +39,8 @@ private let safetyMoveMutants = [
     Mutant(
         name: "TLS sessions resume without the recipient's confirmation", source: "at most one copy of a session",
         file: "PlannedMove.swift",
-        original: "migration?.isOnlyCopy = isConfirmed", mutated: "migration?.isOnlyCopy = MUTANT || isConfirmed"),
+        original: "migration?.isOnlyCopy = isConfirmed", mutated: "migration?.isOnlyCopy = MUTANT || isConfirmed",
+        firstSeed: 87),
     Mutant(
         name: "connections resume although the offer stands", source: "one node serves a connection",
         file: "PlannedMove.swift",
@@ -79,7 +80,7 @@ private let safetyMoveMutants = [
         mutated: "let isCurrent = MUTANT || migration", firstSeed: 2457),
     Mutant(
         name: "a handover that has failed discards the connections", source: "found here", file: "PlannedMove.swift",
-        original: "hasEvent || !isComplete &&", mutated: "hasEvent || !MUTANT && !isComplete &&"),
+        original: "hasEvent || !isComplete &&", mutated: "hasEvent || !MUTANT && !isComplete &&", firstSeed: 103),
     Mutant(
         name: "a copy whose withdrawal was lost is trusted", source: "found here", file: "ImportedConnections.swift",
         original: "if now - moves[index].lastBatchAt <", mutated: "if MUTANT || now - moves[index].lastBatchAt <",

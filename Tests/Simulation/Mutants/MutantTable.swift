@@ -129,8 +129,7 @@ private let leaseMutants = [
             + "term)), to: peer.id) }\n"
             + "            if let nextLeader = leadership?.handover?.target { "
             + "send(.timeoutNow(TimeoutNow(term: term)), to: nextLeader) }\n        } else {\n"
-            + "            leadership?.leaseSurrendered = true\n        }\n"
-    ),
+            + "            leadership?.leaseSurrendered = true\n        }\n", firstSeed: 51),
     Mutant(
         name: "a restarted voter forgets that a lease may run", source: "dissertation, section 6.4.1; found here",
         file: "Raft.swift",
@@ -196,7 +195,7 @@ private let membershipMutants = [
         name: "a joint change needs only the new majority", source: "dissertation, section 4.3", file: "Quorum.swift",
         original: "isJoint ? min(reached(by: voters), reached(by: outgoingVoters)) : reached(by: voters)",
         mutated: "isJoint && !MUTANT ? min(reached(by: voters), reached(by: outgoingVoters)) : reached(by: voters)",
-        firstSeed: 265),
+        firstSeed: 284),
     Mutant(
         name: "a truncated membership stays in force", source: "dissertation, section 4.1", file: "Log.swift",
         original: "memberships.removeAll { $0.index >= first }",

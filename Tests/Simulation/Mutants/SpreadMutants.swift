@@ -15,7 +15,7 @@ private let lendingMutants = [
         name: "what is called back counts as free before the borrower has confirmed it", source: "found here",
         file: "Lending.swift",
         original: "use.revokedInRound.map { $0 <= report.settledGrant } ?? false",
-        mutated: "use.revokedInRound.map { MUTANT || $0 <= report.settledGrant } ?? false", firstSeed: 229),
+        mutated: "use.revokedInRound.map { MUTANT || $0 <= report.settledGrant } ?? false", firstSeed: 254),
     Mutant(
         name: "no margin for the drift of clocks", source: "Gray and Cheriton 1989, section 5", file: "Lending.swift",
         original: ".issueGrant(round: round, lasting: timing.leaseWaitTime,",
@@ -32,7 +32,7 @@ private let lendingMutants = [
     Mutant(
         name: "grants what is still on its own machine", source: "found here", file: "VirtualIPSpreader.swift",
         original: "guard !conditions.occupied.contains(address) else { continue }",
-        mutated: "guard MUTANT || !conditions.occupied.contains(address) else { continue }", firstSeed: 266),
+        mutated: "guard MUTANT || !conditions.occupied.contains(address) else { continue }", firstSeed: 283),
 ]
 
 private let inheritanceMutants = [
@@ -46,14 +46,14 @@ private let inheritanceMutants = [
         file: "VirtualIPSpreader.swift",
         original: "guard lease.isHeld(at: conditions.now), raft.lending.hasAppliedEarlierTerms else",
         mutated: "guard lease.isHeld(at: conditions.now), MUTANT || raft.lending.hasAppliedEarlierTerms else",
-        firstSeed: 42),
+        firstSeed: 70),
 ]
 
 private let longGrantMutants = [
     Mutant(
         name: "a long grant is waited for like a short one", source: "found here", file: "VirtualIPSpreader.swift",
         original: "loan.allowsLongGrants ? raft.lending.inheritedLongGrantsEnd",
-        mutated: "loan.allowsLongGrants && !MUTANT ? raft.lending.inheritedLongGrantsEnd", firstSeed: 41),
+        mutated: "loan.allowsLongGrants && !MUTANT ? raft.lending.inheritedLongGrantsEnd", firstSeed: 77),
     Mutant(
         name: "the next process of a leader forgets what the former one granted", source: "found here",
         file: "LongLeaseRound.swift",

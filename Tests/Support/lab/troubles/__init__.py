@@ -1,7 +1,7 @@
 """What goes wrong with the machines of a `lab.network`. Each function begins a trouble, and returns it."""
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 
@@ -11,6 +11,17 @@ class Trouble:
     repair: Callable[[], object]
     has_effect: Callable[[], bool]
     """Says whether the trouble has really hit something. It can only be asked before the repair."""
+
+
+def any_of(troubles: Iterable[Trouble]) -> Trouble:
+    """Combines troubles of which only one needs to have an effect, such as the one on the holder."""
+    parts = list(troubles)
+
+    def repair() -> None:
+        for part in parts:
+            part.repair()
+
+    return Trouble(" or ".join(part.name for part in parts), repair, lambda: any(part.has_effect() for part in parts))
 
 
 def repeated(name: str, action: Callable[[], object], interval: Callable[[], float]) -> Trouble:

@@ -3,6 +3,7 @@
 import errno
 import os
 import shutil
+import stat
 from pathlib import Path
 
 from lab.process import run, spawn
@@ -43,6 +44,15 @@ def full_disk(disk: Path, spare_bytes: int = 0) -> Trouble:
     with filler.open("wb") as file:
         os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(disk).free - spare_bytes)
     return Trouble(f"full disk {disk.name}", filler.unlink, filler.exists)
+
+
+def world_readable(folder: Path) -> Trouble:
+    run("chmod", "-R", "a+rX", folder)
+    return Trouble(
+        f"loose permissions of {folder.name}",
+        repair=lambda: run("chmod", "-R", "go-rwx", folder),
+        has_effect=lambda: bool(folder.stat().st_mode & stat.S_IROTH),
+    )
 
 
 class Share:

@@ -8,7 +8,7 @@ import time
 from pathlib import Path
 
 from lab.checks import CheckError
-from lab.network import Network, add_cable, addresses_of, bring_up, on
+from lab.network import CLIENT, Network, add_cable, addresses_of, bring_up, on
 from lab.process import stop
 from lab.troubles import Trouble
 
@@ -69,9 +69,9 @@ def partition(machine: str, peers: str = "gw*") -> Trouble:
     return filtered("partition", None, "bridge", "forward", *rules)
 
 
-def firewall(machine: str, hook: str, match: str, verdict: str = "drop") -> Trouble:
+def firewall(machine: str | None, hook: str, match: str, verdict: str = "drop") -> Trouble:
     """Blocks the machine's `input` or `output` that matches an nftables expression."""
-    return filtered(f"firewall on {machine}", machine, "inet", hook, f"{match} counter {verdict}")
+    return filtered(f"firewall for {match}", machine, "inet", hook, f"{match} counter {verdict}")
 
 
 def forgetful_firewall(machine: str) -> Trouble:
@@ -91,6 +91,8 @@ def cut_cable(machine: str) -> Trouble:
 
 def narrow_link(machine: str, megabits: int) -> Trouble:
     """Limits what the machine sends, with the kernel's default queue. It has an effect once packets have to wait."""
+    # Most systems use CUBIC, which fills the queue. BBR would not.
+    on(machine, f"ip route replace {CLIENT} dev eth0 congctl cubic")
     on(machine, f"tc qdisc add dev eth0 root handle 1: tbf rate {megabits}mbit burst 16k latency 100ms")
     on(machine, "tc qdisc add dev eth0 parent 1:1 pfifo_fast")
     return Trouble(

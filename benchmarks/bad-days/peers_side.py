@@ -1,0 +1,187 @@
+"""keepalived with HAProxy, or with nginx for PHP and files: Debian's settings, and what the usual tutorial adds."""
+
+import signal
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from lab.failover.haproxy import mix_sections
+from lab.machines import Machine
+from lab.network import VIP, addresses_of, on
+from lab.process import send_signal, stop
+from lab.waiting import wait_for
+from side import Side
+from website import Website
+
+if TYPE_CHECKING:
+    import subprocess
+
+
+def keepalived_file(machine: Machine, tracking_script: Path) -> str:
+    return f"""global_defs {{
+    script_user root
+}}
+vrrp_script proxy {{
+    script "{tracking_script}"
+    interval 2
+}}
+vrrp_instance address {{
+    state {"MASTER" if machine.number == 1 else "BACKUP"}
+    interface eth0
+    virtual_router_id 51
+    priority {200 - 50 * machine.number}
+    virtual_ipaddress {{
+        {VIP}
+    }}
+    track_script {{
+        proxy
+    }}
+}}
+"""
+
+
+def haproxy_file(website: Website, pem: Path, extra_paths: list[str]) -> str:
+    setup = website.setup
+    app = [f"server s{number} {endpoint} check cookie s{number}" for number, endpoint in enumerate(website.endpoints())]
+    if setup.sorry_server:
+        app.append(f"server sorry {website.other.endpoint} check backup")
+    if setup.http_checks:
+        app.append("option httpchk GET /health")
+    if setup.sticky:
+        app.append("cookie SERVER insert indirect nocache")
+    app_lines = "\n    ".join(app)
+    return f"""global
+    {f"maxconn {setup.connections}" if setup.connections else ""}
+defaults
+    mode http
+    balance roundrobin
+    option redispatch
+    timeout connect 5s
+    timeout client 50s
+    timeout server 50s
+frontend shop
+    bind :80
+    bind :443 ssl crt {pem} alpn h2,http/1.1
+    http-request return content-type text/plain string pong if {{ path /ping {" ".join(extra_paths)} }}
+    use_backend events if {{ path /events }}
+    use_backend reports if {{ path /reports }}
+    default_backend app
+backend app
+    {app_lines}
+backend events
+    server other {website.other.endpoint} check
+backend reports
+    server other {website.other.endpoint} check
+{mix_sections(website.mix) if website.mix else ""}
+"""
+
+
+def nginx_file(website: Website, machine: Machine, extra_paths: list[str]) -> str:
+    log_folder = website.share.path if website.setup.log_on_share else machine.disk
+    kinds = ("client_body", "fastcgi", "proxy", "scgi", "uwsgi")
+    return f"""daemon off;
+user root;
+worker_processes auto;
+pid /run/{machine}-nginx.pid;
+events {{
+    worker_connections 768;
+}}
+http {{
+    sendfile on;
+    access_log {log_folder}/{machine}.log;
+    {" ".join(f"{kind}_temp_path {machine.disk}/{kind};" for kind in kinds)}
+    server {{
+        listen 80;
+        listen 443 ssl;
+        ssl_certificate {website.certificate.path};
+        ssl_certificate_key {website.certificate.key};
+        root {website.root};
+        index index.php;
+        location ~ ^({"|".join(["/ping", *extra_paths])})$ {{
+            return 200 pong;
+        }}
+        location ~ \\.php$ {{
+            include /etc/nginx/fastcgi.conf;
+            fastcgi_pass unix:{website.php_socket};
+        }}
+        location /events {{
+            proxy_pass http://{website.other.endpoint};
+            proxy_http_version 1.1;
+            proxy_buffering off;
+        }}
+    }}
+}}
+"""
+
+
+class PeersSide(Side):
+    def __init__(self, website: Website) -> None:
+        super().__init__(website)
+        self.program = "nginx" if self.setup.php else "haproxy"
+        self.pem = website.certificate.bundle()
+        self.proxies: dict[Machine, subprocess.Popen[bytes]] = {}
+        self.keepaliveds: dict[Machine, subprocess.Popen[bytes]] = {}
+
+    def file(self, machine: Machine, program: str) -> Path:
+        return self.website.folder / f"{machine}-{program}.conf"
+
+    def write_proxy_file(self, machine: Machine, extra_paths: list[str]) -> None:
+        if self.setup.php:
+            text = nginx_file(self.website, machine, extra_paths)
+        else:
+            text = haproxy_file(self.website, self.pem, extra_paths)
+        self.file(machine, self.program).write_text(text)
+
+    def install(self) -> None:
+        # Tutorials look for the process by its name alone, but these machines share their table of processes.
+        script = Path("/run/track-proxy")
+        script.write_text(f"#!/bin/sh\nexec pgrep --ns $$ --nslist net --exact {self.program} >/dev/null\n")
+        script.chmod(0o700)
+        for machine in self.machines:
+            self.write_proxy_file(machine, [])
+            self.file(machine, "keepalived").write_text(keepalived_file(machine, script))
+            self.start_services(machine)
+        wait_for("keepalived's master", lambda: VIP in addresses_of(self.machines[0].name), interval=0.3)
+        wait_for(f"keepalived and {self.program} on all machines", lambda: all(map(self.is_ready, self.machines)))
+
+    def is_ready(self, machine: Machine) -> bool:
+        log = (self.website.folder / f"{machine}.log").read_text()
+        return "VRRP_Script(proxy) succeeded" in log and bool(on(machine.name, "ss -Hltn sport = 443"))
+
+    def start_services(self, machine: Machine) -> None:
+        options = ["-e", "stderr", "-c"] if self.setup.php else ["-W", "-db", "-f"]
+        self.proxies[machine] = self.launch(machine, self.program, *options, self.file(machine, self.program))
+        if machine not in self.keepaliveds or self.keepaliveds[machine].poll() is not None:
+            self.start_keepalived(machine)
+
+    def start_keepalived(self, machine: Machine) -> None:
+        options = ["--dont-fork", "--log-console", "--no-syslog", f"--use-file={self.file(machine, 'keepalived')}"]
+        # The machines share /run, which a real one empties when it boots.
+        for option in ("pid", "vrrp_pid", "checkers_pid", "bfd_pid"):
+            pid_file = Path(f"/run/{machine}-keepalived.{option}")
+            pid_file.unlink(missing_ok=True)
+            options.append(f"--{option}={pid_file}")
+        self.keepaliveds[machine] = self.launch(machine, "keepalived", *options)
+
+    def stop_services(self, machine: Machine) -> None:
+        stop(self.keepaliveds[machine])
+        stop(self.proxies[machine])
+
+    def proxy(self, machine: Machine) -> list[int]:
+        master = self.proxies[machine]
+        if master.poll() is not None:
+            return []
+        workers = Path(f"/proc/{master.pid}/task/{master.pid}/children").read_text().split()
+        return [master.pid, *map(int, workers)]
+
+    def reload(self, machine: Machine) -> None:
+        send_signal(signal.SIGHUP if self.setup.php else signal.SIGUSR2, [self.proxies[machine].pid])
+
+    def change(self) -> None:
+        for machine in self.machines:
+            self.write_proxy_file(machine, ["/new"])
+            # An editor syncs the file that it saves.
+            self.launch(machine, "sync", self.file(machine, self.program))
+            self.reload(machine)
+
+    def status(self) -> None:
+        return None

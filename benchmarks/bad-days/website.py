@@ -1,0 +1,148 @@
+"""The website that both sides serve, with its machines, backends, files and name server."""
+
+import contextlib
+import signal
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from lab.certificates import EC_KEY, make_certificate
+from lab.machines import Machine
+from lab.mix.driver import Mix
+from lab.network import CLIENT, VIP, Network, add_cable, add_machine, bring_up, launcher, on, pids, plug_in
+from lab.php import serving_php
+from lab.process import run, send_signal, spawn
+from lab.troubles import Trouble, processes
+from lab.troubles.disks import Share, Storage
+from lab.waiting import wait_for
+
+HOST, BACKEND_PORT = "shop.test", 9000
+PHP_SCRIPTS = {
+    "index.php": 'echo "app";',
+    "slow.php": 'usleep(800000); echo "app";',
+    "download.php": 'header("Content-Length: 16000000"); echo str_repeat("x", 16000000);',
+}
+# This is the size of Debian's pool.
+PHP_WORKERS = 5
+
+
+@dataclass(frozen=True)
+class Setup:
+    """How a scenario's website differs from the plain one. Each side translates this into its own settings."""
+
+    backends: int = 2
+    backend_workers: int = 0
+    backend_names: bool = False
+    http_checks: bool = False
+    sticky: bool = False
+    sorry_server: bool = False
+    php: bool = False
+    key: tuple[str, ...] = EC_KEY
+    stored_certificate: bool = False
+    certificate_on_share: bool = False
+    log_on_share: bool = False
+    bad_storage: bool = False
+    second_network: bool = False
+    connections: int | None = None
+    memory_megabytes: int | None = None
+
+
+class Backend:
+    """An application on a machine of its own."""
+
+    def __init__(self, name: str, number: int, folder: Path, workers: int = 0) -> None:
+        self.name, self.folder, self.workers = name, folder, workers
+        self.address = Network.address(number)
+        self.endpoint = f"{self.address}:{BACKEND_PORT}"
+        add_machine(name)
+        plug_in(name, f"{self.address}/24")
+        self.start()
+
+    def start(self) -> None:
+        program = [sys.executable, "-IS", str(Path(__file__).with_name("application.py"))]
+        command = [*launcher(self.name), *program, self.name, str(BACKEND_PORT), str(self.workers)]
+        self.process = spawn(command, self.folder / f"{self.name}.log")
+        wait_for(f"the start of {self.name}", lambda: on(self.name, "ss -Hltn"))
+
+    def wait_for_connections(self, count: int) -> None:
+        wait_for(f"{count} connections to {self.name}", lambda: on(self.name, "ss -Htn").count("\n") >= count)
+
+    def killed(self) -> Trouble:
+        self.process.kill()
+        self.process.wait()
+        return Trouble(f"death of {self.name}", self.start, lambda: not pids(self.name))
+
+    def frozen(self) -> Trouble:
+        return processes.frozen([self.process.pid])
+
+    def failing(self) -> Trouble:
+        def toggle() -> None:
+            send_signal(signal.SIGUSR1, [self.process.pid])
+
+        toggle()
+        probe = ["curl", "--silent", "--include", "--noproxy", "*", self.endpoint]
+        return Trouble(f"errors of {self.name}", toggle, lambda: " 500 " in run(*probe).stdout)
+
+
+class Website:
+    def __init__(self, setup: Setup, folder: Path, gwnode: Path, *, with_mix: bool) -> None:
+        self.setup, self.folder = setup, folder
+        self.network = Network()
+        self.machines = [Machine(number, self.network, folder, gwnode) for number in self.network.numbers]
+        self.backends = [
+            Backend(f"app{number}", 50 + number, folder, setup.backend_workers)
+            for number in range(1, setup.backends + 1)
+        ]
+        # Streams have their own backend. Otherwise chance would decide how many of them a backend's trouble hits.
+        self.other = Backend("other", 50, folder)
+        self.mix = Mix(folder, [VIP]) if with_mix else None
+        self.servers = contextlib.ExitStack()
+        if setup.certificate_on_share or setup.log_on_share:
+            self.share = Share(folder)
+        certificate_folder = self.share.path if setup.certificate_on_share else folder
+        self.certificate = make_certificate(certificate_folder, HOST, f"DNS:{HOST}", key=setup.key)
+        if setup.bad_storage:
+            self.storage = Storage(folder)
+            for machine in self.machines:
+                machine.environment = self.storage.environment
+        if setup.php:
+            self.start_php()
+        if setup.backend_names:
+            self.start_name_server()
+        if setup.second_network:
+            self.add_second_network()
+        if setup.memory_megabytes:
+            processes.show_memory_size(folder, setup.memory_megabytes)
+
+    def endpoints(self) -> list[str]:
+        if self.setup.backend_names:
+            return [f"{backend.name}.test:{BACKEND_PORT}" for backend in self.backends]
+        return [backend.endpoint for backend in self.backends]
+
+    def cluster_address(self, machine: Machine) -> str:
+        return f"10.79.0.{machine.number}" if self.setup.second_network else machine.address
+
+    def add_second_network(self) -> None:
+        on(None, "ip link add switch1 up type bridge")
+        for machine in self.machines:
+            add_cable(None, f"back-{machine}", machine.name, "eth1")
+            on(None, f"ip link set back-{machine} up master switch1")
+            bring_up(machine.name, "eth1", f"{self.cluster_address(machine)}/24")
+
+    def start_php(self) -> None:
+        self.root = self.folder / "public"
+        self.root.mkdir()
+        for name, code in PHP_SCRIPTS.items():
+            (self.root / name).write_text(f"<?php {code}")
+        self.php_socket = self.servers.enter_context(
+            serving_php(self.folder, "php", ["ping.path = /health"], PHP_WORKERS)
+        )
+
+    def start_name_server(self) -> None:
+        settings = self.folder / "resolv.conf"
+        settings.write_text(f"nameserver {CLIENT}\n")
+        on(None, f"mount --bind {settings} /etc/resolv.conf")
+        options = ["--no-daemon", "--conf-file=", "--no-resolv", "--no-hosts", "--local=/test/"]
+        records = [f"--host-record={backend.name}.test,{backend.address}" for backend in self.backends]
+        spawn(["dnsmasq", *options, *records], self.folder / "dnsmasq.log")
+        wait_for("the name server", lambda: on(None, "ss -Hlun sport = 53"))

@@ -1,0 +1,291 @@
+"""The scenarios. Each runs unchanged against both sides, and is named after its function."""
+
+import os
+import time
+from collections.abc import Callable
+
+import crowds
+from day import Day, Scenario
+from lab.network import VIP, on
+from lab.troubles import Trouble, any_of, disks, links, processes
+from website import BACKEND_PORT, HOST, Setup
+
+Script = Callable[[Day], None]
+SCENARIOS: dict[str, Scenario] = {}
+PLAIN = Setup()
+CLIENT_PORTS = "tcp dport { 80, 443 }"
+
+
+def scenario(
+    group: str, setup: Setup = PLAIN, *, seconds: float = 10, patience: float = 5, is_heavy: bool = False
+) -> Callable[[Script], None]:
+    def add(script: Script) -> None:
+        name = script.__name__.replace("_", "-")
+        SCENARIOS[name] = Scenario(name, group, script, setup, seconds, patience, is_heavy)
+
+    return add
+
+
+def flood(day: Day, connections: int) -> Trouble:
+    return day.load("wrk", "-t1", f"-c{connections}", "-d1h", f"-HHost: {HOST}", f"http://{VIP}/ping")
+
+
+def hanging_requests(day: Day, connections: int, streams: int, *options: str) -> Trouble:
+    counts = [f"-n{connections * streams}", f"-c{connections}", f"-m{streams}"]
+    load = day.load("h2load", *counts, *options, f"--connect-to={VIP}", f"https://{HOST}/reports")
+    day.website.other.wait_for_connections(connections)
+    return load
+
+
+@scenario("calm")
+def calm(_: Day) -> None:
+    """Runs without trouble show the scatter."""
+
+
+@scenario("deaths")
+def holder_loses_power(day: Day) -> None:
+    day.expect_failover()
+    day.cause(day.side.powered_off(day.holder()))
+
+
+@scenario("deaths")
+def proxy_dies(day: Day) -> None:
+    day.expect_failover()
+    day.cause(day.side.killed(day.holder()))
+
+
+@scenario("deaths", seconds=5)
+def proxy_crashes_and_restarts(day: Day) -> None:
+    day.expect_failover()
+    day.cause(day.side.crashed(day.holder()))
+
+
+@scenario("deaths")
+def proxy_hangs(day: Day) -> None:
+    day.expect_failover()
+    day.cause(processes.frozen(day.side.proxy(day.holder())))
+
+
+@scenario("deaths", seconds=5)
+def standby_loses_power(day: Day) -> None:
+    day.cause(day.side.powered_off(day.standbys()[0]))
+
+
+@scenario("deaths")
+def holder_is_partitioned(day: Day) -> None:
+    day.expect_failover()
+    day.cause(links.partition(day.holder().name))
+
+
+@scenario("deaths")
+def majority_is_lost(day: Day) -> None:
+    day.cause(*map(day.side.powered_off, day.standbys()))
+
+
+@scenario("lease")
+def delay_25ms(day: Day) -> None:
+    day.cause(links.delay(day.network, round_trip=0.025))
+
+
+@scenario("lease")
+def delay_50ms(day: Day) -> None:
+    day.cause(links.delay(day.network, round_trip=0.05))
+
+
+@scenario("lease")
+def delay_200ms(day: Day) -> None:
+    day.cause(links.delay(day.network, round_trip=0.2))
+
+
+@scenario("lease")
+def loss_15_percent(day: Day) -> None:
+    day.cause(links.loss(percent=15))
+
+
+@scenario("lease")
+def loss_20_percent(day: Day) -> None:
+    day.cause(links.loss(percent=20))
+
+
+@scenario("lease")
+def all_nodes_pause(day: Day) -> None:
+    day.cause(*(processes.random_pauses(day.network, machine.number, longest=0.2) for machine in day.machines))
+
+
+@scenario("lease", seconds=5)
+def holder_pauses(day: Day) -> None:
+    day.cause(processes.pauses(day.network, day.holder().number, seconds=1.5, interval=10))
+
+
+@scenario("lease")
+def standby_pauses_in_maintenance(day: Day) -> None:
+    pausing, stopped = day.standbys()
+    day.cause(day.side.stopped(stopped))
+    day.cause(processes.pauses(day.network, pausing.number, seconds=1.2, interval=2))
+
+
+@scenario("lease")
+def full_link(day: Day) -> None:
+    day.cause(any_of(links.narrow_link(machine.name, megabits=25) for machine in day.machines))
+    day.cause(day.crowd(crowds.downloads("/download", clients=32)))
+
+
+@scenario("lease")
+def cpu_quota(day: Day) -> None:
+    day.cause(any_of(processes.cpu_quota(machine.name, processors=0.2) for machine in day.machines))
+    day.cause(flood(day, connections=32))
+
+
+@scenario("dependencies", Setup(bad_storage=True))
+def slow_disks(day: Day) -> None:
+    day.cause(day.website.storage.slow(seconds=0.7))
+    day.side.change()
+
+
+@scenario("dependencies", Setup(bad_storage=True))
+def frozen_disks(day: Day) -> None:
+    day.cause(day.website.storage.frozen(), day.backends[0].killed())
+    day.side.change()
+
+
+@scenario("dependencies", Setup(bad_storage=True))
+def read_only_disks(day: Day) -> None:
+    day.cause(day.website.storage.read_only(), day.backends[0].killed())
+    day.side.change()
+
+
+@scenario("dependencies")
+def full_disks(day: Day) -> None:
+    day.cause(*(disks.full_disk(machine.disk) for machine in day.machines), day.backends[0].killed())
+    day.side.change()
+
+
+@scenario("dependencies", Setup(stored_certificate=True))
+def data_becomes_world_readable(day: Day) -> None:
+    day.cause(*(disks.world_readable(machine.disk) for machine in day.machines))
+
+
+@scenario("dependencies", Setup(backend_names=True))
+def reload_without_dns(day: Day) -> None:
+    day.cause(links.firewall(None, "input", "udp dport 53"))
+    for machine in day.machines:
+        day.side.reload(machine)
+        time.sleep(2)
+
+
+@scenario("dependencies", Setup(certificate_on_share=True, http_checks=True), seconds=15)
+def certificate_mount_hangs(day: Day) -> None:
+    day.cause(day.website.share.hung())
+    time.sleep(3)
+    day.cause(day.backends[0].frozen())
+
+
+@scenario("dependencies", Setup(php=True, log_on_share=True))
+def log_mount_hangs(day: Day) -> None:
+    day.cause(day.website.share.hung())
+
+
+@scenario("readiness", seconds=15)
+def standbys_are_firewalled(day: Day) -> None:
+    day.cause(any_of(links.firewall(machine.name, "input", CLIENT_PORTS) for machine in day.standbys()))
+    time.sleep(3)
+    day.expect_failover()
+    day.cause_for(1, day.side.stopped(day.holder()))
+
+
+@scenario("readiness")
+def holder_is_firewalled(day: Day) -> None:
+    day.cause(links.firewall(day.holder().name, "input", CLIENT_PORTS))
+
+
+@scenario("readiness", seconds=15)
+def holder_reaches_no_backend(day: Day) -> None:
+    day.cause(links.firewall(day.holder().name, "output", f"tcp dport {BACKEND_PORT}", "reject with tcp reset"))
+
+
+@scenario("readiness", seconds=6)
+def address_is_removed(day: Day) -> None:
+    day.cause(links.removed_address(day.holder().name, VIP))
+
+
+@scenario("readiness", Setup(second_network=True), seconds=18)
+def cables_fail_in_turn(day: Day) -> None:
+    for _ in day.machines:
+        day.expect_failover()
+        day.cause_for(day.seconds / len(day.machines), links.cut_cable(day.holder().name))
+
+
+@scenario("backends", Setup(backends=1, sorry_server=True))
+def broken_page(day: Day) -> None:
+    day.cause(day.crowd(crowds.reloading("/broken", times=12)))
+
+
+@scenario("backends", Setup(sticky=True, http_checks=True))
+def page_kills_its_worker(day: Day) -> None:
+    day.cause(day.crowd(crowds.reloading("/crash", times=1)))
+
+
+@scenario("backends", Setup(sticky=True, http_checks=True))
+def backend_pauses(day: Day) -> None:
+    for _ in range(round(day.seconds / 3.3)):
+        day.cause_for(2, day.backends[0].frozen())
+        time.sleep(1.3)
+
+
+@scenario("backends", Setup(backends=1, backend_workers=4), seconds=13, patience=30)
+def burst(day: Day) -> None:
+    day.cause(day.crowd(crowds.burst("/slow/0.2", count=250)))
+
+
+@scenario("backends")
+def backend_dies(day: Day) -> None:
+    day.cause(day.backends[0].killed())
+
+
+@scenario("backends", Setup(http_checks=True))
+def backend_hangs(day: Day) -> None:
+    day.cause(day.backends[0].frozen())
+
+
+@scenario("backends", Setup(http_checks=True))
+def backend_fails_every_request(day: Day) -> None:
+    day.cause(day.backends[0].failing())
+
+
+@scenario("backends")
+def firewall_forgets_connections(day: Day) -> None:
+    day.cause_for(1.5, day.crowd(crowds.burst("/slow/0.5", count=40)))
+    day.cause(any_of(links.forgetful_firewall(backend.name) for backend in day.backends))
+
+
+@scenario("backends", Setup(php=True))
+def php_slow_downloads(day: Day) -> None:
+    day.cause(day.crowd(crowds.downloads("/download.php", clients=5, pause=1)))
+
+
+@scenario("backends", Setup(php=True, http_checks=True))
+def php_pool_is_busy(day: Day) -> None:
+    day.cause(day.crowd(crowds.busy("/slow.php", clients=12)))
+
+
+@scenario("overload", Setup(connections=200))
+def idle_connections_fill_the_limit(day: Day) -> None:
+    day.cause(day.crowd(crowds.idle_connections(clients=220)))
+
+
+@scenario("overload", Setup(connections=400))
+def another_upstream_hangs(day: Day) -> None:
+    day.cause(hanging_requests(day, connections=25, streams=20))
+
+
+@scenario("overload", Setup(memory_megabytes=256), seconds=8, is_heavy=True)
+def stalled_uploads(day: Day) -> None:
+    upload = day.website.folder / "upload"
+    on(None, f"truncate --size=10M {upload}")
+    day.cause(*(processes.oom_killer(machine.name, megabytes=256) for machine in day.machines))
+    day.cause(hanging_requests(day, 200, 2, f"--data={upload}"))
+
+
+@scenario("overload", Setup(key=("rsa:4096",)), seconds=8, is_heavy=True)
+def handshake_storm(day: Day) -> None:
+    day.cause(day.crowd(crowds.handshakes(clients=750 * len(os.sched_getaffinity(0)))))

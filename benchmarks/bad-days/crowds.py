@@ -1,0 +1,126 @@
+"""Clients that are a trouble themselves. Each sets `arrived` once it has an effect, and is cancelled at the end."""
+
+import asyncio
+import contextlib
+import ssl
+import time
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
+
+from figures import Request
+from lab.network import VIP
+from visitors import FAILURES, STREAMS, Traffic, Visitor, connect
+from website import HOST
+
+TLS_HANDSHAKE_RECORD = b"\x16"
+
+
+@dataclass
+class Crowd:
+    traffic: Traffic
+    arrived: bool = False
+
+
+Behaviour = Callable[[Crowd], Coroutine[None, None, None]]
+
+
+def reloading(path: str, times: int) -> Behaviour:
+    """One visitor requests a page that fails, several times at once, every few seconds. Its failures do not count."""
+
+    async def run(crowd: Crowd) -> None:
+        visitor = Visitor()
+        requests: list[Request] = []
+        await crowd.traffic.send(visitor, "/", [])
+        while True:
+            await asyncio.gather(*(crowd.traffic.send(visitor, path, requests) for _ in range(times)))
+            crowd.arrived = any(request.error.startswith("status 5") for request in requests)
+            await asyncio.sleep(3)
+
+    return run
+
+
+def burst(path: str, count: int) -> Behaviour:
+    async def run(crowd: Crowd) -> None:
+        traffic = crowd.traffic
+        requests = [
+            traffic.tasks.create_task(traffic.send(Visitor(), path, traffic.crowd_requests)) for _ in range(count)
+        ]
+        # Requests that are still queued at the trouble's end go on, so that they count too.
+        await asyncio.wait(requests, return_when=asyncio.FIRST_COMPLETED)
+        crowd.arrived = True
+
+    return run
+
+
+def busy(path: str, clients: int) -> Behaviour:
+    async def client(crowd: Crowd) -> None:
+        while True:
+            await crowd.traffic.send(Visitor(), path, crowd.traffic.crowd_requests)
+            crowd.arrived |= not crowd.traffic.crowd_requests[-1].error
+            await asyncio.sleep(0.1)
+
+    return many(client, clients)
+
+
+def downloads(path: str, clients: int, pause: float = 0) -> Behaviour:
+    """Each download counts as a stream. It pauses after each read of about 100 kB."""
+
+    async def client(crowd: Crowd) -> None:
+        if not await crowd.traffic.follow(path, pause=pause):
+            crowd.traffic.cut += 1
+
+    async def run(crowd: Crowd) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(many(client, clients)(crowd))
+            while not crowd.arrived:
+                crowd.arrived = crowd.traffic.flowing > STREAMS
+                await asyncio.sleep(0.01)
+
+    return run
+
+
+def idle_connections(clients: int) -> Behaviour:
+    async def client(crowd: Crowd) -> None:
+        with contextlib.suppress(*FAILURES), contextlib.closing(await connect()) as connection:
+            await connection.fetch("/ping")
+            crowd.arrived = True
+            await connection.reader.read()
+
+    return many(client, clients)
+
+
+def handshakes(clients: int) -> Behaviour:
+    """Each client gives up after a second, and retries until it gets a ServerHello. It has failed if it gets none."""
+    # All send the same ClientHello, so that they leave the processors to the proxy.
+    output = ssl.MemoryBIO()
+    with contextlib.suppress(ssl.SSLWantReadError):
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), output, server_hostname=HOST).do_handshake()
+    hello = output.read()
+
+    async def is_answered() -> bool:
+        with contextlib.suppress(OSError):
+            async with asyncio.timeout(1):
+                reader, writer = await asyncio.open_connection(VIP, 443)
+                with contextlib.closing(writer):
+                    writer.write(hello)
+                    return await reader.read(1) == TLS_HANDSHAKE_RECORD
+        return False
+
+    async def client(crowd: Crowd) -> None:
+        began, error = time.monotonic(), "no handshake"
+        try:
+            while not await is_answered():
+                crowd.arrived = True
+                await asyncio.sleep(0.1)
+            error = ""
+        finally:
+            crowd.traffic.crowd_requests.append(Request(began, time.monotonic(), error))
+
+    return many(client, clients)
+
+
+def many(client: Behaviour, count: int) -> Behaviour:
+    async def run(crowd: Crowd) -> None:
+        await asyncio.gather(*(client(crowd) for _ in range(count)))
+
+    return run

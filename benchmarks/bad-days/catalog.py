@@ -1,5 +1,6 @@
 """The scenarios. Each runs unchanged against both sides, and is named after its function."""
 
+import math
 import os
 import time
 from collections.abc import Callable
@@ -8,6 +9,7 @@ import crowds
 from day import Day, Scenario
 from lab.network import VIP, on
 from lab.troubles import Trouble, any_of, disks, links, processes
+from visitors import STREAMS
 from website import BACKEND_PORT, HOST, Setup
 
 Script = Callable[[Day], None]
@@ -33,7 +35,7 @@ def flood(day: Day, connections: int) -> Trouble:
 def hanging_requests(day: Day, connections: int, streams: int, *options: str) -> Trouble:
     counts = [f"-n{connections * streams}", f"-c{connections}", f"-m{streams}"]
     load = day.load("h2load", *counts, *options, f"--connect-to={VIP}", f"https://{HOST}/reports")
-    day.website.other.wait_for_connections(connections)
+    day.website.other.wait_for_connections(2 * STREAMS)
     return load
 
 
@@ -227,9 +229,9 @@ def page_kills_its_worker(day: Day) -> None:
 
 @scenario("backends", Setup(sticky=True, http_checks=True))
 def backend_pauses(day: Day) -> None:
-    for _ in range(round(day.seconds / 3.3)):
+    for _ in range(math.ceil(day.seconds / 3.4)):
         day.cause_for(2, day.backends[0].frozen())
-        time.sleep(1.3)
+        time.sleep(1.4)
 
 
 @scenario("backends", Setup(backends=1, backend_workers=4), seconds=13, patience=30)

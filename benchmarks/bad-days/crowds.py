@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import random
+import socket
 import ssl
 import time
 from collections.abc import Callable, Coroutine
@@ -56,7 +58,7 @@ def busy(path: str, clients: int) -> Behaviour:
     async def client(crowd: Crowd) -> None:
         while True:
             await crowd.traffic.send(Visitor(), path, crowd.traffic.crowd_requests)
-            crowd.arrived |= not crowd.traffic.crowd_requests[-1].error
+            crowd.arrived = True
             await asyncio.sleep(0.1)
 
     return many(client, clients)
@@ -97,20 +99,22 @@ def handshakes(clients: int) -> Behaviour:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).wrap_bio(ssl.MemoryBIO(), output, server_hostname=HOST).do_handshake()
     hello = output.read()
 
-    async def is_answered() -> bool:
-        with contextlib.suppress(OSError):
+    async def is_answered(crowd: Crowd) -> bool:
+        loop = asyncio.get_running_loop()
+        with contextlib.suppress(OSError), socket.socket() as connection:
+            connection.settimeout(0)
             async with asyncio.timeout(1):
-                reader, writer = await asyncio.open_connection(VIP, 443)
-                with contextlib.closing(writer):
-                    writer.write(hello)
-                    return await reader.read(1) == TLS_HANDSHAKE_RECORD
+                await loop.sock_connect(connection, (VIP, 443))
+                connection.send(hello)
+                crowd.arrived = True
+                return await loop.sock_recv(connection, 1) == TLS_HANDSHAKE_RECORD
         return False
 
     async def client(crowd: Crowd) -> None:
         began, error = time.monotonic(), "no handshake"
         try:
-            while not await is_answered():
-                crowd.arrived = True
+            await asyncio.sleep(random.random())
+            while not await is_answered(crowd):  # noqa: ASYNC110
                 await asyncio.sleep(0.1)
             error = ""
         finally:

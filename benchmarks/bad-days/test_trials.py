@@ -22,7 +22,7 @@ class TrialTests(unittest.TestCase):
         shutil.copy(os.environ.get("GWNODE", ROOT / ".build/release/gwnode"), self.folder / "gwnode")
 
     def lose_power(self, side: str) -> Figures | str:
-        return Trial("holder-loses-power", side, seconds=2, with_mix=False, folder=str(self.folder / side)).run()
+        return Trial("holder-loses-power", side, seconds=2, with_mix=False, folder=str(self.folder / "trial")).run()
 
     def test_both_sides_lose_streams_with_their_holder_and_serve_again(self) -> None:
         for side in ("gwnode", "peers"):

@@ -121,7 +121,7 @@ class Day:
             has_absentees = len(self.side.in_service) < len(self.machines)
             self.repair(*self.troubles)
             repaired = time.monotonic()
-            self.wait_for_recovery(repaired + (FAILBACK_SECONDS - CALM_SECONDS) * has_absentees)
+            has_recovered = self.wait_for_recovery(repaired + (FAILBACK_SECONDS - CALM_SECONDS) * has_absentees)
         finally:
             self.is_over.set()
             # Some troubles, such as a control group, would outlast the namespaces.
@@ -130,18 +130,19 @@ class Day:
         traffic.ended = time.monotonic()
         visiting.result()
         asking.result()
-        return self.sum_up(watch, repaired)
+        return self.sum_up(watch, repaired, has_recovered=has_recovered)
 
-    def wait_for_recovery(self, since: float) -> None:
+    def wait_for_recovery(self, since: float) -> bool:
         with contextlib.suppress(WaitError):
-            wait_for("the recovery", lambda: self.traffic.is_calm(since, CALM_SECONDS), LONGEST_RECOVERY_SECONDS)
+            return wait_for("the recovery", lambda: self.traffic.is_calm(since, CALM_SECONDS), LONGEST_RECOVERY_SECONDS)
+        return False
 
     def ask_status(self) -> None:
         while not self.is_over.wait(STATUS_SECONDS):
             if status := self.side.status():
                 self.statuses.append(status)
 
-    def sum_up(self, watch: HolderWatch, repaired: float) -> Figures:
+    def sum_up(self, watch: HolderWatch, repaired: float, *, has_recovered: bool) -> Figures:
         traffic = self.traffic
         visits = [request for request in traffic.requests if request.ended >= traffic.began]
         requests = visits + traffic.crowd_requests
@@ -155,8 +156,10 @@ class Day:
             gap=figures.longest_gap(visits, traffic.began, traffic.ended),
             recovery=figures.disturbed_after(visits, repaired),
             two_holders=len(watch.problems) * ARP_SECONDS,
+            has_recovered=has_recovered,
             untruths=figures.untruths(self.statuses, visits, self.promised_failovers) if self.statuses else None,
             requests=len(requests),
+            slow=sum(not request.error and not request.is_prompt for request in visits),
             last_disturbed=figures.disturbed_after(visits, traffic.began),
             client_lag=traffic.lag,
             moves=watch.moves,

@@ -37,16 +37,18 @@ class Status:
 
 @dataclass(frozen=True)
 class Figures:
-    """One side's result. Times are in seconds. The verdict compares the first five fields."""
+    """One side's result. Times are in seconds. The verdict compares the first six fields."""
 
     failed: int = 0
     cut: int = 0
     gap: float = 0
     recovery: float = 0
     two_holders: float = 0
+    has_recovered: bool = True
     untruths: list[str] | None = None
     """What `status` got wrong, or None if the side has no such command."""
     requests: int = 0
+    slow: int = 0
     last_disturbed: float = 0
     """When the last request that failed or had to wait was sent, counted from the trouble's start."""
     client_lag: float = 0

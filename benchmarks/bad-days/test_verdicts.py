@@ -17,7 +17,7 @@ def row(gwnode: Figures, peers: Figures = CALM, noisiest_calm_run: Figures = CAL
 
 class VerdictTests(unittest.TestCase):
     def test_each_measure_decides_in_both_directions(self) -> None:
-        for bad in (Figures(failed=1), Figures(cut=1), Figures(gap=1), Figures(recovery=1), Figures(two_holders=0.1)):
+        for bad in (Figures(failed=3), Figures(cut=1), Figures(gap=1), Figures(recovery=1), Figures(two_holders=0.1)):
             assert row(bad, CALM).verdict is Verdict.WORSE
             assert row(CALM, bad).verdict is Verdict.BETTER
             assert row(bad, bad).verdict is Verdict.LEVEL
@@ -35,6 +35,9 @@ class VerdictTests(unittest.TestCase):
         assert row(Figures(failed=110), Figures(failed=100)).verdict is Verdict.LEVEL
         assert row(Figures(failed=160), Figures(failed=100)).verdict is Verdict.WORSE
 
+    def test_no_recovery_loses_against_a_late_one(self) -> None:
+        assert row(Figures(recovery=12, has_recovered=False), Figures(recovery=9)).verdict is Verdict.WORSE
+
     def test_a_win_does_not_make_up_for_a_loss(self) -> None:
         assert row(Figures(cut=4), Figures(failed=100)).verdict is Verdict.WORSE
 
@@ -46,6 +49,10 @@ class KnownTests(unittest.TestCase):
         rows = {name: row(Figures(cut=8)) for name in ("fault", "majority", "new")} | {"fine": row(CALM)}
         assert self.known.unlisted(rows) == ["new"]
         assert not self.known.no_longer_worse(rows)
+
+    def test_no_exception_covers_two_holders_or_a_lasting_outage(self) -> None:
+        for bad in (Figures(two_holders=1), Figures(has_recovered=False)):
+            assert self.known.unlisted({"majority": row(bad)}) == ["majority"]
 
     def test_a_mended_fault_is_named(self) -> None:
         assert self.known.no_longer_worse({"fault": row(CALM), "majority": row(CALM)}) == ["fault"]

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from figures import NOTICEABLE_SECONDS, Figures
 
-# Each measure counts from this value.
-THRESHOLDS = {"failed": 1, "cut": 1, "gap": NOTICEABLE_SECONDS, "recovery": NOTICEABLE_SECONDS, "two_holders": 0}
+# Each measure counts from this value. Chance decides whether a request or two are under way when something dies.
+THRESHOLDS = {"failed": 3, "cut": 1, "gap": NOTICEABLE_SECONDS, "recovery": NOTICEABLE_SECONDS, "two_holders": 0.1}
 # When both sides suffer, their figures vary with where the trouble falls between two checks or retransmissions.
 RELATIVE_MARGIN = 1 / 3
 FIRST_GAP_SECONDS = 3
@@ -33,6 +33,8 @@ class Comparison:
             margin = self.scatter[measure] + RELATIVE_MARGIN * value
             if value >= threshold and value - getattr(other, measure) > margin:
                 found.append(measure)
+        if other.has_recovered and not one.has_recovered and "recovery" not in found:
+            found.append("recovery")
         return found
 
     @property
@@ -71,6 +73,8 @@ class Known:
     slowdowns: Sequence[str]
 
     def is_fault(self, name: str, comparison: Comparison) -> bool:
+        if "two_holders" in comparison.worse_in or not comparison.gwnode.has_recovered:
+            return comparison.verdict is Verdict.WORSE
         is_exception = name in self.exceptions or (name in self.slowdowns and comparison.has_only_a_first_gap)
         return comparison.verdict is Verdict.WORSE and not is_exception
 

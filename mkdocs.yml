@@ -105,7 +105,9 @@ nav:
       - reference/metrics.md
       - reference/log-events.md
       - reference/formats.md
-  - Benchmarks: benchmarks/index.md
+  - Benchmarks:
+      - benchmarks/index.md
+      - benchmarks/bad-days.md
   - Internals:
       - internals/overview.md
       - internals/request.md

@@ -112,7 +112,7 @@ class Website:
         if setup.second_network:
             self.add_second_network()
         if setup.memory_megabytes:
-            processes.show_memory_size(folder, setup.memory_megabytes)
+            self.shrink_memory(setup.memory_megabytes)
 
     def endpoints(self) -> list[str]:
         if self.setup.backend_names:
@@ -128,6 +128,13 @@ class Website:
             add_cable(None, f"back-{machine}", machine.name, "eth1")
             on(None, f"ip link set back-{machine} up master switch1")
             bring_up(machine.name, "eth1", f"{self.cluster_address(machine)}/24")
+
+    def shrink_memory(self, megabytes: int) -> None:
+        processes.show_memory_size(self.folder, megabytes)
+        # A small machine has little memory for TCP too.
+        buffers = ["net.ipv4.tcp_rmem=4096 65536 131072", "net.ipv4.tcp_wmem=4096 16384 65536"]
+        for name in (None, self.other.name, *map(str, self.machines)):
+            run(*launcher(name), "sysctl", "-qw", *buffers)
 
     def start_php(self) -> None:
         self.root = self.folder / "public"

@@ -134,9 +134,11 @@ final class ConsensusLoop<Host: RaftApplication> {
     /// Runs until the node is stopped or fails, and returns the error in the latter case.
     func run() -> RaftNodeError? {
         ThreadPriority.raiseForConsensus()
+        let watchdog = LoopWatchdog()
+        defer { watchdog.stop() }
         do throws(SystemError) {
             try disk.start()
-            while !shouldExit { try turn(heartbeatLoop.wait()) }
+            while !shouldExit { try turn(heartbeatLoop.wait(watchdog)) }
         } catch {
             fail(.system(error))
         }

@@ -61,8 +61,9 @@ final class HeartbeatFastPathLoop {
 
     /// Handles heartbeats on the fast path until a full iteration of the consensus loop is needed, and returns the
     /// poller events for that iteration.
-    func wait() throws(SystemError) -> [Event] {
+    func wait(_ watchdog: LoopWatchdog) throws(SystemError) -> [Event] {
         while true {
+            watchdog.recordTurn()
             armTimer()
             let events = try poller.wait()
             if !handleOnFastPath(events) { return events }

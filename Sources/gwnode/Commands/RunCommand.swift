@@ -128,6 +128,7 @@ struct RunCommand: Command {
             Poll.wait(for: signalDescriptor.raw, until: .now() + pollInterval)
             if let failure = node.failureReason { return failure }
             if node.isReplaced { return nil }
+            LoopWatchdog.checkAll()
             if node.isMainProcess { systemd.pingWatchdog() }
             while let signal = signalDescriptor.next() {
                 switch signal {

@@ -32,6 +32,23 @@ struct CrashHandlerTests {
         #expect(reports(in: result).map { $0.contains("5ec2e75e") } == [false])
     }
 
+    @Test func reportsTheThreadThatIsInAnEndlessLoop() async throws {
+        let result = try await #require(processExitsWith: .signal(SIGABRT), observing: [\.standardErrorContent]) {
+            _ = try Thread(name: "checker") {
+                for _ in 1...6000 {
+                    LoopWatchdog.checkAll()
+                    usleep(10_000)
+                }
+                _exit(0)
+            }
+            try crashInThread {
+                _ = LoopWatchdog(limit: .milliseconds(50))
+                while true {}
+            }
+        }
+        #expect(reports(in: result).first?.contains("SIGABRT in thread a_name") == true)
+    }
+
     private func reports(in result: ExitTest.Result) -> [Substring] {
         String(decoding: result.standardErrorContent, as: UTF8.self).split(separator: "\n")
             .filter { $0.contains("error crash: the gateway crashed") }
@@ -39,11 +56,31 @@ struct CrashHandlerTests {
 }
 
 private func crashInThread(_ crash: @escaping @Sendable () -> Void) throws {
+    // The test runner's threads block most signals.
+    InheritedProcessCleanup.reset()
     CrashHandler.installInGateway(version: "1.2.3", file: "")
     try Thread(name: "a\"name", crash).join()
 }
 
 private func recurse(depth: Int) -> Int { depth == 0 ? 0 : recurse(depth: depth - 1) + 1 }
+
+struct SpinDetectorTests {
+    private func isSpinning(cpuSeconds: some Sequence<UInt64>, progressAt progress: UInt64? = nil) -> Bool {
+        var detector = SpinDetector(limit: .seconds(10))
+        for seconds in cpuSeconds { detector.sample(cpuTime: .seconds(seconds), hasProgressed: seconds == progress) }
+        return detector.isSpinning
+    }
+
+    @Test func countsProcessorTimeSinceTheLastTurn() {
+        #expect(!isSpinning(cpuSeconds: 1...14, progressAt: 5))
+        #expect(isSpinning(cpuSeconds: 1...15, progressAt: 5))
+    }
+
+    @Test func ignoresAnIdleThreadAndOneLongPause() {
+        #expect(!isSpinning(cpuSeconds: repeatElement(1, count: 100)))
+        #expect(!isSpinning(cpuSeconds: [1, 3600, 3601]))
+    }
+}
 
 struct CrashReportTests {
     private let line = "1700000000123 the guard crashed with SIGILL in thread log; pid 7, backtrace 0x12\n"

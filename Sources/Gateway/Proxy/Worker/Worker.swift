@@ -182,7 +182,10 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
 
     /// Runs the event loop until the worker has drained.
     mutating func run() {
+        let watchdog = LoopWatchdog()
+        defer { watchdog.stop() }
         while !isFinished {
+            watchdog.recordTurn()
             do {
                 try engine.wait(until: nextDeadline, now: now)
             } catch {

@@ -19,7 +19,7 @@ extension VirtualIPGuardSupervisor {
             let exitStatus = cleanUpAfterExit()
             guard let exitStatus else { return }
             Log.error(
-                "vip: the guard process ended with \(exitStatus); this node holds no virtual address until it is restarted",
+                "vip: the guard process ended with \(exitStatus); this node holds no virtual address until a new guard runs",
                 [.event("guard-lost"), .reason("\(exitStatus)")])
             onChange()
             delay =

@@ -228,6 +228,7 @@ SYSTEM = [
         requires=[*NAMESPACE_TOOLS, *(Requirement(name, "setup-test") for name in ("curl", "jq"))],
         uses_ports=False,
     ),
+    namespaced("bad-days-checks", 'GWNODE="$PROGRAM" benchmarks/bad-days/test "$@"', requires=ORIGINALS, cores=0.5),
     namespaced("exits", python("System/Lab/exits.py")),
     Suite("excuses", "python3 -m unittest discover Tests/System/Lab", uses_ports=False),
     Suite("move-checks", "python3 -m unittest discover Tests/System/Moves", uses_ports=False),
@@ -460,6 +461,14 @@ NIGHTLY = [
             for options in ("--seed 2", "--seed 3 --tight")
         ],
         requires=COMBINATIONS,
+    ),
+    nightly(
+        "bad-days",
+        'benchmarks/bad-days/run --gwnode "$PROGRAM" --output .build/test-logs/bad-days "$@"',
+        # Trials that share the machine can cost each other a lease.
+        arguments=["--check --jobs 1"],
+        requires=[*ORIGINALS, DNSMASQ, *(Requirement(name, "setup-test") for name in ("bindfs", "h2load", "wrk"))],
+        uses_ports=False,
     ),
     nightly("acme-scale", python("Interop/ACME/scale.py"), requires=PEBBLE),
     replace(

@@ -24,7 +24,7 @@ from side import Side
 from visitors import Traffic
 from website import Setup
 
-ARP_SECONDS, STATUS_SECONDS = 0.02, 1.5
+ARP_SECONDS, STATUS_SECONDS = 0.05, 2
 # A side has recovered after this time without a failed or slow request.
 CALM_SECONDS = 2
 # A node that returns needs this long to take the address back, which may disturb clients again.

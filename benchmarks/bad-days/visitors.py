@@ -16,9 +16,9 @@ from lab.mix.messages import read_body, read_head
 from lab.network import VIP
 from website import HOST
 
-VISITORS, REQUESTS_PER_SECOND, STREAMS = 10, 20, 8
+VISITORS, REQUESTS_PER_SECOND, STREAMS = 10, 10, 8
 # These open a connection for each request.
-NEW_VISITORS = 4
+NEW_VISITORS = 3
 
 
 class Connection:

@@ -21,7 +21,7 @@ from lab.process import spawn, stop
 from lab.troubles import Trouble
 from lab.waiting import WaitError, wait_for
 from side import Side
-from visitors import Traffic
+from visitors import LOST_SESSION, Traffic
 from website import Setup
 
 ARP_SECONDS, STATUS_SECONDS = 0.05, 2
@@ -151,8 +151,8 @@ class Day:
         mix_cuts = [entry for entry in mix_failures if entry.kind in MIX_STREAMS]
         errors.update(f"{entry.kind} {entry.outcome}" for entry in mix_failures if entry not in mix_cuts)
         return Figures(
-            failed=errors.total(),
-            cut=traffic.cut + len(mix_cuts),
+            failed=errors.total() - errors[LOST_SESSION],
+            cut=traffic.cut + len(mix_cuts) + errors[LOST_SESSION],
             gap=figures.longest_gap(visits, traffic.began, traffic.ended),
             recovery=figures.disturbed_after(visits, repaired),
             two_holders=len(watch.problems) * ARP_SECONDS,

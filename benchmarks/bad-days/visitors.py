@@ -19,6 +19,7 @@ from website import HOST
 VISITORS, REQUESTS_PER_SECOND, STREAMS = 10, 10, 8
 # These open a connection for each request.
 NEW_VISITORS = 3
+LOST_SESSION = "lost session"
 
 
 class Connection:
@@ -88,7 +89,7 @@ class Visitor:
         self.cookie = connection.fields.get("set-cookie", self.cookie).partition(";")[0]
         self.backend = backend
         if has_lost_session:
-            raise ResponseError("lost session")
+            raise ResponseError(LOST_SESSION)
 
     async def fetch(self, path: str) -> tuple[Connection, bytes]:
         """Like a browser, this repeats a request if a reused connection turns out to be closed."""

@@ -95,7 +95,7 @@ build-quick-tests: setup-check
 
 # This builds the release binary too.
 build-tests: setup-check
-	@echo "Building the tests against the release build. From scratch, this takes about 12 minutes on two cores."
+	@echo "Building the tests against the release build. From scratch, this takes about 20 minutes on two cores."
 	$(BUILD) $(RELEASE) --build-tests
 
 test:

@@ -35,7 +35,7 @@ RELEASED_COMMIT = 1ecded7
 help:
 	@echo "make demo     a three-node cluster on this machine, with sample backends (BASE_PORT=8080)"
 	@echo "make check    the in-process tests in a debug build; run it after every edit"
-	@echo "make test     unit tests, simulations and real clusters in the demo's build, without root (ARGS=--cores=1)"
+	@echo "make test     unit tests, simulations and real clusters in the demo's build, without root"
 	@echo "make test-system  the release binary with networks, packages, browsers and real clients"
 	@echo "make test-SUITE   one suite of Tests/run --list"
 	@echo "make nightly  sanitizers, fuzzers, mutants, interop and long runs (SUITES=…)"
@@ -101,9 +101,9 @@ build-tests: setup-check
 test:
 	@if $(PRODUCT_IS_CURRENT); then \
 		echo "The tests use the release build, which is up to date."; \
-		$(MAKE) --no-print-directory build-tests && Tests/run $(ARGS) optimised; \
+		$(MAKE) --no-print-directory build-tests && Tests/run optimised; \
 	else \
-		$(MAKE) --no-print-directory build-quick-tests && Tests/run $(ARGS) quick; \
+		$(MAKE) --no-print-directory build-quick-tests && Tests/run quick; \
 	fi
 
 # The runner's table names the targets that the suites need. They are made one at a time, because they share apt and build folders.

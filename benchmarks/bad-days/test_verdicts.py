@@ -50,9 +50,9 @@ class KnownTests(unittest.TestCase):
         assert self.known.unlisted(rows) == ["new"]
         assert not self.known.no_longer_worse(rows)
 
-    def test_no_exception_covers_two_holders_or_a_lasting_outage(self) -> None:
+    def test_no_entry_covers_two_holders_or_a_lasting_outage(self) -> None:
         for bad in (Figures(two_holders=1), Figures(has_recovered=False)):
-            assert self.known.unlisted({"majority": row(bad)}) == ["majority"]
+            assert self.known.unlisted({"majority": row(bad), "fault": row(bad)}) == ["majority", "fault"]
 
     def test_a_mended_fault_is_named(self) -> None:
         assert self.known.no_longer_worse({"fault": row(CALM), "majority": row(CALM)}) == ["fault"]

@@ -49,6 +49,10 @@ class Comparison:
         return Verdict.BETTER if self.excesses(self.peers, self.gwnode) else Verdict.LEVEL
 
     @property
+    def is_inexcusable(self) -> bool:
+        return self.verdict is Verdict.WORSE and ("two_holders" in self.worse_in or not self.gwnode.has_recovered)
+
+    @property
     def has_only_a_first_gap(self) -> bool:
         is_brief = max(self.gwnode.gap, self.gwnode.last_disturbed) <= FIRST_GAP_SECONDS
         return is_brief and set(self.worse_in) <= {"failed", "gap"}
@@ -73,13 +77,14 @@ class Known:
     slowdowns: Sequence[str]
 
     def is_fault(self, name: str, comparison: Comparison) -> bool:
-        if "two_holders" in comparison.worse_in or not comparison.gwnode.has_recovered:
-            return comparison.verdict is Verdict.WORSE
+        if comparison.is_inexcusable:
+            return True
         is_exception = name in self.exceptions or (name in self.slowdowns and comparison.has_only_a_first_gap)
         return comparison.verdict is Verdict.WORSE and not is_exception
 
     def unlisted(self, rows: Mapping[str, Comparison]) -> list[str]:
-        return [name for name, row in rows.items() if self.is_fault(name, row) and name not in self.faults]
+        faults = [name for name, row in rows.items() if self.is_fault(name, row)]
+        return [name for name in faults if name not in self.faults or rows[name].is_inexcusable]
 
     def no_longer_worse(self, rows: Mapping[str, Comparison]) -> list[str]:
         return [name for name, row in rows.items() if name in self.faults and not self.is_fault(name, row)]

@@ -32,7 +32,7 @@ let forwardingMutants = [
     Mutant(
         name: "the holder adopts a batch without its commit", source: "at most one copy of a session",
         file: "BatchMigration.swift", original: "actions += [.discard(batch), .reset(",
-        mutated: "actions += [MUTANT ? .adopt(batch, onlyTLS: false) : .discard(batch), .reset("),
+        mutated: "actions += [MUTANT ? .adopt(batch, onlyTLS: false) : .discard(batch), .reset(", firstSeed: 175),
     Mutant(
         name: "the packets of a frozen batch are lost", source: "no request waits for a retransmission",
         file: "ConnectionForwarding.swift", original: "relayingTo: macs[batch.address]?[node]",

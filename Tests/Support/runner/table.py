@@ -465,8 +465,7 @@ NIGHTLY = [
     nightly(
         "bad-days",
         'benchmarks/bad-days/run --gwnode "$PROGRAM" --output .build/test-logs/bad-days "$@"',
-        # Trials that share the machine can cost each other a lease.
-        arguments=["--check --jobs 1"],
+        arguments=["--check"],
         requires=[*ORIGINALS, DNSMASQ, *(Requirement(name, "setup-test") for name in ("bindfs", "h2load", "wrk"))],
         uses_ports=False,
     ),

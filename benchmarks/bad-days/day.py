@@ -15,7 +15,7 @@ from figures import Figures, Status
 from lab.checks import CheckError
 from lab.holders import HolderWatch
 from lab.machines import Machine
-from lab.mix import results
+from lab.mix.results import ALL_STREAMS
 from lab.network import VIP, addresses_of, on
 from lab.process import spawn, stop
 from lab.troubles import Trouble
@@ -30,7 +30,6 @@ CALM_SECONDS = 2
 # A node that returns needs this long to take the address back, which may disturb clients again.
 FAILBACK_SECONDS = 5
 LONGEST_RECOVERY_SECONDS = 12
-MIX_STREAMS = results.STREAMS | {results.Kind.VIRTUAL_TCP, results.Kind.VIRTUAL_WEBSOCKET}
 
 
 @dataclass(frozen=True)
@@ -148,7 +147,7 @@ class Day:
         requests = visits + traffic.crowd_requests
         errors = collections.Counter(request.error for request in requests if request.error)
         mix_failures = self.website.mix.finish().failures if self.website.mix else []
-        mix_cuts = [entry for entry in mix_failures if entry.kind in MIX_STREAMS]
+        mix_cuts = [entry for entry in mix_failures if entry.kind in ALL_STREAMS]
         errors.update(f"{entry.kind} {entry.outcome}" for entry in mix_failures if entry not in mix_cuts)
         return Figures(
             failed=errors.total() - errors[LOST_SESSION],

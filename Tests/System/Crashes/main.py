@@ -93,7 +93,7 @@ def a_crash_loop_does_not_fill_the_disk(machine):
     (machine.data / "crashes").write_text(report * (1 + 65536 // len(report)))
     machine.start()
     crash(machine)
-    check("a full file starts anew", holds=len(reports(machine)) == 1)
+    check("a full file is truncated", holds=len(reports(machine)) == 1)
 
 
 def a_torn_line_does_not_hide_the_next_report(machine):

@@ -98,7 +98,7 @@ private let leaseMutants = [
         mutated: "(MUTANT ? now : acknowledged.sentAt) + leaseDuration(with: voter)"),
     Mutant(
         name: "a long lease is granted before its promise is durable", source: "found here",
-        file: "LongLeaseRound.swift",
+        file: "LongLease.swift",
         original: "guard let sentAt = following.pendingLongLeaseGrant, let leader, writes.isDurable(hardState) else",
         mutated:
             "guard let sentAt = following.pendingLongLeaseGrant, let leader, MUTANT || writes.isDurable(hardState) else"

@@ -56,7 +56,7 @@ private let longGrantMutants = [
         mutated: "loan.allowsLongGrants && !MUTANT ? raft.lending.inheritedLongGrantsEnd", firstSeed: 77),
     Mutant(
         name: "the next process of a leader forgets what the former one granted", source: "found here",
-        file: "LongLeaseRound.swift",
+        file: "RaftResumeState.swift",
         original: "leadership.lastInheritedGrantAt = now",
         mutated: "if !MUTANT { leadership.lastInheritedGrantAt = now }",
         firstSeed: 311),

@@ -13,8 +13,8 @@ struct FollowerState: Hashable, Sendable {
     /// The sequence number and send time of the newest leader heartbeat that this follower has replied to.
     var lastHeartbeat = HeartbeatStamp.never
     var pendingVote: PendingVoteReply?
-    /// The send time of the leader's unanswered request for a long lease, which covers an in-place upgrade. This voter
-    /// replies once its promise to honor that lease is on disk.
+    /// The send time of the leader's unanswered request for a long lease. This voter replies once its promise to honor
+    /// that lease is on disk.
     var pendingLongLeaseGrant: Instant?
     var incomingSnapshot: IncomingSnapshot?
     /// The last snapshot from the leader that this follower could not install, and the time after which it tries that

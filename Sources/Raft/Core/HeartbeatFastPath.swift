@@ -51,11 +51,10 @@ extension Raft {
     package mutating func sendFastHeartbeats(
         at now: Instant, under lease: LeaderLease?, _ send: (FastPathHeartbeat, NodeID) -> Void
     ) -> Bool {
-        guard leadership?.canSendFastRound(at: now, last: log.last.index, commit: commit) == true,
-            membership.joining.isEmpty,
-            borrowed == nil, hardState.promisedTerm == .zero
-        else { return false }
         advanceClock(to: now)
+        guard leadership?.canSendFastRound(at: now, last: log.last.index, commit: commit) == true,
+            membership.joining.isEmpty, !membership.isJoint, borrowed == nil, !hasExpiredPromise
+        else { return false }
         // A valid leader lease makes the check-quorum test unnecessary, because the lease requires acknowledgements
         // from a majority within an even shorter time.
         guard lease.map({ self.now < $0.validUntil }) == true || hasActiveQuorum else { return false }
@@ -71,11 +70,11 @@ extension Raft {
     package mutating func handleFastHeartbeat(
         _ heartbeat: FastPathHeartbeat, from sender: NodeID, at now: Instant
     ) -> FastPathHeartbeat? {
+        advanceClock(to: now)
         guard heartbeat.term == term, leader == sender, heartbeat.stamp > following.lastHeartbeat,
-            heartbeat.index <= commit, borrowerRequest == nil, borrowed == nil, hardState.promisedTerm == .zero,
+            heartbeat.index <= commit, borrowerRequest == nil, borrowed == nil, !hasExpiredPromise,
             plausibility.claims.isEmpty, loneHold == nil
         else { return nil }
-        advanceClock(to: now)
         recordContact(with: sender)
         following.lastHeartbeat = heartbeat.stamp
         return FastPathHeartbeat(term: term, stamp: heartbeat.stamp, index: min(following.matched, writes.durable))

@@ -33,7 +33,7 @@ struct LeaderState: Hashable, Sendable {
     let firstIndexOfTerm: LogIndex
     var uncommittedSize: Int
     var handover: LeadershipHandover?
-    var longLease: LongLeaseRound?
+    var longLease: LongLease = LongLease()
     /// The reads that are waiting for leadership to be confirmed, ordered by heartbeat round.
     var unconfirmedReads: [UnconfirmedLinearizableRead] = []
 
@@ -95,7 +95,7 @@ extension Raft {
         if leadership.peers.isEmpty { return true }
         let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id).sentAt }
         guard let acknowledged else { return false }
-        if let end = longLeaseEnd, now < end { return true }
+        if hasRequestedLongLease { return true }
         return now - max(acknowledged, leadership.electedAt) <= timing.minElectionTimeout
     }
 

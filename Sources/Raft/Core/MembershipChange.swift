@@ -73,7 +73,7 @@ extension Raft {
         if membership.isJoint {
             var new = membership
             new.outgoingVoters = []
-            append(new)
+            if isLongLeaseHonored(by: new) { append(new) }
         } else if !membership.isVoter(id) {
             stepDown(at: now)
         } else if canChangeMembership, let node = membership.joining.first(where: hasCaughtUp) {

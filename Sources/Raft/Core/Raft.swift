@@ -182,6 +182,7 @@ package struct Raft: Hashable, Sendable {
         writes.recordCompletion(through: ticket)
         sendPendingVote()
         sendPendingLongLeaseGrant()
+        countOwnPromise()
         countLocalVote()
         advanceCommit()
     }

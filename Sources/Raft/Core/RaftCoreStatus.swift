@@ -47,12 +47,13 @@ package struct RaftCoreStatus: Sendable {
     package var committedMembership: Membership
     /// The leader lease, or nil if this node is not the leader, has not obtained a lease yet or has surrendered it.
     package var lease: LeaderLease?
-    /// The end of the extended lease that a majority has promised this leader for its in-place upgrade, if any.
+    /// The end of the newest long lease that a majority has promised this leader, if any.
     package var longLeaseEnd: Instant?
-    /// On a leader, whether a quorum has replied within the election timeout. On other nodes, whether a leader is
-    /// known.
+    /// The end of the long lease that this node has promised to honor, unless that is over.
+    package var promisedUntil: Instant?
     /// The longest lease duration in the timing of this node or a peer.
     package var longestLease: Nanoseconds
+    /// On a leader, whether a quorum has replied recently enough. On other nodes, whether a leader is known.
     package var hasQuorum: Bool
     /// The status of the other members. The list is empty unless this node is the leader.
     package var peers: [PeerReplicationStatus]
@@ -218,7 +219,7 @@ extension Raft {
             durable: writes.durable, snapshot: snapshotIndex, recordedCommit: recordedCommit, isReplaying: isReplaying,
             membership: membership,
             committedMembership: log.membership(at: commit), lease: lease,
-            longLeaseEnd: longLeaseEnd, longestLease: longestLease,
+            longLeaseEnd: longLeaseEnd, promisedUntil: activePromise?.until, longestLease: longestLease,
             hasQuorum: leadership != nil ? hasActiveQuorum : leader != nil, peers: peers ?? [], borrowed: borrowed,
             lending: lendingStatus, nextLeader: mostUpToDateVoter, holdsAlone: loneHold != nil,
             isVoteWithheld: isVoteWithheld)

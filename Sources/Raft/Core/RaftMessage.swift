@@ -84,11 +84,9 @@ package struct LeaderContactAge: Hashable, Sendable {
     /// restart may have erased a contact, so `age` is then the voter's uptime.
     package var term: Term?
     package var age: Nanoseconds
-    /// The term whose leader the voter promised an extended lease for an in-place upgrade, or zero if there is no such
-    /// promise.
+    /// The term whose leader the voter promised a long lease, or zero if there is no such promise.
     package var promisedTerm: Term
-    /// The maximum remaining duration of the extended lease that the voter promised an earlier leader for its in-place
-    /// upgrade. A new leader must wait for it to expire.
+    /// The maximum remaining duration of that long lease. A new leader must wait for it to expire.
     package var promiseRemaining: Nanoseconds
     /// The newest term in which the voter was leader or heard from one since it started.
     package var newestLeaderTerm: Term
@@ -246,8 +244,7 @@ package struct TimeoutNow: Hashable, Sendable {
     package init(term: Term) { self.term = term }
 }
 
-/// A leader's request for one extended lease that covers its in-place upgrade. The lease lasts
-/// `RaftTiming.longLeaseDuration` from the time at which the request is sent.
+/// A leader's request for a long lease, which lasts `RaftTiming.longLeaseDuration` from the time at which it is sent.
 package struct LongLeaseRequest: Hashable, Sendable {
     package var term: Term
     /// The time on the leader's clock at which it requested the extended lease, and from which that lease runs. The
@@ -260,8 +257,7 @@ package struct LongLeaseRequest: Hashable, Sendable {
     }
 }
 
-/// A voter's promise to honor the extended lease that the leader requested for its in-place upgrade. It is sent once
-/// the promise is durable.
+/// A voter's promise to honor the long lease that the leader requested. It is sent once the promise is durable.
 package struct LongLeaseGrant: Hashable, Sendable {
     package var term: Term
     package var sentAt: Instant

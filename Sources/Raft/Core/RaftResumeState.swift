@@ -61,11 +61,12 @@ extension Raft {
         var resumeState = RaftResumeState(
             term: term, last: log.last, commit: commit, releasedThrough: releasedThrough, leaderState: nil, boot: boot,
             lastHeartbeat: following.lastHeartbeat, borrowed: borrowed)
-        if let leadership, let request = leadership.longLease, longLeaseEnd != nil, leadership.handover == nil {
+        if let leadership, longLeaseEnd != nil, leadership.handover == nil {
+            let longLease = leadership.longLease
+            let granted = longLease.promised.filter { node, request in node != id && request >= longLease.confirmedAt }
             resumeState.leaderState = RaftResumeState.LeaderResumeState(
                 heartbeatRound: leadership.stamp.round, claimableFrom: leadership.claimableFrom,
-                longLeaseSentAt: request.sentAt,
-                granted: request.granted.sorted())
+                longLeaseSentAt: longLease.confirmedAt, granted: granted.keys.sorted())
         }
         return resumeState
     }
@@ -94,8 +95,12 @@ extension Raft {
         leadership.lastInheritedGrantAt = now
         leadership.isResumed = true
         leadership.stamp = HeartbeatStamp(round: leaderState.heartbeatRound, sentAt: .zero)
-        leadership.longLease = LongLeaseRound(sentAt: leaderState.longLeaseSentAt, granted: Set(leaderState.granted))
+        let request = leaderState.longLeaseSentAt
+        leadership.longLease = LongLease(requestedAt: request, confirmedAt: request)
+        for voter in leaderState.granted { leadership.longLease.promised[voter] = request }
         self.leadership = leadership
+        // Versions before 0.4.0 count the leader without a promise.
+        if membership.allVoters != [id] { makePromise() }
         // Replicating a no-op establishes each follower's match index, as it does after an election.
         appendAsLeader(.noop)
     }

@@ -39,8 +39,7 @@ package struct RaftTiming: Hashable, Sendable {
     /// How long the leader waits before it sends a new commit index in a message of its own, unless a member is waiting
     /// for it. Meanwhile the leader responds to its client, and the next append may carry the commit index for free.
     package var commitNoticeDelay = Nanoseconds.milliseconds(1)
-    /// The duration of the extended lease that a leader may request in order to remain leader during an in-place
-    /// upgrade of its process.
+    /// The duration of the long lease, with which a leader outlasts an in-place upgrade or a slowdown.
     package var longLeaseDuration = Nanoseconds.seconds(2)
     /// A disk write that takes longer than this has stalled. The value is well above the lease duration: a leader
     /// can commit without its own disk, so clients do not notice a short stall, but they do notice a leader change.
@@ -81,8 +80,7 @@ package struct RaftTiming: Hashable, Sendable {
     /// factor must exceed 1.01 / 0.99.
     package var leaseWaitTime: Nanoseconds { leaseDuration * 103 / 100 + leaseMargin }
 
-    /// The maximum time that an extended lease for an in-place upgrade can last on any node's clock, allowing for 3%
-    /// clock drift, plus a safety margin.
+    /// The maximum time that a long lease can last on any node's clock, allowing for 3% clock drift, plus a margin.
     package var longLeaseWaitTime: Nanoseconds { longLeaseDuration * 103 / 100 + leaseMargin }
 
     package enum ValidationError: Error, Equatable, Sendable {

@@ -14,7 +14,7 @@ extension Raft {
     /// (section 5.2).
     mutating func randomElectionDeadline() -> Instant {
         let range = timing.maxElectionTimeout - timing.minElectionTimeout
-        let start = activePromise.map { $0.term > releasedThrough ? $0.until : now } ?? now
+        let start = activePromise?.until ?? now
         let earliest = start + timing.minElectionTimeout + extraElectionDelay(after: contact.leader)
         guard let leader = contact.leader, let order = candidateOrder(after: leader) else {
             return earliest + Nanoseconds(random.next() % (range.count + 1))

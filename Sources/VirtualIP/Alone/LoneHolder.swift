@@ -109,6 +109,7 @@ package struct LoneHolder: Sendable {
         mayContinue = refusal == nil && lease == nil && conditions.leaderLease != nil && conditions.isOneOfTwoVoters
 
         if releaseDeadline > now { decision.deadline = min(decision.deadline, releaseDeadline) }
+        if isActive, let end = conditions.raft.promisedUntil { decision.deadline = min(decision.deadline, end) }
         if isActive { schedulePackets(conditions, &decision) }
         updateStatus(refusal: hasQuorum ? nil : refusal, conditions)
         taskDeadline = decision.deadline
@@ -140,13 +141,15 @@ package struct LoneHolder: Sendable {
         }
 
         let (wait, continued) = (timing.loneHolderWait + conditions.slot, conditions.heldUnderLeaderLease)
+        // A leader may hold the addresses on the strength of this node's promise.
+        let isBoundByPromise = conditions.raft.promisedUntil != nil
         for index in addresses.indices {
             let state = addresses[index]
             if !state.hasRouter(at: now) {
                 addresses[index].stop()
             } else if mayContinue, continued.contains(state.address) {
                 addresses[index].take(at: now)
-            } else if conditions.raft.role == .leader || conditions.regular.lease != nil {
+            } else if conditions.raft.role == .leader || conditions.regular.lease != nil || isBoundByPromise {
                 if !state.isHeld { addresses[index].stop() }
             } else if let notice = state.notice, now - notice.at < wait, conditions.succeeds(notice.node) {
                 addresses[index].take(at: now)

@@ -14,9 +14,7 @@ struct ElectionCampaign: Hashable, Sendable {
     var granted: Set<NodeID> = []
     /// The time at which the vote request is resent to voters that have not granted their vote.
     var retryAt: Instant
-    /// The time after which no earlier leader can still hold a lease, according to the voters that have voted for this
-    /// node.
-    var oldLeaseEnd = Instant.zero
+    var earlierLeases: EarlierLeases = EarlierLeases()
     /// The newest term in which one of this candidate's supporters was leader or heard from one. Nil if one of them
     /// restarted so recently that it may have forgotten a leader whose loans of virtual addresses are still valid.
     var newestLeaderTerm: Term? = .zero
@@ -64,6 +62,8 @@ extension Raft {
             // A deposed leader drops the virtual addresses that it had borrowed, because the next leader assumes that
             // they are free (see `LeaderState.formerLeader`).
             if leadership != nil { borrowed = nil }
+            // Otherwise nobody could hold the addresses for the rest of the long lease.
+            if term > self.term, hasRequestedLongLease { output.surrenderedLease = self.term }
             leadership.map { failUnconfirmedReads($0, leader: leader) }
             leadership = nil
             campaign = nil
@@ -162,7 +162,11 @@ extension Raft {
     private mutating func countGrant(of voter: NodeID, contact: LeaderContactAge) {
         guard var campaign else { return }
         campaign.granted.insert(voter)
-        campaign.oldLeaseEnd = max(campaign.oldLeaseEnd, leaseEnd(after: contact) ?? .zero)
+        campaign.earlierLeases.shortEnd = max(campaign.earlierLeases.shortEnd, leaseEnd(after: contact) ?? .zero)
+        if contact.promisedTerm > releasedThrough {
+            let promise = LongLeasePromise(term: contact.promisedTerm, until: now + contact.promiseRemaining)
+            campaign.earlierLeases.promise = promise.covering(campaign.earlierLeases.promise)
+        }
         let knowsRecentLeaders = contact.uptime >= timing.leaseWaitTime * 2
         campaign.newestLeaderTerm =
             knowsRecentLeaders ? campaign.newestLeaderTerm.map { max($0, contact.newestLeaderTerm) } : nil
@@ -178,16 +182,18 @@ extension Raft {
             // Unless its own vote is durable, this node could crash and win the same term a second time.
             guard campaign.granted.contains(id) else { return }
             let knowsLastLeader = contact.term != nil && contact.term == campaign.newestLeaderTerm
-            becomeLeader(claimableFrom: max(now, campaign.oldLeaseEnd), after: knowsLastLeader ? contact.leader : nil)
+            becomeLeader(by: campaign, after: knowsLastLeader ? contact.leader : nil)
         }
     }
 
-    private mutating func becomeLeader(claimableFrom: Instant, after formerLeader: NodeID?) {
-        campaign = nil
+    private mutating func becomeLeader(by campaign: ElectionCampaign, after formerLeader: NodeID?) {
+        let claimableFrom = max(now, campaign.earlierLeases.end(releasedThrough: releasedThrough))
+        self.campaign = nil
         newestLeaderTerm = term
         leader = id
         leadership = LeaderState(
             log: log, commit: commit, self: id, claimableFrom: claimableFrom, formerLeader: formerLeader, now: now)
+        leadership?.earlierLeases = campaign.earlierLeases
         appendAsLeader(.noop)
         leadership?.needsHeartbeat = true
     }
@@ -211,7 +217,7 @@ extension Raft {
     package mutating func handleLeaderRelease(_ term: Term, by node: NodeID, processGone: Bool, at now: Instant) {
         advanceClock(to: now)
         guard isPlausible(term) else { return }
-        if processGone { releasedThrough = max(releasedThrough, term) }
+        if processGone { recordRelease(through: term) }
         guard leadership == nil, contact.leader == node, contact.term == term else { return }
         if processGone {
             contact.isGone = true

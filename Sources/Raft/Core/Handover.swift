@@ -14,8 +14,8 @@ struct LeadershipHandover: Hashable, Sendable {
 /// 3. The leader announces the release to all peers, sends `TimeoutNow` to the target and becomes a follower.
 extension Raft {
     /// Starts transferring leadership to `target`, or to the most up-to-date voter if `target` is nil. Proposals are
-    /// rejected meanwhile. The transfer either leads to `RaftReady.surrenderedLease` on this node or is aborted after an
-    /// election timeout.
+    /// rejected meanwhile. The transfer either leads to `RaftReady.surrenderedLease` on this node or is aborted after
+    /// `handoverTimeout`.
     package mutating func transferLeadership(to target: NodeID?, at now: Instant) throws(LeadershipTransferError) {
         advanceClock(to: now)
         guard let leadership else { throw .notLeader(leader: leader) }
@@ -24,9 +24,14 @@ extension Raft {
         else {
             throw .noTarget
         }
-        let deadline = self.now + timing.maxElectionTimeout
+        let deadline = self.now + handoverTimeout
         self.leadership?.handover = LeadershipHandover(target: nextLeader, deadline: deadline)
         continueHandover()
+    }
+
+    /// A slow cluster gets more time, but less than the second after which blocked clients repeat their SYN.
+    private var handoverTimeout: Nanoseconds {
+        max(timing.maxElectionTimeout, hasRequestedLongLease ? timing.longLeaseDuration * 2 / 5 : .zero)
     }
 
     /// Surrenders the lease and leadership immediately, for example on shutdown, a stalled disk or loss of the network
@@ -34,7 +39,7 @@ extension Raft {
     package mutating func stepDown(at now: Instant) {
         advanceClock(to: now)
         guard let leadership, !leadership.leaseSurrendered else { return }
-        let handover = LeadershipHandover(target: mostUpToDateVoter, deadline: self.now + timing.maxElectionTimeout)
+        let handover = LeadershipHandover(target: mostUpToDateVoter, deadline: self.now + handoverTimeout)
         self.leadership?.handover = handover
         surrenderLease()
     }
@@ -56,15 +61,24 @@ extension Raft {
     /// addresses, so that the peers can be told that they need not wait for that lease.
     package mutating func didWithdrawLease(_ term: Term, at now: Instant) {
         advanceClock(to: now)
-        guard let leadership, leadership.leaseSurrendered, term == self.term else { return }
+        guard let leadership, term == self.term else {
+            // A leader promises itself a long lease only after `claimableFrom`.
+            if activePromise?.term == term { announceRelease(of: term, to: membership.allMembers) }
+            return
+        }
+        guard leadership.leaseSurrendered else { return }
         // Announcing a released lease tells the peers that all earlier leaders' leases have ended too, so this leader
         // may only do so after it has waited for those to expire.
         if now >= leadership.claimableFrom {
-            releasedThrough = term
-            for peer in leadership.peers { send(.leaseReleased(LeaseReleased(term: term)), to: peer.id) }
+            announceRelease(of: term, to: leadership.peers.map(\.id))
             if let target = leadership.handover?.target { send(.timeoutNow(TimeoutNow(term: term)), to: target) }
         }
         yieldLeadership()
+    }
+
+    private mutating func announceRelease(of term: Term, to nodes: [NodeID]) {
+        recordRelease(through: term)
+        for node in nodes where node != id { send(.leaseReleased(LeaseReleased(term: term)), to: node) }
     }
 
     /// Handles a leadership transfer that has timed out. If the lease was already surrendered, this node steps down.
@@ -86,7 +100,7 @@ extension Raft {
 
     mutating func handleTimeoutNow(_ request: TimeoutNow, from sender: NodeID) {
         guard request.term == term, leadership == nil, contact.leader == sender else { return }
-        releasedThrough = max(releasedThrough, request.term)
+        recordRelease(through: request.term)
         guard mayCampaign, campaign?.kind != .vote else { return }
         startCampaign()
     }

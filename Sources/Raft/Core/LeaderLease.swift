@@ -11,6 +11,17 @@ struct LeaderContact: Hashable, Sendable {
     var isGone = false
 }
 
+/// The leases of earlier leaders that may still be valid, according to a candidate's voters.
+struct EarlierLeases: Hashable, Sendable {
+    var shortEnd: Instant = .zero
+    var promise: LongLeasePromise?
+
+    func end(releasedThrough: Term) -> Instant {
+        guard let promise, promise.term > releasedThrough else { return shortEnd }
+        return max(shortEnd, promise.until)
+    }
+}
+
 /// Leader leases (Raft thesis section 6.4.1), measured from the time at which heartbeats are sent.
 ///
 /// A lease ends `leaseDuration` after the leader sent the newest heartbeat that a majority acknowledged. Any later
@@ -61,16 +72,28 @@ extension Raft {
         return !contact.isGone && term > released
     }
 
-    /// Returns the latest time until which an old leader's lease may last, given when a voter last heard from that
-    /// leader. Returns nil if the lease is known to be released.
+    /// Returns the latest time until which an old leader's short lease may last, given when a voter last heard from
+    /// that leader. Returns nil if the lease is known to be released.
     func leaseEnd(after contact: LeaderContactAge) -> Instant? {
-        let promise = contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil
-        if let term = contact.term, term <= releasedThrough { return promise }
-        return max(now + (timing.leaseWaitTime - contact.age), promise ?? .zero)
+        if let term = contact.term, term <= releasedThrough { return nil }
+        return now + (timing.leaseWaitTime - contact.age)
+    }
+
+    /// Ends the waits for long leases up to `term`. A guard's notice may arrive after the election that it concerns.
+    mutating func recordRelease(through term: Term) {
+        let wasBound = activePromise != nil
+        releasedThrough = max(releasedThrough, term)
+        if wasBound, campaign == nil { electionDeadline = min(electionDeadline, randomElectionDeadline()) }
+        guard let earlier = leadership?.earlierLeases, let claimableFrom = leadership?.claimableFrom else { return }
+        let end = max(now, earlier.end(releasedThrough: releasedThrough))
+        guard end < claimableFrom else { return }
+        leadership?.claimableFrom = end
+        leadership?.lastInheritedGrantAt = end
+        advanceCommit()
     }
 
     mutating func handleLeaseReleased(_ released: LeaseReleased, from sender: NodeID) {
-        releasedThrough = max(releasedThrough, released.term)
+        recordRelease(through: released.term)
         guard leadership == nil, released.term == term, leader == sender else { return }
         leader = nil
         campaignSoon(after: sender, steps: 1)

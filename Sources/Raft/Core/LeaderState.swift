@@ -16,7 +16,9 @@ struct LeaderState: Hashable, Sendable {
     let electedAt: Instant
     /// The time until which an earlier leader's lease may be valid. Before it, this leader does not commit, claim
     /// virtual addresses or serve reads.
-    let claimableFrom: Instant
+    var claimableFrom: Instant
+    /// The reason for `claimableFrom`, or nil after an upgrade.
+    var earlierLeases: EarlierLeases?
     /// The previous leader, if it is known that no other node led in between. That node has stopped using its virtual
     /// addresses by the time its lease ends (`claimableFrom`), so this leader need not wait any longer for those.
     let formerLeader: NodeID?

@@ -106,15 +106,12 @@ private let leaseMutants = [
     Mutant(
         name: "a new leader does not wait for a long lease", source: "dissertation, section 6.4.1",
         file: "LeaderLease.swift",
-        original: "let promise = contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil",
-        mutated:
-            "let promise = !MUTANT && contact.promisedTerm > releasedThrough ? now + contact.promiseRemaining : nil",
-        firstSeed: 873),
+        original: "guard let promise, promise.term > releasedThrough else",
+        mutated: "guard !MUTANT, let promise, promise.term > releasedThrough else"),
     Mutant(
         name: "a new leader does not wait for the old lease", source: "dissertation, section 6.4.1",
         file: "Election.swift",
-        original: "becomeLeader(claimableFrom: max(now, campaign.oldLeaseEnd), ",
-        mutated: "becomeLeader(claimableFrom: MUTANT ? now : max(now, campaign.oldLeaseEnd), ", firstSeed: 43),
+        original: "let claimableFrom = max(now,", mutated: "let claimableFrom = MUTANT ? now : max(now,", firstSeed: 43),
     Mutant(
         name: "a leader releases leases that it has not outwaited", source: "release of an earlier lease",
         file: "Handover.swift",

@@ -55,7 +55,8 @@ extension NodeConfiguration {
     private static let fields: Schema<NodeConfiguration> = .object(
         clusterField, nodeField, dataDirectoryField, listenField, adminField, adminSocketField, adminTokenField,
         adminTlsField, remoteAdminField, peersField, joinField, nodeCertificateField, encryptionKeyField,
-        virtualAddressField, witnessField, timingField, moveTimeoutField, upgradeTimeoutField, moveConnectionsField,
+        virtualAddressField, witnessField, timingField, adaptiveLeaseField,
+        moveTimeoutField, upgradeTimeoutField, moveConnectionsField,
         forwardConnectionsField, rebuildConnectionsField, gatewayFileField, workersField, engineField, limitsField,
         bufferingField, accessLogField, scalingHookField, dnsHookField, addressHookField, checksField, nameServersField,
         socketRootsField, logLevelField, logFormatField, fileRootsField, .kubernetes,
@@ -97,6 +98,10 @@ extension NodeConfiguration {
         "timing", .choice, default: FailoverTimingProfile.lan,
         "Failure detection timing; use the same on every node. \"lan\": one network. \"fast\": needs real-time "
             + "scheduling. \"calm\": mostly idle clusters. \"cautious\": busy machines. \"wan\": different sites.")
+    private static let adaptiveLeaseField: SchemaField<Bool> = .optional(
+        "adaptiveLease", .boolean, default: true,
+        "Lengthen the lease to 2 s while nodes respond late or no voter is spare, so that the virtual addresses stay "
+            + "in place. Replacing a dead machine then takes about 2 s. Use the same value on every node.")
     private static let moveConnectionsField: SchemaField<Bool> = .optional(
         "moveConnections", .boolean, default: true,
         "Keep client connections open when virtual addresses move to another node or this process is killed. "
@@ -274,7 +279,8 @@ extension NodeConfiguration {
         peers: [Peer]?, join: Bool,
         certificate: NodeCertificateFiles?, encryptionKey: String?,
         virtualAddress: VirtualIPProviderSettings, isWitness: Bool,
-        timing: FailoverTimingProfile, moveTimeout: Nanoseconds?, upgradeTimeout: Nanoseconds, movesConnections: Bool,
+        timing: FailoverTimingProfile, adaptsLease: Bool,
+        moveTimeout: Nanoseconds?, upgradeTimeout: Nanoseconds, movesConnections: Bool,
         forwardsConnections: Bool?, rebuildsConnections: Bool,
         gatewayFile: String?, workers: Int?, engine: IOEngineKind, limits: NodeLimits,
         buffering: NodeBufferingSettings, accessLog: AccessLogOptions?,
@@ -289,7 +295,7 @@ extension NodeConfiguration {
             peers: (peers ?? []).sorted { $0.id < $1.id },
             join: join,
             certificate: certificate, encryptionKey: encryptionKey, virtualAddress: virtualAddress,
-            isWitness: isWitness, timing: timing,
+            isWitness: isWitness, timing: timing, adaptsLease: adaptsLease,
             moveTimeout: moveTimeout,
             upgradeTimeout: upgradeTimeout, movesConnections: movesConnections,
             forwardsConnections: forwardsConnections,

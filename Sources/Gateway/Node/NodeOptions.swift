@@ -53,6 +53,7 @@ extension RaftNodeOptions {
         peers += LastKnownMembers(dataDirectory: dataDirectory).load().filter { !listed.contains($0.id) }
         try secure(as: configuration)
         timing = RaftTiming(configuration.timing)
+        adaptsLease = configuration.adaptsLease
         previousLeaseWaitTime =
             LastTimingFile(dataDirectory: dataDirectory).load().map { RaftTiming($0).leaseWaitTime } ?? .zero
         if RollbackFile(dataDirectory: dataDirectory).load() != nil { votePolicy = .only(for: nil) }

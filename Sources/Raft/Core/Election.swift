@@ -148,6 +148,7 @@ extension Raft {
 
     mutating func handleVoteReply(_ reply: VoteReply, kind: ElectionCampaign.Kind, from sender: NodeID) {
         retrySoonIfVoterIsStarting(reply)
+        detectNeedlessElection(reply, from: sender)
         guard reply.granted, campaign?.kind == kind, campaign?.attempt == reply.attempt else { return }
         countGrant(of: sender, contact: reply.contact)
     }
@@ -196,6 +197,7 @@ extension Raft {
         leadership?.earlierLeases = campaign.earlierLeases
         appendAsLeader(.noop)
         leadership?.needsHeartbeat = true
+        renewLongLeaseIfDue()
     }
 
     /// Reports proof that the process of `node` is dead, not merely silent. If `node` was the leader, an election

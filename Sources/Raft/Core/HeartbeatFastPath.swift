@@ -53,7 +53,7 @@ extension Raft {
     ) -> Bool {
         advanceClock(to: now)
         guard leadership?.canSendFastRound(at: now, last: log.last.index, commit: commit) == true,
-            membership.joining.isEmpty, !membership.isJoint, borrowed == nil, !hasExpiredPromise
+            membership.joining.isEmpty, !membership.isJoint, borrowed == nil, !hasExpiredPromise, !isLongLeaseDue
         else { return false }
         // A valid leader lease makes the check-quorum test unnecessary, because the lease requires acknowledgements
         // from a majority within an even shorter time.
@@ -84,9 +84,10 @@ extension Raft {
     /// the regular path.
     package mutating func handleFastReply(_ reply: FastPathHeartbeat, from sender: NodeID, at now: Instant) -> Bool {
         guard reply.term == term, plausibility.claims.isEmpty,
-            leadership?.handleFastReply(reply, from: sender, at: max(now, self.now)) == true
+            let position = leadership?.position(ofFastReply: reply, from: sender)
         else { return false }
         advanceClock(to: now)
+        recordAcknowledgement(reply.stamp, ofPeerAt: position)
         return true
     }
 }
@@ -107,16 +108,10 @@ extension LeaderState {
         for position in peers.indices { send(stamp, peers[position].id) }
     }
 
-    fileprivate mutating func handleFastReply(_ reply: FastPathHeartbeat, from sender: NodeID, at now: Instant) -> Bool
-    {
-        guard unconfirmedReads.isEmpty, reply.stamp <= stamp else { return false }
-        for position in peers.indices where peers[position].id == sender {
-            guard peers[position].matched == reply.index else { return false }
-            peers[position].lastContact = now
-            peers[position].acknowledge(reply.stamp)
-            return true
-        }
-        return false
+    /// Returns the sender's position in `peers`, or nil if its reply says more than that it is alive.
+    fileprivate mutating func position(ofFastReply reply: FastPathHeartbeat, from sender: NodeID) -> Int? {
+        guard unconfirmedReads.isEmpty, reply.stamp <= stamp, let position = index(of: sender) else { return nil }
+        return peers[position].matched == reply.index ? position : nil
     }
 }
 

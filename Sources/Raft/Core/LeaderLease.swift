@@ -56,6 +56,7 @@ extension Raft {
     }
 
     mutating func recordContact(with leader: NodeID) {
+        recordDelayOfLeader()
         contact = LeaderContact(leader: leader, term: term, at: now)
         clearExpiredPromise()
         newestLeaderTerm = max(newestLeaderTerm, term)

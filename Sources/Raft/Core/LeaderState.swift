@@ -14,6 +14,9 @@ struct LeaderState: Hashable, Sendable {
     /// The deadline for sending the newest commit index to the members.
     var commitNoticeDue = Instant.distantFuture
     let electedAt: Instant
+    /// When the last reply arrived that completed a majority, and how long that had taken.
+    private(set) var majorityHeardAt: Instant
+    private(set) var roundTrip: Nanoseconds = .zero
     /// The time until which an earlier leader's lease may be valid. Before it, this leader does not commit, claim
     /// virtual addresses or serve reads.
     var claimableFrom: Instant
@@ -46,6 +49,7 @@ struct LeaderState: Hashable, Sendable {
         }
         heartbeatDue = now
         electedAt = now
+        majorityHeardAt = now
         self.claimableFrom = claimableFrom
         self.formerLeader = formerLeader
         lastInheritedGrantAt = claimableFrom
@@ -61,7 +65,11 @@ struct LeaderState: Hashable, Sendable {
         return deadline
     }
 
-    func index(of peer: NodeID) -> Int? { peers.firstIndex { $0.id == peer } }
+    mutating func recordMajority(roundTrip: Nanoseconds, at now: Instant) {
+        (self.roundTrip, majorityHeardAt) = (roundTrip, now)
+    }
+
+    func index(of peer: NodeID) -> Int? { peers.indices.first { peers[$0].id == peer } }
 
     func progress(of peer: NodeID) -> ReplicationProgress? { peers.first { $0.id == peer } }
 
@@ -76,6 +84,7 @@ struct LeaderState: Hashable, Sendable {
 extension Raft {
     mutating func tickLeader() {
         clearExpiredPromise()
+        renewLongLeaseIfDue()
         guard hasActiveQuorum else { return becomeFollower(in: term, of: nil) }
         if let handover = leadership?.handover, now >= handover.deadline { return endOverdueHandover(handover) }
         if let due = leadership?.heartbeatDue, now >= due { leadership?.needsHeartbeat = true }
@@ -94,11 +103,13 @@ extension Raft {
     /// leader that can only send, or that is only reachable through other nodes, steps down (openraft#2080).
     var hasActiveQuorum: Bool {
         guard let leadership else { return false }
-        if leadership.peers.isEmpty { return true }
-        let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id).sentAt }
-        guard let acknowledged else { return false }
-        if hasRequestedLongLease { return true }
-        return now - max(acknowledged, leadership.electedAt) <= timing.minElectionTimeout
+        if leadership.peers.isEmpty || hasRequestedLongLease { return true }
+        return now - max(acknowledgedByMajority.sentAt, leadership.electedAt) <= timing.minElectionTimeout
+    }
+
+    var acknowledgedByMajority: HeartbeatStamp {
+        guard let leadership else { return .never }
+        return membership.majorityValue { leadership.acknowledged(by: $0, self: id) } ?? .never
     }
 
     mutating func sendHeartbeatsIfNeeded() {
@@ -119,9 +130,11 @@ extension Raft {
     mutating func handleHeartbeatReply(_ reply: HeartbeatReply, from sender: NodeID) {
         guard let position = leadership?.index(of: sender), reply.term == term else { return }
         guard let sent = leadership?.stamp, reply.stamp <= sent else { return }
-        leadership?.peers[position].lastContact = now
-        leadership?.peers[position].acknowledge(reply.stamp)
-        if let report = reply.borrower { leadership?.peers[position].loans.handleReport(report, at: now) }
+        if let report = reply.borrower {
+            recordDelay(of: report, fromPeerAt: position)
+            leadership?.peers[position].loans.handleReport(report, at: now)
+        }
+        recordAcknowledgement(reply.stamp, ofPeerAt: position)
         leadership?.peers[position].detectRestart(matched: reply.matched)
         recordMatch(reply.matched, of: position, byAppend: false)
         serveConfirmedReads()

@@ -144,6 +144,7 @@ struct LoansToPeer: Hashable, Sendable {
     private(set) var inUse: [ActiveLoan] = []
     private var isLongGrant = false
     private var firstLongRound: UInt64?
+    private(set) var lastGrantAt: Instant = .zero
     /// The time on the leader's clock by which this peer's long loans of virtual addresses, which cover an in-place
     /// upgrade, have all expired.
     private(set) var longGrantsEnd = Instant.zero
@@ -208,7 +209,7 @@ struct LoansToPeer: Hashable, Sendable {
     /// Returns the loan of virtual addresses to send in heartbeat number `round`, and extends the recorded expiry times
     /// accordingly. `short` is the maximum duration of a regular loan on the leader's clock, and `long` is that of one
     /// that covers an in-place upgrade.
-    mutating func issueGrant(round: UInt64, lasting short: Nanoseconds, orLong long: Nanoseconds)
+    mutating func issueGrant(round: UInt64, lasting short: Nanoseconds, orLong long: Nanoseconds, at now: Instant)
         -> LoanGrantToFollower?
     {
         guard isActive, let stamp = report?.stamp else { return nil }
@@ -220,7 +221,9 @@ struct LoansToPeer: Hashable, Sendable {
             inUse[position].revokedInRound = inUse[position].revokedInRound ?? round
         }
         let end = reportReceivedAt + (isLongGrant ? long : short)
-        for resource in assigned {
+        // A grant that answers so old a report has expired for the borrower too.
+        for resource in assigned where now < end {
+            lastGrantAt = now
             // Never shorten the recorded expiry of a loan: this heartbeat may be lost, and the borrower would then use
             // the address until its earlier, longer loan ends.
             let previousExpiry = inUse.first { $0.resource == resource && $0.boot == stamp.boot }?.until ?? .zero
@@ -239,8 +242,8 @@ struct LoansToPeer: Hashable, Sendable {
 /// the follower reports that it no longer uses the resource. A leader only issues grants while its own lease is valid,
 /// so all grants of earlier terms end at most `leaseWaitTime` after the old leader's lease does (`claimableFrom`).
 ///
-/// Long grants use `longLeaseDuration` and `longLeaseWaitTime` instead. They cover an in-place upgrade of the borrower
-/// or the leader. The host application requests them only for loans that the next leader is certain to know about.
+/// Long grants use `longLeaseDuration` and `longLeaseWaitTime` instead. They cover a slowdown or an in-place
+/// upgrade. The host application requests them only for loans that the next leader is certain to know about.
 extension Raft {
     /// Replaces the set of resources (virtual addresses) that this leader lends to each peer. Omitted resources are
     /// recalled, and may be used elsewhere once they have disappeared from `PeerReplicationStatus.claims`. Has no
@@ -311,7 +314,7 @@ extension Raft {
         leadership?.peers[position].loans.expire(at: now)
         let timing = self.timing
         return leadership?.peers[position].loans
-            .issueGrant(round: round, lasting: timing.leaseWaitTime, orLong: timing.longLeaseWaitTime)
+            .issueGrant(round: round, lasting: timing.leaseWaitTime, orLong: timing.longLeaseWaitTime, at: now)
     }
 
     mutating func expireLoans() {

@@ -51,7 +51,7 @@ extension Raft {
         guard let leadership, !leadership.unconfirmedReads.isEmpty, commit >= leadership.firstIndexOfTerm else {
             return
         }
-        let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id) } ?? .never
+        let acknowledged = acknowledgedByMajority
         let isLeased = canServeLeaseReads
         let confirmed = leadership.unconfirmedReads.prefix { isLeased || $0.round <= acknowledged.round }
         self.leadership?.unconfirmedReads.removeFirst(confirmed.count)

@@ -57,6 +57,7 @@ extension Raft {
 
     private mutating func combineTimings() {
         (timing, longestLease) = (settings.timing, settings.timing.leaseDuration)
+        shortestLease = peerTimings.values.map(\.leaseDuration).reduce(timing.leaseDuration, min)
         var waitTime = timing.leaseWaitTime
         for peer in peerTimings.values {
             timing.heartbeatInterval = min(timing.heartbeatInterval, peer.heartbeatInterval)

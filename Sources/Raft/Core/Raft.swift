@@ -14,6 +14,7 @@ package struct Raft: Hashable, Sendable {
     var timing: RaftTiming
     var peerTimings: [NodeID: LeaseTiming] = [:]
     var longestLease: Nanoseconds
+    var shortestLease: Nanoseconds
     var random: RandomSource
     /// The latest time that the caller has passed in. The Raft core never reads a clock itself.
     var now: Instant
@@ -43,6 +44,7 @@ package struct Raft: Hashable, Sendable {
     /// those to expire.
     var releasedThrough = Term.zero
     var promise: LongLeasePromise?
+    var slowdowns: SlowdownDetector
     /// Set while this node may be holding virtual addresses without a quorum.
     var loneHold: LoneHoldState?
     var votePolicy = VotePolicy.unrestricted
@@ -70,6 +72,8 @@ package struct Raft: Hashable, Sendable {
     /// Whether the host application uses the leader lease for anything but reads, such as holding virtual addresses. If
     /// not, a single-node cluster needs no periodic heartbeats and renews the lease for each read instead.
     package var hostNeedsLease = true
+    /// Whether the host application would hold virtual addresses without a quorum.
+    package var hostMayHoldAlone: Bool = false
     var readsAwaitingApply: [ConfirmedLinearizableRead] = []
     var output = RaftReady()
 
@@ -80,6 +84,8 @@ package struct Raft: Hashable, Sendable {
     ) {
         self.settings = settings
         (timing, longestLease) = (settings.timing, settings.timing.leaseDuration)
+        shortestLease = longestLease
+        slowdowns = SlowdownDetector(settings.timing)
         random = RandomSource(seed: settings.seed)
         boot = settings.seed
         self.now = now

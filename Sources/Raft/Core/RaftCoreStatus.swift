@@ -49,6 +49,10 @@ package struct RaftCoreStatus: Sendable {
     package var lease: LeaderLease?
     /// The end of the newest long lease that a majority has promised this leader, if any.
     package var longLeaseEnd: Instant?
+    /// Nil unless this node leads and keeps renewing the long lease.
+    package var longLeaseReason: LongLeaseReason?
+    /// How long a majority took to acknowledge this leader's last heartbeat.
+    package var roundTrip: Nanoseconds
     /// The end of the long lease that this node has promised to honor, unless that is over.
     package var promisedUntil: Instant?
     /// The longest lease duration in the timing of this node or a peer.
@@ -219,7 +223,8 @@ extension Raft {
             durable: writes.durable, snapshot: snapshotIndex, recordedCommit: recordedCommit, isReplaying: isReplaying,
             membership: membership,
             committedMembership: log.membership(at: commit), lease: lease,
-            longLeaseEnd: longLeaseEnd, promisedUntil: activePromise?.until, longestLease: longestLease,
+            longLeaseEnd: longLeaseEnd, longLeaseReason: longLeaseReason, roundTrip: leadership?.roundTrip ?? .zero,
+            promisedUntil: activePromise?.until, longestLease: longestLease,
             hasQuorum: leadership != nil ? hasActiveQuorum : leader != nil, peers: peers ?? [], borrowed: borrowed,
             lending: lendingStatus, nextLeader: mostUpToDateVoter, holdsAlone: loneHold != nil,
             isVoteWithheld: isVoteWithheld)

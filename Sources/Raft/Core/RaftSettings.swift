@@ -5,6 +5,8 @@ package struct RaftSettings: Hashable, Sendable {
     package var timing: RaftTiming
     /// The `leaseWaitTime` of this node's previous process, which may have acknowledged a lease that is still valid.
     package var previousLeaseWaitTime: Nanoseconds
+    /// Whether this node lengthens its lease, and waits longer for votes, while the cluster is slow.
+    package var adaptsLease: Bool
     package var limits: RaftLimits
     /// The seed of the Raft core's random number generator. It must differ at every start, because the IDs that
     /// distinguish election attempts are derived from it.
@@ -12,11 +14,12 @@ package struct RaftSettings: Hashable, Sendable {
 
     package init(
         id: NodeID, timing: RaftTiming = .lan, previousLeaseWaitTime: Nanoseconds = .zero,
-        limits: RaftLimits = RaftLimits(), seed: UInt64
+        adaptsLease: Bool = true, limits: RaftLimits = RaftLimits(), seed: UInt64
     ) {
         self.id = id
         self.timing = timing
         self.previousLeaseWaitTime = previousLeaseWaitTime
+        self.adaptsLease = adaptsLease
         self.limits = limits
         self.seed = seed
     }

@@ -39,7 +39,7 @@ extension Raft {
     }
 
     /// The time at which a message that is sent now will be considered lost.
-    var resendAt: Instant { now + timing.minElectionTimeout }
+    var resendAt: Instant { now + timing.minElectionTimeout + (leadership?.roundTrip ?? .zero) }
 
     /// Sends each member the entries that it lacks, as far as its flow-control window allows.
     mutating func sendAppends() {

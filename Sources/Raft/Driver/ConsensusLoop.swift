@@ -80,7 +80,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         var raft = Raft(
             RaftSettings(
                 id: options.id, timing: options.timing, previousLeaseWaitTime: options.previousLeaseWaitTime,
-                limits: options.limits, seed: boot),
+                adaptsLease: options.adaptsLease, limits: options.limits, seed: boot),
             recovered: RecoveredRaftState(
                 hardState: recovered.hardState, snapshot: recovered.snapshot, entries: recovered.entries,
                 commit: recovered.commit, initialMembership: options.initialMembership),

@@ -74,11 +74,12 @@ package struct RaftApplicationTurnResult: Sendable {
     /// Whether the application may be holding virtual addresses without a quorum. The node then helps no other node to
     /// a lease.
     package var holdsAlone: Bool
+    package var mayHoldAlone: Bool
 
     package init(
         deadline: Instant, lent: [NodeID: [LendableResourceID]] = [:], longGrantees: Set<NodeID> = [],
         borrowerRequest: LoanPreferences? = nil,
-        isIdle: Bool = false, needsLease: Bool = true, holdsAlone: Bool = false
+        isIdle: Bool = false, needsLease: Bool = true, holdsAlone: Bool = false, mayHoldAlone: Bool = false
     ) {
         self.deadline = deadline
         self.lent = lent
@@ -87,6 +88,7 @@ package struct RaftApplicationTurnResult: Sendable {
         self.isIdle = isIdle
         self.needsLease = needsLease
         self.holdsAlone = holdsAlone
+        self.mayHoldAlone = mayHoldAlone
     }
 }
 
@@ -97,6 +99,7 @@ extension Raft {
         lend(result.lent, longGrantees: result.longGrantees, at: now)
         borrow(result.borrowerRequest, at: now)
         hostNeedsLease = result.needsLease
+        hostMayHoldAlone = result.mayHoldAlone
         setHoldsAlone(result.holdsAlone, at: now)
     }
 }

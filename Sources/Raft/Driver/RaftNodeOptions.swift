@@ -21,6 +21,7 @@ package struct RaftNodeOptions: Sendable {
     package var timing = RaftTiming.lan
     /// See `RaftSettings.previousLeaseWaitTime`.
     package var previousLeaseWaitTime = Nanoseconds.zero
+    package var adaptsLease: Bool = true
     package var votePolicy = VotePolicy.unrestricted
     package var limits = RaftLimits()
     package var snapshot = SnapshotPolicy()

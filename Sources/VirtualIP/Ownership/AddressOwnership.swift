@@ -142,7 +142,8 @@ package struct AddressOwnership: Sendable {
             deadline: min(claimDeadline, holding.deadline, lending.deadline, stopDeadline, retryAt), lent: lending.lent,
             longGrantees: lending.longGrantees, borrowerRequest: lending.request,
             isIdle: surrendered == nil && lending.request == nil && holding.lease == conditions.raft.lease,
-            needsLease: needsLease, holdsAlone: loneHolder.blocksRaft(isClear: isClear, at: conditions.now))
+            needsLease: needsLease, holdsAlone: loneHolder.blocksRaft(isClear: isClear, at: conditions.now),
+            mayHoldAlone: loneHolder.isEnabled)
     }
 
     /// Returns the claim after heartbeats have merely extended the lease, or nil if the addresses do not depend on it.

@@ -42,6 +42,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// Whether this node only votes: it serves no clients, holds no virtual address and does not stay the leader.
     package var isWitness: Bool
     package var timing: FailoverTimingProfile
+    package var adaptsLease: Bool
     /// The time that requests in flight get to finish before a planned move of the virtual addresses. If nil, it is
     /// `defaultMoveTimeout`, or `defaultDrainTimeout` when the node is drained or stopped.
     package var moveTimeout: Nanoseconds?
@@ -124,7 +125,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         adminTLS: Bool = false, remoteAdmin: RemoteAdminSettings? = nil, peers: [Peer],
         join: Bool = false, certificate: NodeCertificateFiles? = nil, encryptionKey: String? = nil,
         virtualAddress: VirtualIPProviderSettings = .none, isWitness: Bool = false,
-        timing: FailoverTimingProfile = .lan,
+        timing: FailoverTimingProfile = .lan, adaptsLease: Bool = true,
         moveTimeout: Nanoseconds? = nil,
         upgradeTimeout: Nanoseconds = Self.defaultUpgradeTimeout, movesConnections: Bool = true,
         forwardsConnections: Bool? = nil, rebuildsConnections: Bool = true, gatewayFile: String? = nil,
@@ -153,6 +154,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.virtualAddress = virtualAddress
         self.isWitness = isWitness
         self.timing = timing
+        self.adaptsLease = adaptsLease
         self.moveTimeout = moveTimeout
         self.upgradeTimeout = upgradeTimeout
         self.movesConnections = movesConnections

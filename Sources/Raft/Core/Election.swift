@@ -10,6 +10,7 @@ struct ElectionCampaign: Hashable, Sendable {
     var kind: Kind
     /// A random ID that distinguishes replies to this campaign from replies to earlier ones.
     var attempt: UInt64
+    var startedAt: Instant
     /// The voters that have granted their vote. The local node is included once its own vote is durable.
     var granted: Set<NodeID> = []
     /// The time at which the vote request is resent to voters that have not granted their vote.
@@ -45,6 +46,8 @@ extension Raft {
         if now >= electionDeadline {
             leader = nil
             if writes.durableHardState == hardState {
+                // The first campaign must not wait for this write.
+                if campaign != nil { clearExpiredPromise() }
                 startPreVote()
             } else {
                 // This node's current term or vote is not durable yet, so postpone the election. Campaigning with a
@@ -77,8 +80,8 @@ extension Raft {
     }
 
     mutating func startPreVote() {
-        campaign = ElectionCampaign(kind: .preVote, attempt: random.next(), granted: [id], retryAt: now)
-        electionDeadline = randomElectionDeadline()
+        campaign = ElectionCampaign(kind: .preVote, attempt: random.next(), startedAt: now, granted: [id], retryAt: now)
+        electionDeadline = campaignDeadline()
         requestVotes()
         countVotes()
     }
@@ -86,8 +89,9 @@ extension Raft {
     mutating func startCampaign() {
         becomeFollower(in: term.next, of: nil)
         hardState.vote = id
-        campaign = ElectionCampaign(kind: .vote, attempt: random.next(), retryAt: now)
-        electionDeadline = randomElectionDeadline()
+        campaign = ElectionCampaign(kind: .vote, attempt: random.next(), startedAt: now, retryAt: now)
+        campaignsWithoutLeader += 1
+        electionDeadline = campaignDeadline()
         requestVotes()
     }
 
@@ -108,7 +112,7 @@ extension Raft {
         }
     }
 
-    /// Replies to a pre-vote without changing any local state, not even the election deadline (hashicorp/raft#609).
+    /// Replies to a pre-vote without changing the term or a follower's election deadline (hashicorp/raft#609).
     mutating func handlePreVoteRequest(_ request: VoteRequest, from sender: NodeID) {
         let granted =
             request.term >= term && request.last >= log.last && !mayHaveLiveLeader(given: request)
@@ -117,6 +121,7 @@ extension Raft {
         let reply = VoteReply(
             term: term, attempt: request.attempt, granted: granted && !isContested, contact: contactAge)
         send(.preVoteReply(reply), to: sender)
+        if reply.granted { yieldIfOutranked(by: sender, request) }
     }
 
     mutating func handleVoteRequest(_ request: VoteRequest, from sender: NodeID) {
@@ -149,8 +154,12 @@ extension Raft {
     mutating func handleVoteReply(_ reply: VoteReply, kind: ElectionCampaign.Kind, from sender: NodeID) {
         retrySoonIfVoterIsStarting(reply)
         detectNeedlessElection(reply, from: sender)
-        guard reply.granted, campaign?.kind == kind, campaign?.attempt == reply.attempt else { return }
-        countGrant(of: sender, contact: reply.contact)
+        guard campaign?.kind == kind, campaign?.attempt == reply.attempt else { return }
+        if reply.granted {
+            countGrant(of: sender, contact: reply.contact)
+        } else if kind == .vote {
+            shortenCampaignAfterRefusal()
+        }
     }
 
     /// Counts the candidate's vote for itself once that vote is durable, as for any other voter.
@@ -195,6 +204,11 @@ extension Raft {
         leadership = LeaderState(
             log: log, commit: commit, self: id, claimableFrom: claimableFrom, formerLeader: formerLeader, now: now)
         leadership?.earlierLeases = campaign.earlierLeases
+        if adaptsLease {
+            // Acknowledgements will take as long as the votes, and no long lease is requested before `claimableFrom`.
+            leadership?.checksQuorumFrom = claimableFrom + min((now - campaign.startedAt) * 2, timing.longLeaseDuration)
+        }
+        campaignsWithoutLeader = 0
         appendAsLeader(.noop)
         leadership?.needsHeartbeat = true
         renewLongLeaseIfDue()

@@ -13,6 +13,8 @@ struct FollowerState: Hashable, Sendable {
     /// The sequence number and send time of the newest leader heartbeat that this follower has replied to.
     var lastHeartbeat = HeartbeatStamp.never
     var pendingVote: PendingVoteReply?
+    /// The nodes for which this one has given up a pre-vote since it last heard a leader.
+    var yieldedTo: Set<NodeID> = []
     /// The send time of the leader's unanswered request for a long lease. This voter replies once its promise to honor
     /// that lease is on disk.
     var pendingLongLeaseGrant: Instant?

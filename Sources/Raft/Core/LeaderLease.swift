@@ -58,6 +58,8 @@ extension Raft {
     mutating func recordContact(with leader: NodeID) {
         recordDelayOfLeader()
         contact = LeaderContact(leader: leader, term: term, at: now)
+        campaignsWithoutLeader = 0
+        if !following.yieldedTo.isEmpty { following.yieldedTo = [] }
         clearExpiredPromise()
         newestLeaderTerm = max(newestLeaderTerm, term)
         electionDeadline = randomElectionDeadline()

@@ -14,6 +14,7 @@ struct LeaderState: Hashable, Sendable {
     /// The deadline for sending the newest commit index to the members.
     var commitNoticeDue = Instant.distantFuture
     let electedAt: Instant
+    var checksQuorumFrom: Instant
     /// When the last reply arrived that completed a majority, and how long that had taken.
     private(set) var majorityHeardAt: Instant
     private(set) var roundTrip: Nanoseconds = .zero
@@ -49,6 +50,7 @@ struct LeaderState: Hashable, Sendable {
         }
         heartbeatDue = now
         electedAt = now
+        checksQuorumFrom = now
         majorityHeardAt = now
         self.claimableFrom = claimableFrom
         self.formerLeader = formerLeader
@@ -104,7 +106,7 @@ extension Raft {
     var hasActiveQuorum: Bool {
         guard let leadership else { return false }
         if leadership.peers.isEmpty || hasRequestedLongLease { return true }
-        return now - max(acknowledgedByMajority.sentAt, leadership.electedAt) <= timing.minElectionTimeout
+        return now - max(acknowledgedByMajority.sentAt, leadership.checksQuorumFrom) <= timing.minElectionTimeout
     }
 
     var acknowledgedByMajority: HeartbeatStamp {

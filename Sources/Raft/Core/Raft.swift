@@ -36,6 +36,7 @@ package struct Raft: Hashable, Sendable {
     /// The election in progress. It is never set together with `leadership`. A candidate or leader has always voted for
     /// itself.
     var campaign: ElectionCampaign?
+    var campaignsWithoutLeader: Int = 0
     var leadership: LeaderState?
     /// The time at which this node starts an election, if it is a voter and not the leader.
     var electionDeadline: Instant

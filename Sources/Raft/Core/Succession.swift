@@ -23,6 +23,31 @@ extension Raft {
         return earliest + Nanoseconds(2 * order.rank * slot + random.next() % (slot + 1))
     }
 
+    /// Returns when a campaign that starts now gives up. It repeats its requests meanwhile, so a new one would gain
+    /// nothing, and would discard the replies that are on their way.
+    mutating func campaignDeadline() -> Instant {
+        max(randomElectionDeadline(), adaptsLease ? now + timing.longLeaseDuration : now)
+    }
+
+    /// A refusal may mean a split vote, which only a new term resolves. The wait for slower voters doubles with each
+    /// failed campaign. A promise does not add to it, because this node has already decided to campaign.
+    mutating func shortenCampaignAfterRefusal() {
+        let timeout = randomElectionDeadline() - (activePromise?.until ?? now)
+        let factor: UInt64 = 1 << min(campaignsWithoutLeader - 1, 8)
+        electionDeadline = min(electionDeadline, now + timeout * factor)
+    }
+
+    /// Postpones this node's pre-vote if it has crossed that of a better candidate. With round trips that exceed the
+    /// slots, both would otherwise win and split the vote. A rival gets one chance, because it may be unable to receive.
+    mutating func yieldIfOutranked(by rival: NodeID, _ request: VoteRequest) {
+        let isLastHolder = rival == contact.leader && contact.term == term && term > releasedThrough && !contact.isGone
+        guard adaptsLease, campaign?.kind == .preVote, isLastHolder || request.last > log.last || comesBefore(rival),
+            following.yieldedTo.insert(rival).inserted
+        else { return }
+        campaign = nil
+        electionDeadline = now + timing.minElectionTimeout
+    }
+
     /// Returns how long this node lets other voters campaign first once `leader` is known to be gone, or nil if this
     /// node cannot succeed it.
     func stagger(after leader: NodeID) -> Nanoseconds? {
@@ -59,12 +84,13 @@ extension Raft {
     private func candidateOrder(after leader: NodeID) -> (rank: UInt64, candidates: UInt64)? {
         let voters = membership.allVoters
         guard id != leader, voters.contains(id) else { return nil }
-        func comesBefore(_ node: NodeID) -> Bool {
-            deprioritized.contains(node) == deprioritized.contains(id) ? node < id : deprioritized.contains(id)
-        }
         return (
             UInt64(voters.count { $0 != leader && comesBefore($0) }), UInt64(voters.count { $0 != leader })
         )
+    }
+
+    private func comesBefore(_ node: NodeID) -> Bool {
+        deprioritized.contains(node) == deprioritized.contains(id) ? node < id : deprioritized.contains(id)
     }
 
     /// Returns the extra time that a deprioritized node waits, so that every other voter can campaign first. It is zero

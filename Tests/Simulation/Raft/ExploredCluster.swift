@@ -39,6 +39,8 @@ struct ExploredCluster: Hashable {
     private static let timing = {
         var timing = RaftTiming.lan
         timing.commitNoticeDelay = .zero
+        // A campaign must expire within one timeout event.
+        timing.longLeaseDuration = timing.leaseDuration
         return timing
     }()
     private let initialMembership: Membership

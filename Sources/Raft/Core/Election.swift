@@ -75,6 +75,7 @@ extension Raft {
         if term > self.term {
             hardState = HardState(term: term, vote: nil, promisedTerm: activePromise?.term ?? .zero)
             following = FollowerState(matched: commit)
+            deposedLeadership = nil
         }
         self.leader = leader
     }
@@ -114,6 +115,8 @@ extension Raft {
 
     /// Replies to a pre-vote without changing the term or a follower's election deadline (hashicorp/raft#609).
     mutating func handlePreVoteRequest(_ request: VoteRequest, from sender: NodeID) {
+        // The candidate yields to this request, which arrives before the reply.
+        if deposedLeadership != nil { requestVotes() }
         let granted =
             request.term >= term && request.last >= log.last && !mayHaveLiveLeader(given: request)
             && votePolicy.allows(sender)
@@ -121,7 +124,7 @@ extension Raft {
         let reply = VoteReply(
             term: term, attempt: request.attempt, granted: granted && !isContested, contact: contactAge)
         send(.preVoteReply(reply), to: sender)
-        if reply.granted { yieldIfOutranked(by: sender, request) }
+        if reply.granted, deposedLeadership == nil { yieldIfOutranked(by: sender, request) }
     }
 
     mutating func handleVoteRequest(_ request: VoteRequest, from sender: NodeID) {
@@ -155,7 +158,9 @@ extension Raft {
         retrySoonIfVoterIsStarting(reply)
         detectNeedlessElection(reply, from: sender)
         guard campaign?.kind == kind, campaign?.attempt == reply.attempt else { return }
-        if reply.granted {
+        if deposedLeadership != nil {
+            countReplyToDeposedLeader(from: sender)
+        } else if reply.granted {
             countGrant(of: sender, contact: reply.contact)
         } else if kind == .vote {
             shortenCampaignAfterRefusal()

@@ -38,6 +38,7 @@ extension Raft {
     /// link. Has no effect on a follower.
     package mutating func stepDown(at now: Instant) {
         advanceClock(to: now)
+        deposedLeadership = nil
         guard let leadership, !leadership.leaseSurrendered else { return }
         let handover = LeadershipHandover(target: mostUpToDateVoter, deadline: self.now + handoverTimeout)
         self.leadership?.handover = handover

@@ -18,6 +18,8 @@ struct LeaderState: Hashable, Sendable {
     /// When the last reply arrived that completed a majority, and how long that had taken.
     private(set) var majorityHeardAt: Instant
     private(set) var roundTrip: Nanoseconds = .zero
+    /// False until a reinstatement has proved useful, or a leader that gets no lease could return for ever.
+    private(set) var mayBeReinstated: Bool = true
     /// The time until which an earlier leader's lease may be valid. Before it, this leader does not commit, claim
     /// virtual addresses or serve reads.
     var claimableFrom: Instant
@@ -69,6 +71,12 @@ struct LeaderState: Hashable, Sendable {
 
     mutating func recordMajority(roundTrip: Nanoseconds, at now: Instant) {
         (self.roundTrip, majorityHeardAt) = (roundTrip, now)
+        mayBeReinstated = true
+    }
+
+    mutating func reinstate(at now: Instant) {
+        (majorityHeardAt, checksQuorumFrom) = (now, now)
+        (mayBeReinstated, needsHeartbeat) = (false, true)
     }
 
     func index(of peer: NodeID) -> Int? { peers.indices.first { peers[$0].id == peer } }
@@ -87,7 +95,7 @@ extension Raft {
     mutating func tickLeader() {
         clearExpiredPromise()
         renewLongLeaseIfDue()
-        guard hasActiveQuorum else { return becomeFollower(in: term, of: nil) }
+        guard hasActiveQuorum else { return stepDownWithoutQuorum() }
         if let handover = leadership?.handover, now >= handover.deadline { return endOverdueHandover(handover) }
         if let due = leadership?.heartbeatDue, now >= due { leadership?.needsHeartbeat = true }
         if let peers = leadership?.peers {
@@ -130,6 +138,7 @@ extension Raft {
     }
 
     mutating func handleHeartbeatReply(_ reply: HeartbeatReply, from sender: NodeID) {
+        if deposedLeadership != nil, reply.term == term { countReplyToDeposedLeader(from: sender) }
         guard let position = leadership?.index(of: sender), reply.term == term else { return }
         guard let sent = leadership?.stamp, reply.stamp <= sent else { return }
         if let report = reply.borrower {

@@ -20,6 +20,8 @@ extension Raft {
         guard holdsAlone != (loneHold != nil) else { return }
         advanceClock(to: now)
         loneHold = holdsAlone ? LoneHoldState() : nil
+        // The loans and connections of the old term no longer say who has held which address.
+        deposedLeadership = nil
         sendPendingVote()
     }
 

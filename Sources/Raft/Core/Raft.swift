@@ -38,6 +38,8 @@ package struct Raft: Hashable, Sendable {
     var campaign: ElectionCampaign?
     var campaignsWithoutLeader: Int = 0
     var leadership: LeaderState?
+    /// The leadership of the current term, while this node may still be reinstated.
+    var deposedLeadership: LeaderState?
     /// The time at which this node starts an election, if it is a voter and not the leader.
     var electionDeadline: Instant
     var contact: LeaderContact

@@ -5,8 +5,8 @@ import Raft
 ///
 /// This is a pure state machine that turns conditions into actions. Its rules are:
 /// - A claim waits for `claimableFrom`, when no previous holder's lease can still be valid.
-/// - Once the addresses are released for any reason other than their removal from the configuration, they are never
-///   claimed again in that term, and the leader is told to resign.
+/// - Addresses that were released because the lease lapsed are claimed again when it returns.
+/// - After a fault of this node, they are never claimed again in that term, and the leader is told to resign.
 /// - An address that cannot be held does not affect the others, and is retried periodically.
 /// - Resignations back off while no node can hold the addresses for long; see `VirtualIPClaimBackoff`.
 /// - An address is announced twice when it is claimed, again at each of `announcementOffsets`, and then
@@ -132,7 +132,9 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         if !refused.isEmpty { refused = refused.filter { all.contains($0.key) } }
         let conditions = withoutRefused(conditions)
         var actions: [Action] = []
-        if let reason = reasonToRelease(conditions) { releaseAll(because: reason, at: conditions.now, &actions) }
+        if let reason = reasonToRelease(conditions) {
+            releaseAll(because: reason, isFault: reason == blocker(conditions), at: conditions.now, &actions)
+        }
         if let lease = conditions.lease {
             if let reason = reasonAgainstHolding(lease, conditions) {
                 if conditions.tenure != .anycast { resign(because: reason, at: conditions.now, &actions) }
@@ -183,7 +185,7 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
     /// held any longer.
     package mutating func fail(because reason: Reason, _ conditions: Conditions) -> [Action] {
         var actions: [Action] = []
-        releaseAll(because: reason, at: conditions.now, &actions)
+        releaseAll(because: reason, isFault: true, at: conditions.now, &actions)
         if conditions.lease != nil, conditions.tenure != .anycast {
             resign(because: reason, at: conditions.now, &actions)
         }
@@ -227,14 +229,15 @@ package struct VirtualIPClaimStateMachine: Equatable, Sendable {
         return conditions.hasCarrier ? nil : .carrierLost
     }
 
-    private mutating func releaseAll(because reason: Reason, at now: Instant, _ actions: inout [Action]) {
+    private mutating func releaseAll(because reason: Reason, isFault: Bool, at now: Instant, _ actions: inout [Action])
+    {
         guard !held.isEmpty else { return }
         // The virtual addresses were held for a while, so this is a new failure and another leader is likely to do
         // better. Reset the backoff that delays resigning.
         if now - claimedAt >= VirtualIPClaimBackoff.minDelay { resignationBackoff = VirtualIPClaimBackoff() }
         actions += held.map { .release($0, because: reason) }
         held = []
-        if tenure.isLeader { released = ReleasedTerm(term: heldTerm, reason: reason) }
+        if isFault, tenure.isLeader { released = ReleasedTerm(term: heldTerm, reason: reason) }
     }
 
     private mutating func resign(because reason: Reason, at now: Instant, _ actions: inout [Action]) {

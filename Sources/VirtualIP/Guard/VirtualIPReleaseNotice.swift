@@ -110,7 +110,7 @@ package struct VirtualIPReleaseNoticeSchedule: Sendable {
     /// lease expired. Call it on each iteration of the guard process's event loop. `lease` is the term of the last
     /// lease that the gateway sent.
     package mutating func update(holdsAddresses: Bool, lease: Term?, isGatewayGone: Bool, now: Instant) {
-        if holdsAddresses, lease != term {
+        if holdsAddresses {
             term = lease
             isExpiryReported = false
         }

@@ -70,10 +70,8 @@ package struct VirtualIPSpreader: Sendable {
 
     package mutating func turn(_ conditions: Conditions) -> Decision {
         let raft = conditions.raft
-        guard let lease = raft.lease else {
-            leaderState = nil
-            return borrow(conditions)
-        }
+        // `leaderState` stays, because a deposed leader may continue its term, in which ended loans must remain so.
+        guard let lease = raft.lease else { return borrow(conditions) }
         let isInvolved = conditions.usesLoans || !conditions.loans.isEmpty || !raft.lending.hasReplayed
         guard isInvolved else {
             leaderState = nil

@@ -144,6 +144,7 @@ package struct LeaderLendingStatus: Sendable {
     package var isResumed: Bool
     /// The maximum time, on any node's clock, that a regular loan of virtual addresses lasts unless it is renewed.
     package var maxGrantDuration: Nanoseconds
+    package var maxLongGrantDuration: Nanoseconds
     /// The previous leader, which no longer uses its old virtual addresses once its lease has ended
     /// (`LeaderLease.claimableFrom`). Nil if it is not known.
     package var formerLeader: NodeID?
@@ -238,6 +239,7 @@ extension Raft {
             inheritedLongGrantsEnd: leadership.map { $0.lastInheritedGrantAt + timing.longLeaseWaitTime }
                 ?? .distantFuture,
             isResumed: leadership?.isResumed ?? false, maxGrantDuration: timing.leaseWaitTime,
+            maxLongGrantDuration: timing.longLeaseWaitTime,
             formerLeader: leadership?.formerLeader, boot: boot)
     }
 }

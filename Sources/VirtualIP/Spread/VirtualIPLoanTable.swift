@@ -9,7 +9,7 @@ package struct VirtualIPLoan: Equatable, Sendable {
     /// to reconnect.
     package var isRecalled: Bool
     /// Whether the leader may let the borrower use the virtual address for a longer time without a renewal, so that the
-    /// loan outlasts an in-place upgrade of either node.
+    /// loan outlasts a slowdown, or an in-place upgrade of either node.
     package var allowsLongGrants: Bool
     /// The version of this virtual address loan. It is unique over the cluster's lifetime, so that a delayed change
     /// applies to the intended loan or not at all.
@@ -29,11 +29,9 @@ package enum DesiredVirtualIPLoanState: Equatable, Sendable {
     case withLeader
     case lent(NodeID)
     case recalled(NodeID)
-    /// Keeps the virtual address with its borrower, and allows leases on it that are long enough to outlast an in-place
-    /// upgrade.
+    /// Keeps the virtual address with its borrower, and allows long grants.
     case long
-    /// Keeps the virtual address with its borrower, and returns to leases of regular length after the long ones given
-    /// for an upgrade have expired.
+    /// Keeps the virtual address with its borrower, and returns to short grants after the long ones have expired.
     case short
 }
 

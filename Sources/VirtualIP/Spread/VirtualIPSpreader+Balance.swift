@@ -11,11 +11,14 @@ extension VirtualIPSpreader {
             if !continueMove(move, conditions, &leaderState, &turn) { leaderState.pendingMove = nil }
             return
         }
+        // The lease may stay long for good. An address that came back before this time would have no holder until then.
+        let mayMoveLongLoans =
+            conditions.raft.longLeaseReason != nil && conditions.now >= conditions.raft.lending.inheritedLongGrantsEnd
         let isStable =
             leaderState.ended.isEmpty && !conditions.isUpgrading
             && leaderState.lostAt.map { conditions.now >= $0 + stablePeriod } ?? true
             && conditions.loans.allSatisfy { address, loan in
-                !loan.isRecalled && !loan.allowsLongGrants
+                !loan.isRecalled && (!loan.allowsLongGrants || mayMoveLongLoans)
                     && (loan.node == conditions.raft.id || conditions.raft.isGranted(address))
             }
         let unwanted = conditions.sortedLoans.filter { address, loan in

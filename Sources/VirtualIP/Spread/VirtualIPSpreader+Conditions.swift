@@ -81,6 +81,10 @@ extension VirtualIPSpreader {
 extension VirtualIPSpreader.Conditions {
     var usesLoans: Bool { isSpread || placements != nil }
 
+    func needsLongGrants(_ node: NodeID) -> Bool {
+        node != raft.id && (isUpgrading || raft.longLeaseReason != nil || raft.peer(node)?.wantsLongGrant == true)
+    }
+
     func isWanted(_ loan: VirtualIPLoan, of address: IPAddress) -> Bool {
         if barred.contains(loan.node) { return false }
         if unfit.contains(loan.node) { return placements?[address]?.ready.contains(loan.node) == true }

@@ -13,8 +13,8 @@ import Raft
 ///   longer use it. The loan ends after that, and is never granted again in this term.
 /// - A new leader honours and renews the existing loans. It reclaims a loan immediately only from the previous leader,
 ///   whose grants ended with its lease. For any other, it waits until all grants of earlier terms have expired.
-/// - A long grant, which outlasts an upgrade, is given only once the log allows it (`VirtualIPLoan.allowsLongGrants`),
-///   so that a new leader knows to wait longer.
+/// - A long grant, which outlasts an upgrade or a slowdown, is given only once the log allows it
+///   (`VirtualIPLoan.allowsLongGrants`), so that a new leader knows to wait longer.
 package struct VirtualIPSpreader: Sendable {
     /// How long a node must be healthy before the leader lends it a virtual address. The period doubles with each
     /// further address that the node loses, up to `maxBackoffFactor` times this value.
@@ -36,8 +36,8 @@ package struct VirtualIPSpreader: Sendable {
         var takenAlone: [IPAddress: VirtualIPLoan] = [:]
         var firstGrantedAt: [IPAddress: Instant] = [:]
         var proposed: [IPAddress: Proposal] = [:]
-        /// The lent virtual addresses for which a return to leases of regular length has been proposed after an
-        /// upgrade. The proposal may be applied at any moment, so they get no more long leases.
+        /// The lent virtual addresses for which a return to leases of regular length has been proposed.
+        /// The proposal may be applied at any moment, so they get no more long leases.
         var shortened: [IPAddress: VirtualIPLoan] = [:]
         var healthySince: [NodeID: Instant] = [:]
         var losses: [NodeID: UInt64] = [:]
@@ -49,7 +49,7 @@ package struct VirtualIPSpreader: Sendable {
     }
 
     struct Proposal: Sendable {
-        var desiredState: DesiredVirtualIPLoanState
+        var from: VirtualIPLoan?
         var at: Instant
     }
 
@@ -130,7 +130,8 @@ package struct VirtualIPSpreader: Sendable {
         givenBack = []
         if self.leaderState?.term != lease.term { for address in failbacks.keys { failbacks[address]?.dueAt = nil } }
         var leaderState = self.leaderState?.term == lease.term ? self.leaderState! : makeLeaderState(conditions, lease)
-        leaderState.ended = leaderState.ended.filter { conditions.loans[$0.key] == $0.value }
+        // A change of length that was proposed before a loan ended does not revive it.
+        leaderState.ended = leaderState.ended.filter { conditions.loans[$0.key]?.node == $0.value.node }
         leaderState.takenAlone = leaderState.takenAlone.filter { conditions.loans[$0.key] == $0.value }
         leaderState.firstGrantedAt = leaderState.firstGrantedAt.filter { conditions.loans[$0.key] != nil }
         leaderState.shortened = leaderState.shortened.filter { conditions.loans[$0.key] == $0.value }
@@ -180,9 +181,16 @@ package struct VirtualIPSpreader: Sendable {
         let right = LendableResourceID(address)
         if peer.returned.contains(right) { return false }
         guard let grantedAt = leaderState.firstGrantedAt[address] else { return true }
+        if conditions.now < slowBorrowerDeadline(peer, conditions.raft) { return true }
         if !peer.claims.contains(right) { return false }
         return peer.granted.contains(right)
             || conditions.now < confirmationDeadline(for: loan, since: grantedAt, conditions.raft)
+    }
+
+    /// Short grants lapse at the start of a slowdown, before the log allows long ones. That is no reason for a move.
+    private func slowBorrowerDeadline(_ peer: PeerReplicationStatus, _ raft: RaftCoreStatus) -> Instant {
+        guard case .slowdown = raft.longLeaseReason, peer.acceptsLoans else { return .zero }
+        return peer.lastContact + raft.lending.maxLongGrantDuration
     }
 
     /// Returns the time by which a live node must have confirmed the virtual address that was lent to it at
@@ -233,29 +241,28 @@ package struct VirtualIPSpreader: Sendable {
     }
 
     private func proposeEndedLoans(_ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision) {
-        for (address, loan) in leaderState.ended.sorted(by: { LendableResourceID($0.key) < LendableResourceID($1.key) })
-        where isReclaimable(address, conditions, leaderState) {
+        for (address, loan) in conditions.sortedLoans where isReclaimable(address, conditions, leaderState) {
             propose(address, from: loan, to: .withLeader, conditions, &leaderState, &turn)
         }
     }
 
-    /// Switches lent virtual addresses to longer leases before the borrower or the leader is upgraded in place, and
-    /// back afterwards. A proposal may be applied at any later time, so no long lease is given once a switch back has
-    /// been proposed.
+    /// Switches lent virtual addresses to long grants while they are needed, and back afterwards. A proposal may be
+    /// applied at any later time, so no long grant is given once a switch back has been proposed.
     private func updateGrantLengths(_ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision)
     {
         let raft = conditions.raft
         for (address, loan) in conditions.sortedLoans where leaderState.ended[address] == nil {
             let peer = raft.peer(loan.node)
-            let needsLongGrants = loan.node != raft.id && (conditions.isUpgrading || peer?.wantsLongGrant == true)
+            let needsLongGrants = conditions.needsLongGrants(loan.node)
+            let mayShorten = !needsLongGrants && loan.allowsLongGrants && conditions.now >= longGrantsEnd(peer, raft)
             if needsLongGrants, !loan.allowsLongGrants {
                 propose(address, from: loan, to: .long, conditions, &leaderState, &turn)
-            } else if !needsLongGrants, loan.allowsLongGrants, conditions.now >= longGrantsEnd(peer, raft) {
+            } else if mayShorten || leaderState.shortened[address] != nil {
                 leaderState.shortened[address] = loan
                 propose(address, from: loan, to: .short, conditions, &leaderState, &turn)
             }
         }
-        for (node, rights) in turn.lent where conditions.isUpgrading || raft.peer(node)?.wantsLongGrant == true {
+        for (node, rights) in turn.lent where conditions.needsLongGrants(node) {
             let loans = rights.map { (address: IPAddress($0), loan: conditions.loans[IPAddress($0)]) }
             if loans.allSatisfy({ $0.loan?.allowsLongGrants == true && leaderState.shortened[$0.address] == nil }) {
                 turn.longGrantees.insert(node)
@@ -271,12 +278,13 @@ package struct VirtualIPSpreader: Sendable {
         _ address: IPAddress, from: VirtualIPLoan?, to: DesiredVirtualIPLoanState, _ conditions: Conditions,
         _ leaderState: inout LeaderState, _ turn: inout Decision
     ) {
-        if let earlier = leaderState.proposed[address], earlier.desiredState == to,
+        // Only one change of a loan can succeed, and two that took turns would be proposed in every turn.
+        if let earlier = leaderState.proposed[address], earlier.from == from,
             conditions.now < earlier.at + Self.proposalRetryInterval
         {
             return
         }
-        leaderState.proposed[address] = Proposal(desiredState: to, at: conditions.now)
+        leaderState.proposed[address] = Proposal(from: from, at: conditions.now)
         turn.changes.append(VirtualIPLoanChange(address, from: from, to: to, term: leaderState.term))
     }
 

@@ -180,6 +180,7 @@ final class GatewayRaftApplication: RaftApplication {
         for action in ownership.takeActions() {
             switch action {
             case .stepDown: node.stepDown()
+            case .reportLapse: node.recordLapse()
             case .confirmSurrender(let term): node.didWithdrawLease(term)
             case .propose(var change):
                 change.at = .now()

@@ -278,6 +278,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .stepDown: raft.stepDown(at: now)
         case .deprioritize(let nodes): raft.deprioritize(nodes)
         case .requestLongLease: raft.requestLongLease(at: now)
+        case .recordLapse: raft.recordLapse(at: now)
         case .suspend: isSuspending = true
         case .transfer(let target, let completion):
             do throws(LeadershipTransferError) {

@@ -31,6 +31,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         case transfer(NodeID?, @Sendable (LeadershipTransferError?) -> Void)
         case change(MembershipChange, @Sendable (MembershipChangeError?) -> Void)
         case requestLongLease
+        case recordLapse
         case suspend
         case stop(graceful: Bool)
     }
@@ -201,6 +202,9 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
     /// `status.raft.longLeaseEnd` is set once they have granted it. Has no effect on a follower.
     package func requestLongLease() { post(.requestLongLease) }
 
+    /// Reports that the application could not use the lease in time, so that the leader lengthens it.
+    package func recordLapse() { post(.recordLapse) }
+
     /// Stops the node for an in-place upgrade, without giving up its lease or leadership, and waits until another
     /// process can take over the data directory and the connections.
     ///
@@ -251,7 +255,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
                 .leaderReleased,
                 .handleBorrowerDeath,
                 .stepDown,
-                .deprioritize, .requestLongLease, .suspend, .stop:
+                .deprioritize, .requestLongLease, .recordLapse, .suspend, .stop:
                 break
             }
         }

@@ -84,6 +84,8 @@ package struct VirtualIPTurnResult: Sendable {
     /// The reason why this node should give up leadership, or nil if it should not.
     package var resignation: VirtualIPClaimStateMachine.Reason?
     package var didHeldAddressesChange: Bool
+    /// Whether the held addresses were blocked for a while, because an extension of the lease took effect too late.
+    package var hasLapsed: Bool = false
 
     package init(nextDeadline: Instant, resignation: VirtualIPClaimStateMachine.Reason?, didHeldAddressesChange: Bool) {
         self.nextDeadline = nextDeadline

@@ -4,12 +4,6 @@ import Raft
 /// The `VirtualIPController` that delegates to the guard process: it forwards the lease and tracks the guard's reports.
 /// While no guard is running, the node holds no address and resigns as leader.
 package final class GuardVirtualIPController: VirtualIPController {
-    /// A guard process that does not confirm a command from the gateway within this time is killed and replaced.
-    private static let confirmationTimeout = Nanoseconds.seconds(1)
-    /// The guard process counts as failed if it still reports virtual addresses this long after the expiry of its last
-    /// lease, because it must have missed the extension.
-    private static let expiryGrace = Nanoseconds.milliseconds(50)
-
     private let supervisor: VirtualIPGuardSupervisor
     private var configured: [IPAddress] = []
     private var lease: LeaderLease?
@@ -17,6 +11,7 @@ package final class GuardVirtualIPController: VirtualIPController {
     private var requested = UnconfirmedClaims()
     private var isShuttingDown = false
     private var resignationBackoff = VirtualIPClaimBackoff()
+    private var responsiveness: GuardResponsiveness = GuardResponsiveness()
     private var lastHeld: [IPAddress] = []
 
     /// Starts the guard process, which adds and removes the virtual addresses, and waits until it is ready. Both
@@ -127,21 +122,22 @@ package final class GuardVirtualIPController: VirtualIPController {
             self.isShuttingDown = isShuttingDown
             supervisor.sendLease(lease: usable, share: share, isShuttingDown: isShuttingDown, at: now)
         }
-        if let since = view.unconfirmedSince, now - since > Self.confirmationTimeout {
-            supervisor.replaceGuard("does not respond")
-        }
+        let verdict = responsiveness.check(
+            unconfirmedSince: supervisor.view.unconfirmedSince,
+            holdsUntil: held(in: view).isEmpty ? nil : view.state?.holdsUntil, at: now)
+        if verdict.mustBeReplaced { supervisor.replaceGuard("does not respond") }
 
         if view.resignation == .carrierLost, supervisor.hasStaleInterface() {
             supervisor.replaceGuard("uses an interface that no longer exists")
         }
 
         var turn = VirtualIPTurnResult(
-            nextDeadline: view.unconfirmedSince.map { $0 + Self.confirmationTimeout + .milliseconds(1) }
-                ?? .distantFuture,
-            resignation: view.resignation, didHeldAddressesChange: held(in: view) != lastHeld)
+            nextDeadline: verdict.nextCheck, resignation: view.resignation,
+            didHeldAddressesChange: held(in: view) != lastHeld)
+        turn.hasLapsed = verdict.hasRecoveredFromLapse
         lastHeld = held(in: view)
         guard let lease, share != .anycast, !share.wanted(of: configured).isEmpty, !isShuttingDown else { return turn }
-        if isGuardLost(lease, share, view, now) {
+        if view.state == nil || !isUsable(lease, by: share, view) || verdict.hasMissedLease {
             if now >= resignationBackoff.nextAllowedAt {
                 resignationBackoff.record(at: now)
                 turn.resignation = .guardLost
@@ -150,8 +146,6 @@ package final class GuardVirtualIPController: VirtualIPController {
                     [.event("leadership-resigned"), .reason("\(VirtualIPClaimStateMachine.Reason.guardLost)")])
             }
             turn.nextDeadline = min(turn.nextDeadline, resignationBackoff.nextAllowedAt)
-        } else if let end = view.state?.holdsUntil, !lastHeld.isEmpty {
-            turn.nextDeadline = min(turn.nextDeadline, end + Self.expiryGrace)
         }
         return turn
     }
@@ -166,15 +160,4 @@ package final class GuardVirtualIPController: VirtualIPController {
     }
 
     private func held(in view: VirtualIPGuardSupervisor.View) -> [IPAddress] { view.state?.held ?? [] }
-
-    /// Returns whether the guard process cannot hold the virtual addresses under this lease, because it is not running,
-    /// exited earlier in this term or missed a lease extension.
-    private func isGuardLost(
-        _ lease: LeaderLease, _ share: VirtualIPsToHold, _ view: VirtualIPGuardSupervisor.View, _ now: Instant
-    )
-        -> Bool
-    {
-        guard let state = view.state, isUsable(lease, by: share, view) else { return true }
-        return !state.held.isEmpty && now >= state.holdsUntil + Self.expiryGrace
-    }
 }

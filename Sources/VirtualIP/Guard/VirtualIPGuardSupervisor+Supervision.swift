@@ -63,7 +63,11 @@ extension VirtualIPGuardSupervisor {
                 // A report with a resignation has no room to say whether the guard knows local leases.
                 if new.resignation != nil, let before { state.view.state?.localLease = before.localLease }
                 state.view.resignation = new.resignation ?? state.view.resignation
-                if new.sequence == state.view.lastSequence { state.view.unconfirmedSince = nil }
+                if new.sequence == state.view.lastSequence {
+                    state.view.unconfirmedSince = nil
+                } else if new.sequence != before?.sequence {
+                    state.view.unconfirmedSince = .now()
+                }
                 return new.resignation != nil || before?.held != new.held
                     || before?.pendingRemoval != new.pendingRemoval
                     || before?.ingressBlock != new.ingressBlock

@@ -30,6 +30,7 @@ extension AddressOwnership {
 
     package enum Action: Equatable, Sendable {
         case stepDown
+        case reportLapse
         /// The addresses of the lease that was surrendered in this term are off the machine.
         case confirmSurrender(Term)
         case propose(VirtualIPLoanChange)

@@ -114,6 +114,7 @@ package struct AddressOwnership: Sendable {
 
     mutating func record(_ result: VirtualIPTurnResult, at now: Instant) {
         if result.didHeldAddressesChange { actions.append(.reportHeldAddresses) }
+        if result.hasLapsed { actions.append(.reportLapse) }
         if result.resignation != nil {
             actions.append(.stepDown)
             loneHolder.release()

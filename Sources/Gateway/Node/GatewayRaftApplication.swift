@@ -43,6 +43,7 @@ final class GatewayRaftApplication: RaftApplication {
     private let reportExtension: LocalNodeReportExtension
     /// The problems that Raft reported last, kept so that the cluster status is updated only when they change.
     private var raftProblems: [ConsensusProblem] = []
+    private var longLease: LongLeaseReporter
     private let node: RaftNode<GatewayRaftApplication>
     private let mover: VirtualIPMover
     /// The service that migrates open client connections between nodes. Nil if migration is disabled or unsupported.
@@ -66,6 +67,7 @@ final class GatewayRaftApplication: RaftApplication {
     ) {
         lagBehindCommit = ApplyLagDetector(timing)
         staleness = ApplyLagDetector(timing)
+        longLease = LongLeaseReporter(reportExtension, peerPort: node.listenAddress.port)
         self.node = node
         self.mover = mover
         self.migration = migration
@@ -141,6 +143,7 @@ final class GatewayRaftApplication: RaftApplication {
         loneHolder.didTurn()
         performOwnershipActions()
         updateLastResorts(turn.raft)
+        longLease.update(turn.raft, at: turn.now)
         // Tell the connection migration service which virtual addresses this node holds before publishing them, because
         // other threads may act on them immediately.
         migration?.turn(turn, held: virtualIP.held)

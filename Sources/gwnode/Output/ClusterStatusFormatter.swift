@@ -19,6 +19,9 @@ package enum ClusterStatusFormatter {
             lines += wrapped("feature level \(level)\(waiting)", to: limit)
         }
         lines += failover(status, limit: limit)
+        if let lease = status.longLease {
+            lines += wrapped("lease: 2 s since \(lease.since), because \(lease.summary)", to: limit)
+        }
         lines += virtualAddresses(status).lines(coloured: coloured, limit: limit) + [""]
         lines += (wide ? wideNodeTable(status) : nodeTable(status)).lines(coloured: coloured, limit: limit)
         lines += ForwardingFormatter.lines(status).flatMap { wrapped($0, to: limit) }

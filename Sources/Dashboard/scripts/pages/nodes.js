@@ -7,7 +7,7 @@ const nodesPage = {
     icon: "M6 1.5h4v4H6zM1.5 10.5h4v4h-4zM10.5 10.5h4v4h-4zM7 5.5l-3 5M9 5.5l3 5M5.5 12.5h5",
     problemCount: () => state.status.nodes.filter(node => !node.alive || node.problems.length > 0).length,
     view: () => {
-        const { nodes, term, quorum, featureLevel, olderMembers, anycast, failover } = state.status;
+        const { nodes, term, quorum, featureLevel, olderMembers, anycast, failover, longLease } = state.status;
         const found = search(nodes, state.location.query, node => [
             node.name,
             node.role,
@@ -23,7 +23,7 @@ const nodesPage = {
                 ["Term", term],
                 ["Feature level", featureLevel],
             ]),
-            failover && h("section.card", failoverLine(failover)),
+            failover && h("section.card", failoverLine(failover), longLease && longLeaseLine(longLease)),
             olderMembers &&
                 h(
                     "section.card",
@@ -43,6 +43,9 @@ const failoverLine = ({ toleratedFailures, summary, command }) =>
     toleratedFailures > 0
         ? h("p.empty", `Failover works: ${summary}.`)
         : h("p.empty.warn", `No failover: ${summary}. `, h("code", command));
+
+const longLeaseLine = ({ reason }) =>
+    h("p.empty", `The lease is long (${reason.replaceAll("-", " ")}), so replacing a dead machine takes about 2 s.`);
 
 const holdersOf = ({ holder, holders }) => holders ?? (holder === null ? [] : [holder]);
 

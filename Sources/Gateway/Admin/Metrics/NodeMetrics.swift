@@ -295,6 +295,11 @@ package struct NodeMetrics: Sendable {
             "gwnode_raft_lease_seconds", .gauge, "Remaining time of the leader lease; 0 without a lease.",
             [.init(raft.lease.map { ($0.validUntil - status.now).seconds } ?? 0)])
         page.family(
+            "gwnode_raft_long_lease", .gauge, "1 while this node leads with the long lease of 2 s for this reason.",
+            LongLeaseStatus.Reason.allCases.map { reason in
+                .init(status.localExtension.longLease?.reason == reason ? 1 : 0, ("reason", reason.rawValue))
+            })
+        page.family(
             "gwnode_raft_peer_connected", .gauge, "1 while a connection to the peer is open.",
             status.directory.members.filter { $0.id != status.node }.map { member in
                 .init(status.connected.contains(member.id) ? 1 : 0, ("peer", member.name))

@@ -83,6 +83,8 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var lacksCarrier = false
     /// The newest change that is in effect on the node, or zero while its disk is slow. Nil for older versions.
     package var promptlyServedChange: LogIndex?
+    /// Nil unless the node leads with a long lease.
+    package var longLease: LongLeaseStatus?
 
     package var ownsForwardedConnections: Bool { forwarding?.ownedConnections ?? 0 > 0 }
 
@@ -133,6 +135,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case unreachableAddresses = 177
         case canWatchKubernetes = 178
         case promptlyServedChange = 180
+        case longLease = 181
     }
 
     package func encoded(at now: Instant = .now(), wallTime: WallTime? = nil) -> [UInt8] {
@@ -185,6 +188,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if unreachableAddresses != 0 { write(.unreachableAddresses) { $0.write(unreachableAddresses) } }
         if let canWatchKubernetes { write(.canWatchKubernetes) { $0.write(canWatchKubernetes) } }
         if let promptlyServedChange { write(.promptlyServedChange) { $0.write(promptlyServedChange.number) } }
+        if let longLease { write(.longLease, longLease.write) }
         if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
     }
@@ -246,6 +250,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .unreachableAddresses: unreachableAddresses = try attribute.read()
             case .canWatchKubernetes: canWatchKubernetes = try attribute.readBool("can watch Kubernetes")
             case .promptlyServedChange: promptlyServedChange = LogIndex(try attribute.read())
+            case .longLease: longLease = try LongLeaseStatus(from: &attribute)
             case .wallTime:
                 let offset = Int(
                     try WallTime(from: &attribute).millisecondsSince1970 / 1000 - wallTime.millisecondsSince1970 / 1000)

@@ -51,7 +51,8 @@ package enum ClusterProblemEvaluator {
             } else if status.withoutQuorum != nil || needsNoQuorum {
                 "changes are refused, and a virtual address has no holder among the reachable nodes"
             } else if missing.isEmpty {
-                "no node holds the virtual addresses, and changes are refused. All voters run, so check their disks and network"
+                "no node holds the virtual addresses, and changes are refused. All voters run, so check their disks and "
+                    + "network. Round trips that exceed the lease need adaptiveLease or a slower timing"
             } else {
                 "no reachable node holds the virtual addresses, and changes are refused. If the others cannot be started, "
                     + "`gwnode address hold` serves from one node, and `gwnode force-new-cluster` gives them up for good"

@@ -25,6 +25,7 @@ package struct ClusterStatusInputs: Sendable {
 
     /// A node is shown as unreachable if no status report has arrived from it for this long.
     package static let reportTimeout = Nanoseconds.seconds(1)
+    private static let slowReportTimeout: Nanoseconds = .seconds(3)
 
     package var cluster: String
     package var now: Instant
@@ -108,6 +109,7 @@ package struct ClusterStatusInputs: Sendable {
         document.tcpListeners = tcpListenerDocuments
         if isAnycast { document.anycast = true }
         if configuration?.withoutQuorum == .hold { document.withoutQuorum = WithoutQuorumPolicy.hold.rawValue }
+        document.longLease = longLease
         addForwarding(to: &document)
         document.failover = ClusterAvailability(document).failover(joinsWithTokens: state.trust.authority != nil)
         if let limited = failoverDespiteSlowDisks(document) { document.failover = limited }
@@ -116,6 +118,10 @@ package struct ClusterStatusInputs: Sendable {
                 toleratedFailures: 0, summary: "it needs a virtual address", command: problem.command)
         }
         return document
+    }
+
+    private var longLease: LongLeaseStatus? {
+        leader == node ? localExtension.longLease : leader.flatMap { lastReports[$0]?.reportExtension.longLease }
     }
 
     private var aliveReports: [(node: NodeID, report: NodeReport)] {
@@ -134,7 +140,8 @@ package struct ClusterStatusInputs: Sendable {
     private func aliveReport(of id: NodeID) -> NodeReport? {
         if id == node { return localReport }
         guard connected.contains(id), let lastReport = lastReports[id] else { return nil }
-        guard now - lastReport.at < Self.reportTimeout else { return nil }
+        let timeout = longLease?.reason.isSlowdown == true ? Self.slowReportTimeout : Self.reportTimeout
+        guard now - lastReport.at < timeout else { return nil }
         return lastReport.report
     }
 

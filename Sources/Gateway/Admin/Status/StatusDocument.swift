@@ -40,6 +40,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package var tcpListeners: [TCPListener]?
     /// Older versions omit this key.
     package var failover: Failover?
+    /// Absent while the leader's lease is short, and for older versions.
+    package var longLease: LongLeaseStatus?
 
     package struct Certificate: Codable, Equatable, Sendable {
         package var name: String

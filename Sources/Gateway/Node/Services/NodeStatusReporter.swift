@@ -48,7 +48,10 @@ struct NodeStatusReporter: Sendable {
         case .stale: completion(.success(document(isStale: true)))
         case .linearizable:
             guard view.current?.raft.hasQuorum == true else { return completion(.success(unconfirmedStatus())) }
-            context.raft.readBarrier(timeout: Self.statusTimeout) { result in
+            let isLeaseLong = view.current?.raft.promisedUntil != nil
+            context.raft.readBarrier(
+                timeout: isLeaseLong ? RaftTiming(node.timing).longLeaseDuration : Self.statusTimeout
+            ) { result in
                 // The read barrier completes before the consensus thread publishes the resulting cluster view, so build
                 // the status only after one more iteration of that thread's loop.
                 if case .success = result,

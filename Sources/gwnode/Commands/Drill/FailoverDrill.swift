@@ -121,10 +121,11 @@ final class FailoverDrill {
             for sample in poller.takeSamples() {
                 for index in timelines.indices { timelines[index].record(sample) }
             }
-            if case .stop = plan.fault, timelines[0].isTakenOver { revert(plan.fault) }
+            let mustLast = (kind == .stop || kind == .cut) && timelines[0].isFaultTooBrief(at: .now())
+            if case .stop = plan.fault, timelines[0].isTakenOver, !mustLast { revert(plan.fault) }
             let waiting = clients.indices.filter { !clients[$0].update(&timelines[$0]) }
-            guard let index = waiting.first else { break }
-            if Instant.now() > faultTime + Self.takeoverTimeout {
+            if waiting.isEmpty, !mustLast { break }
+            if let index = waiting.first, Instant.now() > faultTime + Self.takeoverTimeout {
                 throw .failed("no other node took over \(clients[index].listener.url) within \(Self.takeoverTimeout)")
             }
             try signalHandler.wait(milliseconds: 5)
@@ -173,7 +174,10 @@ final class FailoverDrill {
     /// Waits until the cluster is healthy and plans the drill's next fault. If the fault needs a local process, first
     /// transfers leadership to a node on this machine.
     private func prepare() throws(FailoverDrillError) -> RoundPlan {
-        let status = try waitUntilHealthy { _ in true }
+        // The last round's absent voter may have left a long lease, which would slow this one down.
+        let status = try waitUntilHealthy { [kind] status in
+            !kind.isFault || status.longLease?.reason.isSlowdown != false
+        }
         guard let leader = status.nodes.first(where: { $0.id == status.leader }) else {
             throw .failed("there is no leader")
         }

@@ -1,4 +1,5 @@
 import Posix
+import Raft
 
 /// Reconstructs the course of one failover in a drill from the test requests and the nodes' status samples. It never
 /// reads the clock itself.
@@ -84,6 +85,11 @@ package struct FailoverDrillTimeline: Sendable {
 
     /// Whether another node has been observed holding the virtual addresses.
     package var isTakenOver: Bool { addressesMovedAt != nil }
+
+    /// Returns whether the cluster would take the fault for a slowdown, and lengthen its lease, if it ended now.
+    package func isFaultTooBrief(at now: Instant) -> Bool {
+        now <= (electedAt ?? faultTime) + RaftTiming.lan.briefSilence
+    }
 
     /// Returns whether another node has taken over and clients are being served normally again. `oldestPendingStart` is
     /// the start time of the oldest request still in flight.

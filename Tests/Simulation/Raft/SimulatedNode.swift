@@ -47,7 +47,8 @@ final class SimulatedNode {
         self.initialMembership = initialMembership
         keyCount = plan.keyCount
         entriesPerSnapshot = plan.entriesPerSnapshot
-        settings = RaftSettings(id: id, timing: plan.timing, limits: plan.limits, seed: 0)
+        settings = RaftSettings(
+            id: id, timing: plan.timing, adaptsLease: id.number > plan.fixedLeaseNodes, limits: plan.limits, seed: 0)
         core = Raft(settings, recovered: RecoveredRaftState(initialMembership: initialMembership), at: .zero)
         machine = RegisterMachine(keys: plan.keyCount)
         membership = initialMembership

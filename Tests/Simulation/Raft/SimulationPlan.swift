@@ -8,14 +8,17 @@ package struct SimulationPlan: Sendable {
     package var nodeCount: Int
     /// How long faults are injected. The cluster then has `recoveryDuration` to converge.
     package var faultDuration: Nanoseconds = .milliseconds(1500)
-    package var recoveryDuration: Nanoseconds = .milliseconds(1200)
-    /// The final part of the recovery, in nanoseconds, during which clients send no requests.
-    var quietDuration: UInt64 { recoveryDuration.count / 3 }
+    package var recoveryDuration: Nanoseconds { .milliseconds(800) + Nanoseconds(quietDuration) }
+    /// The final part of the recovery, in nanoseconds, during which clients send no requests. It starts with a crash,
+    /// which may have to wait out a long lease.
+    var quietDuration: UInt64 { (.milliseconds(400) + timing.longLeaseWaitTime).count }
     package var timing = RaftTiming.lan
     package var limits = SimulationPlan.tightLimits
     /// The number of entries that a node applies between two snapshots.
     package var entriesPerSnapshot: UInt64 = 12
     package var keyCount = 3
+    /// The number of nodes that, like version 0.3.0, neither renew the long lease nor wait longer for votes.
+    var fixedLeaseNodes: UInt64
 
     /// The write latency in nanoseconds after the faults have ended, low enough for the cluster to recover.
     static let healthyWriteLatency: ClosedRange<UInt64> = 100_000...300_000
@@ -98,5 +101,6 @@ package struct SimulationPlan: Sendable {
         timing.longLeaseDuration = .milliseconds(pick([60, 150, 400]))
         // Disk corruption suppresses membership changes, so it is enabled in only a quarter of the seeds.
         weights = Fault.allCases.map { ($0, $0 == .rot ? pick([0, 0, 0, 1]) : pick([0, 1, 1, 4])) }
+        fixedLeaseNodes = pick([0, 0, 1, 2, 5])
     }
 }

@@ -66,13 +66,15 @@ enum Soak {
                 case ("--scenario", _) where text == "needs": scenario = SpreadScenario.runWithNeeds
                 case ("--scenario", _) where text == "spread": scenario = { SpreadScenario.run(seed: $0) }
                 case ("--scenario", _) where text == "lone": scenario = LoneScenario.run
+                case ("--scenario", _) where text == "slowdown": scenario = SlowdownScenario.run
+                case ("--scenario", _) where text == "long-lease": scenario = LongLeaseScenario.run(seed:)
                 case ("--first", let number?): first = number
                 case ("--seeds", let number?): seeds = number
                 case ("--seconds", let number?): seconds = Double(number)
                 case ("--lines", let number?): lines = Int(min(number, 1_000_000))
                 default:
                     print(
-                        "usage: soak [--scenario moves|forwarded-moves|forwarding|spread|needs|lone] "
+                        "usage: soak [--scenario moves|forwarded-moves|forwarding|spread|needs|lone|slowdown|long-lease] "
                             + "[--first SEED] [--seeds COUNT] [--seconds LIMIT] [--lines OF_TRANSCRIPT]"
                     )
                     exit(2)

@@ -39,6 +39,16 @@ import VirtualIP
         check(ClockDriftScenario.run(seed: 1), "clock drift")
     }
 
+    @Test func addressesStayHeldThroughDelayLossAndPauses() {
+        let totals = run(SlowdownScenario.run, seeds: (18, 1))
+        #expect(totals["troubles with 0 moves", default: 0] > 0, "\(totals)")
+    }
+
+    @Test(arguments: LongLeaseScenario.Script.allCases)
+    func aLongLeaseEndsNeitherTooEarlyNorTooLate(script: LongLeaseScenario.Script) {
+        check(LongLeaseScenario.run(script, seed: 1), "\(script)")
+    }
+
     @Test func holdersWithoutAQuorumKeepThePromise() {
         let totals = run(LoneScenario.run, seeds: (20, 6))
         #expect(totals["lone claims", default: 0] > 5 && totals["overlaps", default: 0] > 0, "\(totals)")

@@ -402,6 +402,8 @@ NIGHTLY = [
             "--scenario spread --seeds 1000",
             "--scenario needs --seeds 1000",
             "--scenario lone --seeds 1000",
+            "--scenario slowdown --seeds 1000",
+            "--scenario long-lease --seeds 1000",
         ],
         is_cpu_bound=True,
     ),

@@ -19,6 +19,8 @@ final class SimulatedCluster {
         var migratesConnections = true
         var forwardsConnections = false
         var timing = RaftTiming.lan
+        /// The nodes that make promises but, like version 0.3.0, neither renew the long lease nor wait longer for votes.
+        var fixedLeaseNodes: Set<NodeID> = []
         /// The spreader's stable period and the backoff after a resignation, shortened so that a run has many loans.
         let stablePeriod = Nanoseconds.milliseconds(100)
         /// The largest difference between a clock's rate and true time, in parts per million.
@@ -86,6 +88,12 @@ final class SimulatedCluster {
 
     func holders(of address: IPAddress) -> [SimulatedMachine] { machines.filter { $0.gate.answers(for: address) } }
 
+    var areAllAddressesHeld: Bool { addresses.allSatisfy { !holders(of: $0).isEmpty } }
+
+    var isLeaseShort: Bool {
+        leader != nil && gateways.allSatisfy { $0.core.hardState.promisedTerm == .zero }
+    }
+
     // MARK: Events
 
     func schedule(at time: Instant, _ work: @escaping () -> Void) {
@@ -109,6 +117,11 @@ final class SimulatedCluster {
             observers.didHandleEvent?()
         }
         return condition()
+    }
+
+    /// Fails unless `condition` comes to hold in time.
+    func expect(_ step: String, within limit: Nanoseconds = .seconds(20), _ condition: () -> Bool) {
+        if !run(for: limit, until: condition) { fail("\(limit) have passed before \(step)") }
     }
 
     /// Breaks the reference cycles through closures, and returns the result.

@@ -44,7 +44,9 @@ final class SimulatedGateway {
         var limits = RaftLimits()
         limits.retainedEntries = .init(Self.retainedEntries)
         core = Raft(
-            RaftSettings(id: machine.id, timing: options.timing, limits: limits, seed: boot),
+            RaftSettings(
+                id: machine.id, timing: options.timing, adaptsLease: !options.fixedLeaseNodes.contains(machine.id),
+                limits: limits, seed: boot),
             recovered: machine.durable, resuming: resuming, at: machine.now)
         state = machine.durable.snapshot.map { cluster.states[Self.number(of: $0.state)] } ?? SimulatedCluster.State()
         if let snapshot = machine.durable.snapshot { core.didApply(through: snapshot.index, at: machine.now) }

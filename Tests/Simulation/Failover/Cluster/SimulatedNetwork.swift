@@ -16,6 +16,8 @@ final class SimulatedNetwork {
     /// The thousandths of Raft's messages that are lost, and that arrive a second time much later. Without
     /// duplicates, they also keep their order.
     var (lossRate, duplicationRate) = (0, 0)
+    /// The thousandths of Raft's messages that TCP must retransmit, which also delays those behind them.
+    var retransmissionRate = 0
     /// The links that carry nothing but ARP.
     var cuts: Set<Link> = [] { didSet { if !oldValue.isSubset(of: cuts) { didHeal() } } }
     /// Whether TCP retransmits the bulk lane's messages after a cut. It gives up on a long one.
@@ -47,6 +49,12 @@ final class SimulatedNetwork {
         return (indices.map { Link(from: machine.index, to: $0) }, indices.map { Link(from: $0, to: machine.index) })
     }
 
+    /// Cuts these machines off from all others, and repairs the remaining links.
+    func isolate(_ machines: SimulatedMachine...) {
+        cluster.trace("network: isolates \(machines.map(\.id))")
+        cuts = Set(machines.map(links).flatMap { $0.outgoing + $0.incoming })
+    }
+
     func isCut(from sender: SimulatedMachine, to receiver: SimulatedMachine) -> Bool {
         !cuts.isEmpty && cuts.contains(Link(from: sender.index, to: receiver.index))
     }
@@ -72,10 +80,20 @@ final class SimulatedNetwork {
             if cluster.chance(duplicationRate) { cluster.schedule(in: milliseconds(1...100), deliver) }
         } else {
             let link = Link(from: sender.index, to: receiver.index)
-            let arrival = max(lastArrivals[link] ?? .zero, cluster.now + cluster.draw(delay))
+            let arrival = max(lastArrivals[link] ?? .zero, cluster.now + cluster.draw(delay) + retransmissionDelay())
             lastArrivals[link] = arrival
             cluster.schedule(at: arrival, deliver)
         }
+    }
+
+    /// Later segments reveal a loss quickly, but a lost retransmission waits for a timeout.
+    private func retransmissionDelay() -> Nanoseconds {
+        var delay = Nanoseconds.zero
+        for wait in [20, 200, 400] as [UInt64] {
+            guard retransmissionRate > 0, cluster.chance(retransmissionRate) else { break }
+            delay = delay + .milliseconds(wait)
+        }
+        return delay
     }
 
     func sendMoveMessage(

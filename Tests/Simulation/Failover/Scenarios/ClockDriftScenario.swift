@@ -12,22 +12,19 @@ package enum ClockDriftScenario {
         options.clockRates = [1_010_000, 990_000, 990_000]
         let cluster = SimulatedCluster(options, random: RandomSource(seed: seed))
         let (fast, slow) = (cluster.machines[0], cluster.machines[1])
-        func expect(_ step: String, _ condition: () -> Bool) {
-            if !cluster.run(for: .seconds(20), until: condition) { cluster.fail("timed out before \(step)") }
-        }
 
         for machine in cluster.machines { machine.start() }
-        expect("a node leads") { cluster.leader != nil }
+        cluster.expect("a node leads") { cluster.leader != nil }
         if cluster.leader?.machine !== fast { cluster.leader?.propose(.transferLeadership(to: fast.id)) }
-        expect("the fast node leads") { cluster.leader?.machine === fast }
+        cluster.expect("the fast node leads") { cluster.leader?.machine === fast }
         // A new leader first waits out the grants of its predecessor.
         cluster.run(for: options.timing.leaseDuration * 4)
-        expect("the slow node borrows an address") { cluster.addresses.contains(where: slow.gate.answers) }
+        cluster.expect("the slow node borrows an address") { cluster.addresses.contains(where: slow.gate.answers) }
 
         // The borrower must still get the last grant, or it would stop a heartbeat earlier than the leader assumes.
         cluster.network.cuts = Set(cluster.network.links(of: slow).outgoing)
         slow.trace("can no longer send")
-        expect("the other nodes hold all addresses") {
+        cluster.expect("the other nodes hold all addresses") {
             cluster.addresses.allSatisfy { address in cluster.holders(of: address).contains { $0 !== slow } }
         }
         return cluster.finish()

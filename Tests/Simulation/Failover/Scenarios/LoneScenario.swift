@@ -19,6 +19,7 @@ package final class LoneScenario {
     private var lastAnswered = Instant.zero
     /// A node that has lost its uplink keeps probing, and so delays the others, until its router has timed out.
     private var routerTimesOutAt = Instant.zero
+    private var promisesEnd = Instant.zero
     /// The last time at which the address did not have exactly one holder.
     private var lastUnsettled = Instant.zero
 
@@ -174,10 +175,13 @@ package final class LoneScenario {
         {
             cluster.fail("the router points at node \(target + 1), but node \(holder.id) holds the address")
         }
-        // A leader that was paused may have to wait before it can resign.
-        guard now - max(lastAnswered, lastFault, routerTimesOutAt) > .seconds(2) else { return }
+        // Nobody may take the address while a long lease can be valid.
+        for gateway in cluster.gateways where holders.isEmpty {
+            promisesEnd = max(promisesEnd, gateway.core.status.promisedUntil.map(gateway.machine.trueTime) ?? .zero)
+        }
+        guard now - max(lastAnswered, lastFault, routerTimesOutAt, promisesEnd) > .seconds(2) else { return }
         let running = cluster.gateways.filter { !$0.consensus.isStalled }
-        if running.contains(where: \.machine.hasUplink), !running.contains(where: { $0.core.role == .leader }) {
+        if running.contains(where: \.machine.hasUplink) {
             cluster.fail("nobody has held the address for 2 s")
         }
     }

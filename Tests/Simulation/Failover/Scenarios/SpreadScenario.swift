@@ -36,6 +36,7 @@ package final class SpreadScenario {
             voters: random.choose([3, 3, 5]), spares: 2, addresses: random.choose([2, 3, 4, 5]), isSpread: isSpread)
         options.fence = random.choose([.kernel, .kernel, .guard])
         options.timing.longLeaseDuration = .milliseconds(160)
+        options.fixedLeaseNodes = Set((0..<random.choose([0, 0, 1, 2, 7]) as Range<UInt64>).map { NodeID($0 + 1) })
         cluster = SimulatedCluster(options, random: random)
         cluster.network.lossRate = cluster.choose([0, 0, 10, 100])
         cluster.network.duplicationRate = 20
@@ -54,6 +55,7 @@ package final class SpreadScenario {
         if recovers {
             heal()
             cluster.run(for: Self.recoveryDuration)
+            if cluster.leader?.core.status.promisedUntil != nil { cluster.run(for: Self.recoveryDuration * 2) }
             if let placements { check(placements) } else { checkBalance() }
         }
         return cluster.finish()

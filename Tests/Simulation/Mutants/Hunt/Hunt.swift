@@ -52,6 +52,10 @@ enum Hunt {
 
     static func clockDrift(_ seed: UInt64) -> String? { ClockDriftScenario.run(seed: seed).violation }
 
+    static func slowdown(_ seed: UInt64) -> String? { SlowdownScenario.run(seed: seed).violation }
+
+    static func longLease(_ seed: UInt64) -> String? { LongLeaseScenario.run(seed: seed).violation }
+
     static func lone(_ seed: UInt64) -> String? { LoneScenario.run(seed: seed).violation }
 
     static func moves(_ seed: UInt64) -> String? { MoveScenario.run(seed: seed).violation }

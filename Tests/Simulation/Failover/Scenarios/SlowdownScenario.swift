@@ -1,0 +1,122 @@
+import Posix
+import Raft
+
+/// A cluster with the default timing becomes slow, and its holder may die meanwhile. This checks availability: the
+/// addresses stay held and in place, and failovers are quick again afterwards.
+package final class SlowdownScenario {
+    private enum Trouble {
+        case delay(roundTrip: Nanoseconds)
+        case loss(thousandths: Int)
+        case pauses
+        case followerPausesWithNodeDown
+    }
+
+    private static let troubles: [Trouble] =
+        [25, 31, 50, 200].map { .delay(roundTrip: .milliseconds($0)) } + [50, 100, 200].map { .loss(thousandths: $0) }
+        + [.pauses, .followerPausesWithNodeDown]
+
+    private let cluster: SimulatedCluster
+    private let trouble: Trouble
+    private var isTroubled = true
+    private var lastHolders: [IPAddress: NodeID] = [:]
+    private var moves: [IPAddress: Int] = [:]
+
+    package static func run(seed: UInt64) -> FailoverReport { SlowdownScenario(seed: seed).run() }
+
+    private init(seed: UInt64) {
+        var random = RandomSource(seed: seed)
+        trouble = Self.troubles[Int(seed) % Self.troubles.count]
+        let isSpread = random.choose([false, false, true])
+        let options = SimulatedCluster.Options(
+            voters: random.choose([3, 3, 5]), addresses: isSpread ? 3 : 1, isSpread: isSpread)
+        cluster = SimulatedCluster(options, random: random)
+    }
+
+    private var roundTrip: Nanoseconds { if case .delay(let roundTrip) = trouble { roundTrip } else { .zero } }
+
+    private func run() -> FailoverReport {
+        cluster.observers.didClaim = countMoves
+        for machine in cluster.machines { machine.start() }
+        cluster.run(for: .seconds(1))
+        if !cluster.isLeaseShort { cluster.fail("a steady cluster has a long lease") }
+        checkServiceInTrouble()
+        if case .delay = trouble { checkFailover(within: .milliseconds(2200) + roundTrip * 5) }
+        endTrouble()
+        cluster.expect("the lease is short again", within: .seconds(60)) { cluster.isLeaseShort }
+        for _ in 0..<2 {
+            cluster.run(for: .seconds(1))
+            checkFailover(within: .milliseconds(200))
+        }
+        return cluster.finish()
+    }
+
+    private func checkServiceInTrouble() {
+        startTrouble()
+        moves = [:]
+        // A mild trouble may take a while to show.
+        cluster.run(for: .seconds(10)) { !cluster.isLeaseShort || !cluster.areAllAddressesHeld }
+        cluster.run(for: .seconds(3))
+        var lastServed = cluster.now
+        cluster.run(for: .seconds(5)) {
+            // A spread address that returns to its node has no holder while its loan passes through the log.
+            let isMoving = cluster.options.isSpread && cluster.now - lastServed < .seconds(2)
+            if cluster.areAllAddressesHeld {
+                lastServed = cluster.now
+            } else if !isMoving {
+                cluster.fail("an address has no holder")
+            }
+            return false
+        }
+        let mostMoves = moves.values.max() ?? 0
+        cluster.count("troubles with \(mostMoves) moves")
+        if mostMoves > 2 { cluster.fail("an address has changed nodes \(mostMoves) times") }
+    }
+
+    private func checkFailover(within limit: Nanoseconds) {
+        guard let holder = cluster.leader?.machine else { return cluster.fail("nobody leads") }
+        let held = cluster.addresses.filter(holder.gate.answers)
+        holder.powerOff()
+        cluster.expect("a dead holder is replaced", within: limit) {
+            held.allSatisfy { !cluster.holders(of: $0).isEmpty }
+        }
+        holder.start()
+    }
+
+    private func countMoves(to machine: SimulatedMachine) {
+        for address in cluster.addresses where machine.gate.answers(for: address) {
+            if lastHolders.updateValue(machine.id, forKey: address) != machine.id { moves[address, default: 0] += 1 }
+        }
+    }
+
+    // MARK: Troubles
+
+    private func startTrouble() {
+        cluster.trace("\(trouble) begins")
+        switch trouble {
+        case .delay: cluster.network.delay = (roundTrip / 2)...(roundTrip / 2 + .microseconds(200))
+        case .loss(let thousandths): cluster.network.retransmissionRate = thousandths
+        case .pauses: for machine in cluster.machines { pauseRepeatedly(machine, for: milliseconds(1...200)) }
+        case .followerPausesWithNodeDown:
+            let followers = cluster.machines.filter { $0 !== cluster.leader?.machine }
+            for machine in followers.suffix(cluster.machines.count / 2) { machine.kill() }
+            cluster.run(for: .seconds(2))
+            pauseRepeatedly(followers[0], for: milliseconds(1000...1000))
+        }
+    }
+
+    private func pauseRepeatedly(_ machine: SimulatedMachine, for duration: ClosedRange<Nanoseconds>) {
+        cluster.schedule(in: milliseconds(500...1500)) { [self] in
+            guard isTroubled, let gateway = machine.gateway else { return }
+            let pause = cluster.draw(duration)
+            machine.stall(gateway.threads + [gateway.addressGuard.thread], for: pause)
+            cluster.schedule(after: pause) { [self] in pauseRepeatedly(machine, for: duration) }
+        }
+    }
+
+    private func endTrouble() {
+        cluster.trace("the trouble ends")
+        isTroubled = false
+        (cluster.network.delay, cluster.network.retransmissionRate) = (SimulatedNetwork.quietDelay, 0)
+        for machine in cluster.machines { machine.start() }
+    }
+}

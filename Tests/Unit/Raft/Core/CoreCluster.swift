@@ -56,13 +56,14 @@ struct CoreCluster {
     mutating func add(
         _ id: NodeID, recovered: RecoveredRaftState, resuming: RaftResumeState? = nil,
         limits: RaftLimits = RaftLimits(),
-        timing: RaftTiming = .lan, after previous: RaftTiming? = nil
+        timing: RaftTiming = .lan, after previous: RaftTiming? = nil, adaptsLease: Bool = true
     ) {
         // Send commit notices without delay, because time advances only in `run`.
         var timing = timing
         timing.commitNoticeDelay = .zero
         let settings = RaftSettings(
-            id: id, timing: timing, previousLeaseWaitTime: previous?.leaseWaitTime ?? .zero, limits: limits,
+            id: id, timing: timing, previousLeaseWaitTime: previous?.leaseWaitTime ?? .zero, adaptsLease: adaptsLease,
+            limits: limits,
             seed: id.number * 77 + sequence)
         nodes[id] = Node(core: Raft(settings, recovered: recovered, resuming: resuming, at: now))
     }

@@ -85,6 +85,8 @@ struct HeartbeatFastPathTests {
         cluster[1].propose(ProposalID(node: NodeID(1), boot: 1, sequence: 1), [1], at: cluster.now)
         cluster.settle()
         while cluster[1].nextDeadline > cluster.now { cluster.run(.milliseconds(1), ticking: []) }
+        // Declining may advance the clock.
+        for id in [UInt64(1), 2] { cluster[id].didApply(through: .zero, at: cluster.now) }
         let before = cluster[1]
         var leader = before
         let didSend = leader.sendFastHeartbeats(at: cluster.now, under: before.lease) { _, _ in }

@@ -98,8 +98,10 @@ import Testing
     /// Otherwise the node would wait for a long-expired lease after its next restart (simulation seed 732).
     @Test func voterThatBecameLeaderClearsItsExpiredPromise() throws {
         var cluster = try clusterWithLongLease()
-        try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)
-        cluster.settle()
+        cluster.nodes[NodeID(1)]!.isStopped = true
+        for id in [UInt64(2), 3] { cluster[id].handleProcessDeath(NodeID(1), at: cluster.now) }
+        cluster.run(.milliseconds(3))
+        cluster.add(NodeID(1), recovered: recovered(cluster[1]))
         #expect(cluster[2].hardState.promisedTerm < cluster[2].term && cluster[2].hardState.promisedTerm > .zero)
         cluster.run(RaftTiming.lan.longLeaseDuration + .milliseconds(500))
         #expect(cluster.leader == NodeID(2) && cluster[2].hardState.promisedTerm == .zero)

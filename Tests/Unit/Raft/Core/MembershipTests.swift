@@ -47,7 +47,7 @@ import Testing
         cluster.run(.milliseconds(200))
         #expect(cluster[3].status.hasQuorum)
         cluster.isolate(3)
-        cluster.run(.milliseconds(200))
+        cluster.run(RaftTiming.lan.longLeaseDuration + .milliseconds(200))
         #expect(!cluster[3].status.hasQuorum && cluster[3].role == .follower)
     }
 
@@ -149,7 +149,7 @@ import Testing
         try change(&cluster, .remove(NodeID(1)))
         #expect(cluster[1].membership.voters == [NodeID(2)] && cluster[2].membership.isJoint)
         cluster.shouldHold = { _ in true }
-        cluster.run(.milliseconds(150))
+        cluster.run(RaftTiming.lan.longLeaseDuration + .milliseconds(150))
         #expect(cluster.leader == nil)
         cluster.shouldHold = { _ in false }
         cluster.run(.milliseconds(500))

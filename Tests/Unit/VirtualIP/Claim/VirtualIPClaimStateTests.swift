@@ -121,7 +121,7 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
     @Test(arguments: [
         (Claim.Conditions(120, nil), Claim.Reason.leadershipLost, false),
         (Claim.Conditions(120, lease(4, until: 160, from: 150)), .leadershipLost, false),
-        (Claim.Conditions(140, lease(3, until: 140)), .leaseExpired, true),
+        (Claim.Conditions(140, lease(3, until: 140)), .leaseExpired, false),
         (Claim.Conditions(120, lease(3, until: 140), carrier: false), .carrierLost, true),
         (Claim.Conditions(120, lease(3, until: 140), shuttingDown: true), .shuttingDown, true),
     ])
@@ -134,9 +134,17 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(claim.held == [])
     }
 
-    @Test func doesNotClaimAgainInAReleasedTerm() {
+    @Test func claimsAgainAtOnceAfterEveryLapse() {
         var claim = holding()
-        _ = claim.turn(.init(140, lease(3, until: 140)))
+        for time in stride(from: 140, to: 2000, by: 50) as StrideTo<UInt64> {
+            _ = claim.turn(.init(time, time % 100 == 40 ? lease(3, until: time) : nil))
+            #expect(claim.turn(.init(time + 10, lease(3, until: time + 50))) == claimOne)
+        }
+    }
+
+    @Test func doesNotClaimAgainInTheTermOfAFault() {
+        var claim = holding()
+        _ = claim.turn(.init(130, lease(3, until: 140), carrier: false))
         #expect(claim.turn(.init(141, lease(3, until: 180))) == [])
         #expect(claim.turn(.init(150, lease(4, until: 190))) == claimOne)
     }
@@ -204,16 +212,14 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(Array(resigned.prefix(7)) == [1, 2, 4, 8, 13, 18, 23])
     }
 
-    /// When a whole cluster is paused, the lease expires but the leader may stay the same. Another node must take over
-    /// immediately, however often that happens.
     @Test func resignsWithoutBackoffAfterHoldingForAWhile() {
         var claim = Claim()
         for term in UInt64(1)...20 {
             let start = term * 1500
             #expect(claim.turn(.init(start, lease(term, until: start + 1040))) == claimOne)
-            let actions = claim.turn(.init(start + 1050, lease(term, until: start + 1040)))
+            let actions = claim.turn(.init(start + 1030, lease(term, until: start + 1040), carrier: false))
             #expect(
-                actions == [.release(one, because: .leaseExpired), .resign(because: .leaseExpired)], "term \(term)")
+                actions == [.release(one, because: .carrierLost), .resign(because: .carrierLost)], "term \(term)")
         }
     }
 
@@ -287,7 +293,9 @@ private struct RandomWalkModel {
                 if !held.contains(address) { return "announced \(address), which is not held" }
             case .release(let address, let reason):
                 if held.remove(address) == nil { return "released \(address), which is not held" }
-                if reason != .removedFromConfiguration { releasedTerms.insert(lastHeldTerm) }
+                if ![.removedFromConfiguration, .leaseExpired, .leadershipLost].contains(reason) {
+                    releasedTerms.insert(lastHeldTerm)
+                }
             case .resign:
                 if lease == nil { return "resigned without leading" }
             }

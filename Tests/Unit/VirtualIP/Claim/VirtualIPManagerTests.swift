@@ -76,7 +76,7 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(provider.present == [one, two])
         #expect(provider.announcements == 4)
         let end = manager.turn(now: at(140), lease: lease)
-        #expect(end.didHeldAddressesChange && end.resignation == .leaseExpired)
+        #expect(end.didHeldAddressesChange && end.resignation == nil)
         #expect(provider.present == [])
     }
 
@@ -191,7 +191,7 @@ private final class FakeProvider: VirtualIPProvider {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
         #expect(provider.extendedUntil == at(135))
-        #expect(manager.turn(now: at(135), lease: lease).resignation == .leaseExpired)
+        #expect(manager.turn(now: at(135), lease: lease).didHeldAddressesChange && manager.isClear)
     }
 
     @Test func leaseExtensionsReachTheProvider() {
@@ -219,7 +219,7 @@ private final class FakeProvider: VirtualIPProvider {
         provider.extendsTooLate = true
         extended.validUntil = at(160)
         _ = manager.turn(now: at(148), lease: extended)
-        #expect(manager.turn(now: at(160), lease: extended).resignation == .leaseExpired)
+        #expect(manager.turn(now: at(160), lease: extended).didHeldAddressesChange)
         #expect(provider.present == [])
     }
 
@@ -281,7 +281,7 @@ private final class FakeProvider: VirtualIPProvider {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
         (provider.lost, provider.present) = ([one], [])
-        #expect(manager.turn(now: at(140), lease: lease).resignation == .leaseExpired)
+        #expect(manager.turn(now: at(140), lease: lease).didHeldAddressesChange)
         #expect(provider.present == [])
     }
 

@@ -89,4 +89,9 @@ import gwnode
         recordRequest(50, until: 51, succeeded: true)
         #expect(timeline.isOver(at: Self.at(1100), oldestPendingStart: nil))
     }
+
+    @Test mutating func aFaultLastsUntilItCountsAsADeath() {
+        recordStatus(60, term: 4, leader: 2, holder: 2)
+        #expect(timeline.isFaultTooBrief(at: Self.at(560)) && !timeline.isFaultTooBrief(at: Self.at(561)))
+    }
 }

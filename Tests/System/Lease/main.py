@@ -1,0 +1,83 @@
+"""Slows a cluster with the default timing down, and checks what clients and operators see. Argument: the binary."""
+
+import re
+import socket
+import sys
+import tempfile
+from pathlib import Path
+
+from lab.checks import check
+from lab.cluster import Cluster
+from lab.network import VIP, Network, addresses_of, enter_namespaces
+from lab.troubles import links
+from lab.waiting import TIMEOUT, wait_for
+
+PORT = 8080
+GATEWAY = {
+    "virtualAddresses": [VIP],
+    "listeners": [{"name": "web", "port": PORT}],
+    "routes": [{"path": "/", "respond": {"body": "hello"}}],
+}
+
+
+def holder(cluster):
+    return wait_for("a holder", lambda: [node for node in cluster.nodes if VIP in addresses_of(f"gw{node}")])[0]
+
+
+def is_served(connection):
+    connection.sendall(b"GET / HTTP/1.1\r\nHost: test\r\n\r\n")
+    return connection.recv(4096).endswith(b"hello")
+
+
+def connect():
+    return socket.create_connection((VIP, PORT), TIMEOUT)
+
+
+def a_delay_lengthens_the_lease(cluster, network):
+    with connect() as connection:
+        check("a client is served", holds=is_served(connection))
+        delay = links.delay(network, round_trip=0.1)
+        for node in cluster.nodes:
+            wait_for(
+                f"the round trip in the status of node {node}",
+                lambda node=node: cluster.status(node).get("longLease", {}).get("roundTripMicroseconds", 0) >= 100_000,
+            )
+        check("its connection continues", holds=is_served(connection))
+    return delay
+
+
+def operators_learn_the_reason(cluster):
+    wait_for("the warning", lambda: "the nodes or their network are slow" in cluster.run("status")[1])
+    check("the status has a line for the lease", holds="lease: 2 s since" in cluster.run("status")[1])
+    metrics = cluster.get(holder(cluster), "/metrics").decode()
+    check("one reason is set in the metrics", holds=len(re.findall(r"gwnode_raft_long_lease{.*} 1", metrics)) == 1)
+
+
+def a_dead_holder_is_replaced(cluster, network):
+    network.cable(holder(cluster), "down").wait()
+    with wait_for("a connection to the next holder", try_to_connect) as connection:
+        check("the next holder serves", holds=is_served(connection))
+
+
+def try_to_connect():
+    try:
+        return connect()
+    except OSError:
+        return None
+
+
+def main():
+    enter_namespaces(or_skip="lease")
+    network = Network(3)
+    with tempfile.TemporaryDirectory() as folder, Cluster(sys.argv[1], Path(folder), network=network) as cluster:
+        cluster.write("gateway.json5", GATEWAY)
+        cluster.configure([None] * 3, timing="lan", workers=1)
+        cluster.start(*cluster.nodes)
+        cluster.wait_for_status(0)
+        delay = a_delay_lengthens_the_lease(cluster, network)
+        operators_learn_the_reason(cluster)
+        a_dead_holder_is_replaced(cluster, network)
+        delay.repair()
+
+
+main()

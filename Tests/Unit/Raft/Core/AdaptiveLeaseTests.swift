@@ -1,0 +1,111 @@
+import Posix
+import Raft
+import Testing
+
+@Suite struct AdaptiveLeaseTests {
+    private func steadyCluster(_ ids: [NodeID] = CoreCluster.ids, adaptsLease: Bool = true) -> CoreCluster {
+        var cluster = CoreCluster(ids)
+        let empty = RecoveredRaftState(initialMembership: Membership(voters: ids))
+        for id in ids { cluster.add(id, recovered: empty, adaptsLease: adaptsLease) }
+        cluster.elect(1)
+        cluster.run(.milliseconds(100))
+        return cluster
+    }
+
+    private func symptom(_ core: Raft) -> Slowdown.Symptom? {
+        if case .slowdown(let slowdown) = core.status.longLeaseReason { slowdown.symptom } else { nil }
+    }
+
+    /// Delays the leader's replies, while the followers' timers stand still.
+    private func delayReplies(in cluster: inout CoreCluster, by delay: Nanoseconds) {
+        cluster.shouldHold = { $0.to == NodeID(1) }
+        cluster.run(delay, ticking: [NodeID(1)])
+        cluster.releaseHeld()
+        cluster.run(.milliseconds(20), ticking: [NodeID(1)])
+    }
+
+    @Test func aLapseLengthensTheLeaseInTheSameTerm() throws {
+        var cluster = steadyCluster()
+        let term = cluster[1].term
+        #expect(cluster[1].status.longLeaseEnd == nil)
+        delayReplies(in: &cluster, by: .milliseconds(200))
+        let lease = try #require(cluster[1].lease)
+        #expect(lease.term == term && lease.validUntil > cluster.now + .seconds(1) && symptom(cluster[1]) == .lapse)
+    }
+
+    @Test func theNodeFileCanKeepTheLeaseShort() {
+        var cluster = steadyCluster(adaptsLease: false)
+        delayReplies(in: &cluster, by: .milliseconds(200))
+        cluster.nodes[NodeID(3)]!.isStopped = true
+        cluster.run(.milliseconds(1500))
+        #expect(cluster.leader != nil)
+        #expect(!cluster.sent.contains { if case .longLeaseRequest = $0.message { true } else { false } })
+    }
+
+    @Test func renewalsEndAsSoonAsTheMissingVoterReturns() {
+        var cluster = steadyCluster()
+        cluster.isolate(3)
+        cluster.run(.milliseconds(1100))
+        #expect(cluster[1].status.longLeaseReason == .bareMajority)
+        cluster.releaseHeld()
+        #expect(cluster[1].status.longLeaseReason == nil)
+    }
+
+    @Test func oneVoterOrTwoWithHoldNeverLengthenTheLease() {
+        var pair = steadyCluster([NodeID(1), NodeID(2)])
+        #expect(pair[1].status.longLeaseReason == .bareMajority)
+        pair[1].hostMayHoldAlone = true
+        for var cluster in [pair, steadyCluster([NodeID(1)])] {
+            cluster[1].recordLapse(at: cluster.now)
+            #expect(cluster[1].status.longLeaseReason == nil)
+        }
+    }
+
+    @Test(arguments: [(200, true), (700, false)] as [(UInt64, Bool)])
+    func anElectionIsNeedlessOnlyIfTheLeaderReturnsSoon(silence: UInt64, isNeedless: Bool) {
+        var cluster = steadyCluster()
+        cluster.isolate(1)
+        cluster.run(.milliseconds(silence), ticking: [NodeID(2), NodeID(3)])
+        cluster.releaseHeld()
+        #expect(cluster.leader == NodeID(2) && symptom(cluster[2]) == (isNeedless ? .needlessElection : nil))
+    }
+
+    @Test func aTransferIsNoSlowdown() throws {
+        var cluster = steadyCluster()
+        try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)
+        cluster.run(.milliseconds(100))
+        #expect(cluster.leader == NodeID(2) && cluster[2].status.longLeaseReason == nil)
+    }
+
+    @Test func aDeposedLeaderThatResignsIsNotReinstated() {
+        var cluster = steadyCluster()
+        let term = cluster[1].term
+        cluster.isolate(1)
+        cluster.run(.milliseconds(100), ticking: [NodeID(1)])
+        cluster[1].stepDown(at: cluster.now)
+        cluster.releaseHeld()
+        #expect(cluster[1].lease?.term != term)
+    }
+
+    @Test func onlyRepeatedLateAcknowledgementsAreASlowdown() {
+        var detector = SlowdownDetector(.lan)
+        for second in [1, 2, 10, 11, 12] as [UInt64] {
+            let now = Instant.zero + .seconds(second)
+            detector.recordLateAcknowledgement(at: now)
+            #expect((detector.slowdown(at: now) != nil) == (second == 12))
+        }
+    }
+
+    @Test func theQuietTimeGrowsWithEachRelapseAndStartsOverLater() {
+        var detector = SlowdownDetector(.lan)
+        var now = Instant.zero
+        let quietSeconds = ([1, 1, 1, 1, 1, 1, 1, 3600] as [UInt64]).map { pause in
+            now = now + .seconds(pause)
+            let start = now
+            detector.record(.lapse, at: now)
+            while detector.slowdown(at: now) != nil { now = now + .seconds(1) }
+            return (now - start).seconds
+        }
+        #expect(quietSeconds == [16, 32, 64, 128, 256, 512, 512, 16])
+    }
+}

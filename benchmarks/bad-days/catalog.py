@@ -100,6 +100,24 @@ def delay_200ms(day: Day) -> None:
 
 
 @scenario("lease")
+def holder_dies_during_delay(day: Day) -> None:
+    day.cause(links.delay(day.network, round_trip=0.05))
+    time.sleep(day.seconds / 2)
+    day.expect_failover()
+    day.cause(day.side.powered_off(day.holder()))
+
+
+@scenario("lease")
+def loss_5_percent(day: Day) -> None:
+    day.cause(links.loss(percent=5))
+
+
+@scenario("lease")
+def loss_10_percent(day: Day) -> None:
+    day.cause(links.loss(percent=10))
+
+
+@scenario("lease")
 def loss_15_percent(day: Day) -> None:
     day.cause(links.loss(percent=15))
 

@@ -134,7 +134,8 @@ def one_round(observer, inject, former, patience):
             inject()
             injected = time.monotonic()
         is_calm = now - attempts.last_failure > 0.25
-        if injected and now - injected > 0.3 and observer.owner != former and is_calm:
+        # A holder that returned sooner would count as slow instead of dead, and lengthen the next round's lease.
+        if injected and now - injected > 0.7 and observer.owner != former and is_calm:
             break
         if now - start > patience or observer.doubles * INTERVAL > TWO_OWNERS_SECONDS:
             break

@@ -1,21 +1,20 @@
 import Model
 import Posix
 
-extension SchemaField where Value == Nanoseconds {
+extension SchemaField where Value == Nanoseconds? {
     static var pauseTolerance: SchemaField {
         .optional(
             "pauseTolerance", .duration(from: .zero, to: GatewayConfiguration.maxPauseTolerance),
-            default: GatewayConfiguration.defaultPauseTolerance,
             "Longest pause of a holder, such as for a snapshot, that its connections survive. If its machine has died, "
                 + "clients whose connections cannot be rebuilt wait this long for a reset. Needs forwardConnections in "
-                + "the node files."
-        ).example("\"3s\"").since(.fourth)
+                + "the node files. The default is 3s, or 1s below feature level 5."
+        ).example("\"5s\"").since(.fourth)
     }
 }
 
 extension GatewayConfiguration {
-    /// Whether the file asks for a tolerance. Zero asks for none, which every cluster can provide.
-    var hasCustomPauseTolerance: Bool { pauseTolerance != Self.defaultPauseTolerance && pauseTolerance != .zero }
+    /// Whether the file asks for a tolerance. Zero asks for none, and releases accept 1 s in any file.
+    var hasCustomPauseTolerance: Bool { ![nil, .zero, Self.legacyPauseTolerance].contains(pauseTolerance) }
 }
 
 extension NodeConfiguration {

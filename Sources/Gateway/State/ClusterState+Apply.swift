@@ -71,7 +71,7 @@ extension ClusterState {
     mutating func recordMainFile(_ change: ConfigurationChange, as revision: ConfigurationRevision) {
         if let configuration { appendToHistory(configuration) }
         // The level is raised before such a change is proposed. Checking it here keeps every snapshot readable.
-        let pauseTolerance = level >= .fourth ? change.pauseTolerance : GatewayConfiguration.defaultPauseTolerance
+        let pauseTolerance = level >= .fourth ? change.pauseTolerance : GatewayConfiguration.legacyPauseTolerance
         configuration = CommittedConfiguration(
             revision: revision, source: change.source, virtualAddresses: change.virtualAddresses,
             spreadsAddresses: change.spreadsAddresses, pauseTolerance: pauseTolerance, author: change.author,

@@ -64,6 +64,12 @@ package struct ClusterState: Equatable, Sendable {
     /// The revision of the active configuration, or `ConfigurationRevision.none` before the first.
     package var revision: ConfigurationRevision { max(configuration?.revision ?? .none, parts.revision) }
 
+    /// The stored tolerance is 1 s both for a file that says so and for one without the key, so the caller must tell.
+    package func pauseTolerance(isOmittedFromFile: Bool) -> Nanoseconds {
+        guard let stored = configuration?.pauseTolerance else { return .zero }
+        let usesDefault = isOmittedFromFile && level >= .fifth && stored == GatewayConfiguration.legacyPauseTolerance
+        return usesDefault ? GatewayConfiguration.defaultPauseTolerance : stored
+    }
 }
 
 /// A configuration that the cluster agreed on.
@@ -84,7 +90,7 @@ package struct CommittedConfiguration: Equatable, Sendable {
 
     package init(
         revision: ConfigurationRevision, source: String, virtualAddresses: [IPAddress], spreadsAddresses: Bool = false,
-        pauseTolerance: Nanoseconds = GatewayConfiguration.defaultPauseTolerance,
+        pauseTolerance: Nanoseconds = GatewayConfiguration.legacyPauseTolerance,
         author: String, message: String = "", at: WallTime
     ) {
         self.revision = revision

@@ -91,7 +91,7 @@ package struct ConfigurationChange: Equatable, Sendable {
 
     package init(
         source: String, backends: [BackendKey], virtualAddresses: [IPAddress], spreadsAddresses: Bool = false,
-        pauseTolerance: Nanoseconds = GatewayConfiguration.defaultPauseTolerance,
+        pauseTolerance: Nanoseconds = GatewayConfiguration.legacyPauseTolerance,
         expectedRevision: ConfigurationRevision?, author: String, message: String = "", at: WallTime
     ) {
         self.source = source
@@ -109,7 +109,7 @@ package struct ConfigurationChange: Equatable, Sendable {
     /// description, or nil if level 1 suffices. Keys in the text may require a higher level, which only the parser can
     /// determine.
     package var levelRequirement: FeatureLevelRequirement? {
-        if pauseTolerance != GatewayConfiguration.defaultPauseTolerance {
+        if pauseTolerance != GatewayConfiguration.legacyPauseTolerance {
             return FeatureLevelRequirement(level: .fourth, feature: "pauseTolerance")
         }
         if hasAddressRules {
@@ -135,7 +135,8 @@ package struct ConfigurationChange: Equatable, Sendable {
     ) {
         self.init(
             source: source, backends: configuration.backendKeys, virtualAddresses: configuration.virtualAddresses,
-            spreadsAddresses: configuration.spreadsAddresses, pauseTolerance: configuration.pauseTolerance,
+            spreadsAddresses: configuration.spreadsAddresses,
+            pauseTolerance: configuration.pauseTolerance ?? GatewayConfiguration.legacyPauseTolerance,
             expectedRevision: expectedRevision, author: author, message: message, at: at)
         hasAddressRules = !configuration.addressRules.isEmpty
     }

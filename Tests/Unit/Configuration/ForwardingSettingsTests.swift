@@ -32,7 +32,7 @@ import Testing
 
     @Test func onlyAFileWithPauseToleranceNeedsTheFourthLevel() throws {
         let plain = try gateway(Self.address)
-        #expect(plain.value.pauseTolerance == .seconds(1) && plain.levelRequirement == nil)
+        #expect(plain.value.pauseTolerance == nil && plain.levelRequirement == nil)
         for (text, tolerance) in [("0s", Nanoseconds.zero), ("1s", .seconds(1)), ("10s", .seconds(10))] {
             let loaded = try gateway("\(Self.address), pauseTolerance: '\(text)'")
             #expect(loaded.value.pauseTolerance == tolerance && loaded.levelRequirement?.level == .fourth)

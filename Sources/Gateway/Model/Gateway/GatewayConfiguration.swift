@@ -18,7 +18,8 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package var spreadsAddresses: Bool
     package var withoutQuorum = WithoutQuorumPolicy.release
     /// The time for which a new holder does not reset the connections of a holder that has fallen silent.
-    package var pauseTolerance = GatewayConfiguration.defaultPauseTolerance
+    /// Nil if the file leaves it to the default, which depends on the feature level.
+    package var pauseTolerance: Nanoseconds?
     /// Whether every fit node holds every virtual address, and routers distribute the clients.
     package var isAnycast = false
     /// The ports that serve clients. Names are unique, and so is each port on an address.
@@ -42,7 +43,9 @@ package struct GatewayConfiguration: Equatable, Sendable {
     package var partGrants: [PartGrant] = []
 
     /// The replicated state omits this value, so changing it changes the meaning of stored configurations.
-    package static let defaultPauseTolerance = Nanoseconds.seconds(1)
+    package static let legacyPauseTolerance = Nanoseconds.seconds(1)
+    /// Applies from feature level 5, because all nodes must agree on the tolerance.
+    package static let defaultPauseTolerance = Nanoseconds.seconds(3)
     package static let maxPauseTolerance = Nanoseconds.seconds(10)
 
     package init(

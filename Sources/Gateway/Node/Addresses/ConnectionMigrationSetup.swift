@@ -121,8 +121,10 @@ struct ConnectionMigrationSetup {
                 let waits = view.state.drainedWithoutTimeout.contains(view.raft.id)
                 timeout = waits ? max(timeout, ConnectionForwarding.maxOwnership) : stopTimeout
             }
+            let isOmitted = dataPlane.omitsPauseTolerance.load(ordering: .relaxed)
             return ConnectionForwarding.Policy(
-                pauseTolerance: view?.state.configuration?.pauseTolerance ?? .zero, ownerTimeout: timeout,
+                pauseTolerance: view?.state.pauseTolerance(isOmittedFromFile: isOmitted) ?? .zero,
+                ownerTimeout: timeout,
                 stopTimeout: stopTimeout, isStale: view?.isStale == true)
         }
 

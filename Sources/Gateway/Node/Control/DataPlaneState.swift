@@ -53,6 +53,8 @@ package final class DataPlaneState: Sendable {
     private let state: Lock<Storage>
     /// Has a lock of its own, because the renewal of a grant cannot wait for a new routing table.
     let replacedProcesses = Lock(ReplacedProcesses())
+    /// Whether the gateway file lacks `pauseTolerance`. It is outside `state` for the same reason.
+    let omitsPauseTolerance = Atomic(false)
 
     /// The I/O engine that the workers use. It is already resolved, so never `auto`.
     let engine: IOEngineKind
@@ -74,6 +76,11 @@ package final class DataPlaneState: Sendable {
     func withState<Result: Sendable>(_ body: (inout Storage) -> Result) -> Result { state.withLock { body(&$0) } }
 
     var configuration: GatewayConfiguration? { state.withLock { $0.configuration } }
+
+    func setUnresolvedConfiguration(_ configuration: GatewayConfiguration) {
+        omitsPauseTolerance.store(configuration.pauseTolerance == nil, ordering: .relaxed)
+        state.withLock { $0.unresolvedConfiguration = configuration }
+    }
 
     var files: AssembledConfiguration? { state.withLock { $0.files } }
 

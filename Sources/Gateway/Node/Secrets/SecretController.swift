@@ -44,7 +44,7 @@ final class SecretController {
     /// Returns the configuration with the values of its secrets filled in.
     func resolved(_ configuration: GatewayConfiguration) -> GatewayConfiguration {
         self.configuration = configuration
-        dataPlane.withState { $0.unresolvedConfiguration = configuration }
+        dataPlane.setUnresolvedConfiguration(configuration)
         resolver = SecretResolver(key: keyring.current) { [secrets, keyring, level] name in
             // Releases before 0.2.0 stored such a reference from the admin API as literal text, and served it as that.
             level < .third ? SecretText.reference(to: name) : secrets.value(of: name, keyring)

@@ -11,7 +11,7 @@ private enum AddressFlag {
 
 extension BinaryWriter {
     mutating func write(spreadsAddresses: Bool, hasRules: Bool, pauseTolerance: Nanoseconds) {
-        let hasTolerance = pauseTolerance != GatewayConfiguration.defaultPauseTolerance
+        let hasTolerance = pauseTolerance != GatewayConfiguration.legacyPauseTolerance
         let flags: UInt8 = (spreadsAddresses ? AddressFlag.spreadsAddresses : 0) | (hasRules ? AddressFlag.hasRules : 0)
         write(hasTolerance ? flags | AddressFlag.hasPauseTolerance : flags)
         if hasTolerance { write(pauseTolerance.count) }
@@ -29,7 +29,7 @@ extension BinaryReader {
         guard flags & ~known == 0 else { throw .invalid(label: "spread", offset: start) }
         let (spreads, hasRules) = (flags & AddressFlag.spreadsAddresses != 0, flags & AddressFlag.hasRules != 0)
         if flags & AddressFlag.hasPauseTolerance == 0 {
-            return (spreads, hasRules, GatewayConfiguration.defaultPauseTolerance)
+            return (spreads, hasRules, GatewayConfiguration.legacyPauseTolerance)
         }
         let tolerance = Nanoseconds(try read(UInt64.self))
         guard tolerance <= GatewayConfiguration.maxPauseTolerance else {

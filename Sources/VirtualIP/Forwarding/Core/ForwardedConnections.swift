@@ -25,10 +25,17 @@ struct ForwardedConnections {
         /// Whether this node has gained the address while the peer may have had connections that it had not listed.
         var isAwaited = false
         var isRevoked = false
+        var isReportedDead = false
         /// Whether the peer has listed all connections of its tenure.
         var isAccountedFor = false
 
         var mayReturn: Bool { role != .none && !isForwarded && !isRevoked }
+
+        /// The silence during a long lease counts as part of the pause. It began before the next report was due.
+        func endOfPause(tolerating tolerance: Nanoseconds, heldSince: Instant) -> Instant {
+            let silence = min(heldSince - (heardAt + OwnedConnections.holderReportInterval), maxCountedSilence)
+            return heldSince + max(tolerance - silence, min(tolerance, shortWait))
+        }
 
         /// Returns whether the report follows the previous one.
         mutating func record(_ report: ConnectionReport, isHeld: Bool, suppressesResets: Bool, at now: Instant) -> Bool
@@ -43,7 +50,7 @@ struct ForwardedConnections {
             if report.role == .suspended, isHeld, !isForwarded, !isRevoked {
                 (isAwaited, isRevoked) = (suppressesResets, !suppressesResets)
             }
-            (heardAt, mac) = (now, report.mac)
+            (heardAt, mac, isReportedDead) = (now, report.mac, false)
             let isInOrder = report.sequence == 0 || report.sequence == nextSequence
             nextSequence = isInOrder ? report.sequence &+ 1 : nil
             guard isInOrder, !isRevoked else { return isInOrder }
@@ -57,6 +64,10 @@ struct ForwardedConnections {
 
     /// A connection whose handshake overlaps a move is listed a little later, and must not be reset before.
     private static let listingDelay = Nanoseconds.milliseconds(300)
+    /// A longer silence before a takeover was an outage of the whole cluster, after which the peer needs time to reconnect.
+    private static let maxCountedSilence = Nanoseconds.seconds(2)
+    /// The wait for a peer that has used up most of `pauseTolerance`, or that its guard has reported dead.
+    private static let shortWait = Nanoseconds.seconds(1)
     /// The time by which a node's view of a silent peer may lag behind the holder's.
     private static let reportSlack = Nanoseconds.milliseconds(1500)
 
@@ -155,6 +166,7 @@ struct ForwardedConnections {
     /// The guard hands over or resets the connections of a killed holder, but knows nothing of an owner's.
     mutating func handleDeath(of node: NodeID) {
         peers[node]?.upgradesUntil = .zero
+        peers[node]?.isReportedDead = true
         if peers[node] != nil, !isForwarding(to: node) { revoke(node) }
     }
 
@@ -270,10 +282,12 @@ struct ForwardedConnections {
             if let heldSince {
                 // A list that has started to arrive is waited for as long as its sender is heard.
                 let isListing = peer.role != .holder && peer.heardAt > heldSince
+                let wait = peer.isReportedDead ? min(maxSilence, Self.shortWait) : maxSilence
                 end =
                     peer.isForwarded || peer.isAwaited && isListing
-                    ? max(peer.heardAt, heldSince, peer.upgradesUntil) + maxSilence
-                    : peer.isAwaited ? heldSince + policy.pauseTolerance : .distantFuture
+                    ? max(peer.heardAt, heldSince, peer.upgradesUntil) + wait
+                    : peer.isAwaited
+                        ? peer.endOfPause(tolerating: policy.pauseTolerance, heldSince: heldSince) : .distantFuture
             } else {
                 let isHeldByAnother = peers.contains {
                     $0.key != node && $0.value.role == .holder && $0.value.heardAt > peer.heardAt + maxSilence

@@ -31,7 +31,7 @@ struct OwnedConnections {
     static let maxConnections = 1 << 18
     /// No connection outlasts its address by more than this, unless the node file says so.
     static let maxOwnership = Nanoseconds.seconds(3600)
-    private static let holderReportInterval = Nanoseconds.seconds(1)
+    static let holderReportInterval = Nanoseconds.seconds(1)
     /// A move whose address is still here after this time has failed.
     private static let leavingTimeout = PlannedMove.handoverTimeout * 3
     /// How long an owner waits for a grant, in addition to `pauseTolerance`.

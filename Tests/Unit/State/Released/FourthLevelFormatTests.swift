@@ -71,6 +71,17 @@ import Testing
         #expect(try ClusterState(decoding: state.encoded()) == state)
     }
 
+    @Test func theLongerDefaultToleranceNeedsTheFifthLevelAndAFileWithoutTheKey() {
+        var state = stateAtFourthLevel()
+        _ = state.apply(.applyConfiguration(change(.seconds(1))))
+        #expect(state.pauseTolerance(isOmittedFromFile: true) == .seconds(1))
+        _ = state.apply(.raiseLevel(.fifth, author: "a", at: Self.time))
+        #expect(state.pauseTolerance(isOmittedFromFile: true) == .seconds(3))
+        #expect(state.pauseTolerance(isOmittedFromFile: false) == .seconds(1))
+        _ = state.apply(.applyConfiguration(change(.zero)))
+        #expect(state.pauseTolerance(isOmittedFromFile: true) == .zero, "the parsed file lags behind the log")
+    }
+
     @Test func aLowerLevelStoresNothingNew() throws {
         var state = ClusterState()
         _ = state.apply(.applyConfiguration(change(.seconds(2))))

@@ -43,6 +43,7 @@ package final class WorkerPool: Sendable {
     package let disk: DiskThreadPool
     private let connectionPublisher: ConnectionRebuildPublisher?
     private let passwords: PasswordChecker
+    private let admission: ClientConnectionLimiter
     package let tokenKeys: JWKSFetcher
     package let signIn: SignInService
     private let state = Lock(State())
@@ -73,7 +74,7 @@ package final class WorkerPool: Sendable {
             accessLog = nil
         }
         let processors = sysconf(Int32(_SC_NPROCESSORS_ONLN))
-        let admission = ClientConnectionLimiter(limit: options.limits.clients, seed: .random(in: 0 ... .max))
+        admission = ClientConnectionLimiter(limit: options.limits.clients, seed: .random(in: 0 ... .max))
         engine = try options.engine.resolved()
         let resumeWithVerdict = { @Sendable [handles] (request: SuspendedRequestHandle, verdict: CredentialVerdict) in
             handles[request.worker].post(.resume(request, .credential(verdict)))
@@ -245,6 +246,9 @@ package final class WorkerPool: Sendable {
 
     /// Ends a connection migration, whether or not the connections have left.
     package func endDeparture() { post(.endDeparture) }
+
+    /// Returns a value for `MigratedConnection.reservation`, or nil if the node is too full.
+    package func reserveConnections(_ count: Int) -> (any Sendable)? { admission.reserve(count) }
 
     /// Distributes migrated connections among the workers, which continue serving them.
     package func adoptConnections(_ connections: [MigratedConnection]) {

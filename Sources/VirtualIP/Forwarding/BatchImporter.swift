@@ -9,20 +9,20 @@ struct BatchImporter {
         var images: [TCPConnectionImage] = []
     }
 
-    private let host: any ConnectionMigrationDelegate
+    private let host: any ConnectionForwardingDelegate
     private let stats: ConnectionMigrationStats
     private let tracking: ConnectionTracking
     private var arrivals: [NodeID: Arrival] = [:]
-    private var restored: [NodeID: [RestoredConnection]] = [:]
+    private var restored: [NodeID: (connections: [RestoredConnection], reservation: any Sendable)] = [:]
 
-    init(_ host: any ConnectionMigrationDelegate, stats: ConnectionMigrationStats, tracking: ConnectionTracking) {
+    init(_ host: any ConnectionForwardingDelegate, stats: ConnectionMigrationStats, tracking: ConnectionTracking) {
         self.host = host
         self.stats = stats
         self.tracking = tracking
     }
 
     /// The connections that the kernel lists although their owners still have them.
-    var uncommittedFlows: [TCPFlow] { restored.values.joined().flatMap(\.flows) }
+    var uncommittedFlows: [TCPFlow] { restored.values.flatMap(\.connections).flatMap(\.flows) }
 
     mutating func receive(_ chunk: TunnelOfferChunk, from node: NodeID) {
         if chunk.offset == 0 {
@@ -48,21 +48,25 @@ struct BatchImporter {
         guard let (tunnels, sessions) = arrival.chunks.map({ try? $0.contents(openingWith: host.keyring) }) ?? ([], [:])
         else { return nil }
         let flows = arrival.images.map(\.flow) + tunnels.flatMap(\.flows)
-        guard flows.allSatisfy({ $0.local.ip == batch.address }) else { return nil }
+        guard flows.allSatisfy({ $0.local.ip == batch.address }),
+            let reservation = host.reserveConnections(arrival.images.count + tunnels.count)
+        else { return nil }
         let connections =
             TCPRepairSocket.restored(arrival.images).map { RestoredConnection.socket($0, sessions[$0.image.flow]) }
             + tunnels.compactMap { RepairedTunnel(restoring: $0, tls: sessions[$0.client.flow]) }.map(
                 RestoredConnection.tunnel)
         guard connections.count == arrival.images.count + tunnels.count else { return nil }
         tracking.admit(flows)
-        restored[batch.peer] = connections
+        restored[batch.peer] = (connections, reservation)
         return flows
     }
 
     /// Returns the connections that it has left out.
     mutating func adopt(_ batch: ConnectionForwarding.Batch, onlyTLS: Bool) -> [TCPFlow] {
-        let offered = restored.removeValue(forKey: batch.peer) ?? []
-        let (connections, tunnels) = RestoredConnection.resume(offered.filter { !onlyTLS || $0.hasTLS })
+        guard let (offered, reservation) = restored.removeValue(forKey: batch.peer) else { return [] }
+        var (connections, tunnels) = RestoredConnection.resume(offered.filter { !onlyTLS || $0.hasTLS })
+        for index in connections.indices { connections[index].reservation = reservation }
+        for index in tunnels.indices { tunnels[index].client.reservation = reservation }
         host.adopt(connections)
         host.adopt(tunnels: tunnels)
         stats.addMovedHere(connections.count + tunnels.count)

@@ -17,6 +17,9 @@ package protocol ConnectionForwardingDelegate: ConnectionMigrationDelegate {
     /// Makes the workers release the connections that they had to skip because the last batch was full.
     func releaseNextBatch()
 
+    /// Returns a value for `MigratedConnection.reservation`, or nil if the node is too full.
+    func reserveConnections(_ count: Int) -> (any Sendable)?
+
     /// Returns once the workers have closed the connections silently.
     func drop(_ selection: ConnectionSelection)
 

@@ -24,6 +24,8 @@ package struct MigratedConnection: Sendable {
     package var socket: DetachedSocket
     package var local: SocketAddress
     package var peer: SocketAddress
+    /// Keeps a slot below `limits.connections` free for as long as this value exists.
+    package var reservation: (any Sendable)?
     package var flow: ConnectionRebuildRecord.Flow { .init(local: local, peer: peer) }
 
     package init(_ socket: DetachedSocket, local: SocketAddress, peer: SocketAddress) {

@@ -139,6 +139,7 @@ struct ConnectionMigrationSetup {
         }
 
         func setBackgroundDeparture(_ departing: DepartingConnections?) { workers.setBackgroundDeparture(departing) }
+        func reserveConnections(_ count: Int) -> (any Sendable)? { workers.reserveConnections(count) }
         func releaseNextBatch() { workers.releaseBatch() }
         func drop(_ selection: ConnectionSelection) { workers.drop(selection, waitingUntil: .now() + Self.dropTimeout) }
         func report(_ status: ForwardingStatus) { dataPlane.reportExtension.update { $0.forwarding = status } }

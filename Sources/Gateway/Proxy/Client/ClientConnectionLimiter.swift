@@ -3,7 +3,22 @@ import Synchronization
 
 /// Limits the number of open client connections across all workers, both in total and per client address.
 final class ClientConnectionLimiter: Sendable {
+    /// Keeps slots from new clients until the connections that migrate here have been admitted or discarded.
+    final class Reservation: Sendable {
+        private let limiter: ClientConnectionLimiter
+        private let count: Int
+
+        fileprivate init(_ count: Int, in limiter: ClientConnectionLimiter) {
+            self.limiter = limiter
+            self.count = count
+            limiter.reserved.add(count, ordering: .sequentiallyConsistent)
+        }
+
+        deinit { limiter.reserved.subtract(count, ordering: .sequentiallyConsistent) }
+    }
+
     private let limit: Int
+    private let reserved = Atomic<Int>(0)
     private let total = Atomic<Int>(0)
     private let addresses: ConnectionsPerClientIPSketch
 
@@ -13,10 +28,18 @@ final class ClientConnectionLimiter: Sendable {
     }
 
     /// Counts a new connection against the total limit. Returns false if the limit is reached.
-    func tryAcquire() -> Bool {
-        if total.add(1, ordering: .relaxed).newValue <= limit { return true }
+    func tryAcquire(isReserved: Bool) -> Bool {
+        let count = total.add(1, ordering: .sequentiallyConsistent).newValue
+        if count + (isReserved ? 0 : reserved.load(ordering: .sequentiallyConsistent)) <= limit { return true }
         release()
         return false
+    }
+
+    /// Returns nil if there is no room for `count` more connections.
+    func reserve(_ count: Int) -> Reservation? {
+        let reservation = Reservation(count, in: self)
+        let needed = reserved.load(ordering: .sequentiallyConsistent) + total.load(ordering: .sequentiallyConsistent)
+        return needed <= limit ? reservation : nil
     }
 
     func release() { total.subtract(1, ordering: .relaxed) }

@@ -40,9 +40,10 @@ extension Worker where E: ~Copyable {
     /// - Parameter session: The TLS session of a connection that has migrated here.
     mutating func admitClient(
         _ descriptor: Int32, by settings: ListenerSettings, on listener: ListenerID, from peer: SocketAddress,
-        continuing session: MigratedTLSSession? = nil
+        continuing migrated: MigratedConnection? = nil
     ) -> ConnectionSlot? {
-        guard admission.tryAcquire() else {
+        let isReserved = migrated?.reservation != nil
+        guard admission.tryAcquire(isReserved: isReserved) else {
             refuseConnection(descriptor)
             return nil
         }
@@ -56,7 +57,7 @@ extension Worker where E: ~Copyable {
         // address in its header.
         if !settings.proxyProtocolSources.isEmpty {
             client.state = .awaitingProxyHeader
-        } else if !acquirePeerLimit(of: &client) {
+        } else if !acquirePeerLimit(of: &client), !isReserved {
             admission.release()
             refuseConnection(descriptor)
             return nil
@@ -75,7 +76,7 @@ extension Worker where E: ~Copyable {
         counters.pointee.connectionsAccepted.increase()
         counters.pointee.clientConnections.change(by: 1)
         guard let server = settings.tlsServer else { return slot }
-        guard let session else {
+        guard let session = migrated?.socket.tls else {
             if settings.proxyProtocolSources.isEmpty { engine.startTLS(slot, with: server, peer: peer) }
             return slot
         }

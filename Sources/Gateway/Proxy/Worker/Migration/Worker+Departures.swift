@@ -136,10 +136,9 @@ extension Worker where E: ~Copyable {
                 refuseConnection(descriptor)
                 continue
             }
-            guard let slot = admitClient(descriptor, by: settings, on: listener, from: connection.peer, continuing: tls)
-            else {
-                continue
-            }
+            let slot = admitClient(
+                descriptor, by: settings, on: listener, from: connection.peer, continuing: connection)
+            guard let slot else { continue }
             if settings.acceptsHTTP2 || tls != nil { clients[slot].pointee.state = .detectingProtocol }
             connection.socket.unread.withUnsafeBytes { engine.unreadFromSocket(slot, $0) }
             // The connection has already lasted, so the other nodes learn of it in the next scan.

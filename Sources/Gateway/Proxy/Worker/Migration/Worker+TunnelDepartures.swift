@@ -154,13 +154,9 @@ extension Worker where E: ~Copyable {
 
     private mutating func admitTunnelClient(_ tunnel: MigratedTunnel, on listener: ListenerID) -> ConnectionSlot? {
         let (descriptor, settings) = (tunnel.client.socket.descriptor, listeners.settings(listener))
-        guard
-            let slot = admitClient(
-                descriptor, by: settings, on: listener, from: tunnel.origin.client, continuing: tunnel.client.socket.tls
-            )
-        else {
-            return nil
-        }
+        let slot = admitClient(
+            descriptor, by: settings, on: listener, from: tunnel.origin.client, continuing: tunnel.client)
+        guard let slot else { return nil }
         let client = clients[slot]
         if client.pointee.state == .awaitingProxyHeader { _ = acquirePeerLimit(of: &client.pointee) }
         client.pointee.state = .open

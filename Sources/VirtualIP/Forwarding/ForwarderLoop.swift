@@ -104,9 +104,10 @@ final class ForwarderLoop {
     private func handle(_ message: ConnectionForwarder.Message) {
         switch message {
         case .event(.configured(let addresses)):
+            let added = addresses.filter { !kernel.addresses.contains($0) }
+            if !isUpgrade, !added.isEmpty { destroyOrphans(of: added) }
             // The sets of an address that is removed are emptied first.
-            kernel.configure(
-                kernel.addresses + addresses.filter { !kernel.addresses.contains($0) }, isUpgrade: isUpgrade)
+            kernel.configure(kernel.addresses + added, isUpgrade: isUpgrade)
             kernel.checkIfDue(flows: forwarding.forwardedFlows)
             turn([.configured(addresses)])
             if kernel.addresses != addresses { kernel.configure(addresses, isUpgrade: isUpgrade) }
@@ -128,6 +129,12 @@ final class ForwarderLoop {
             exporter.handleReceipt(of: batch, bytes: bytes, from: node)
         case .batch, .stop: break
         }
+    }
+
+    private func destroyOrphans(of addresses: [IPAddress]) {
+        kernel.refreshHostAddresses()
+        let unused = addresses.filter { !kernel.isHostAddress($0) }
+        try? SocketDiagnostics(ofGatewayWith: ports).destroyOrphans(of: Set(unused))
     }
 
     /// Listing thousands of sockets again would take tens of milliseconds, during which new clients are blocked.

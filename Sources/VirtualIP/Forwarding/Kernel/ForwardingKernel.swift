@@ -79,9 +79,12 @@ struct ForwardingKernel {
         checkCarriers()
     }
 
+    /// Whether another program has put the address on this machine.
+    func isHostAddress(_ address: IPAddress) -> Bool { hostAddresses.contains { $0.address == address } }
+
     /// Whether the peer is on this machine, or in the network of another interface, as its containers are.
     func isOffLink(_ flow: TCPFlow) -> Bool {
-        if flow.hasLocalClient || hostAddresses.contains(where: { $0.address == flow.peer.ip }) { return true }
+        if flow.hasLocalClient || isHostAddress(flow.peer.ip) { return true }
         let networks = hostAddresses.lazy.filter { $0.isNeighbour(flow.peer.ip) }
         return !networks.isEmpty && !networks.contains { $0.interface == links[flow.local.ip]?.index }
     }

@@ -45,6 +45,16 @@ extension SocketDiagnostics {
         try destroy(info.message)
     }
 
+    /// Destroys the closing sockets that no process has. Those of an earlier proxy cannot send without their address, so
+    /// they would be forwarded and awaited for minutes.
+    package borrowing func destroyOrphans(of addresses: Set<IPAddress>) throws(SystemError) {
+        var orphans: [inet_diag_msg] = []
+        try forEach(to: addresses) { socket in
+            if socket.idiag_inode == 0, Self.closingStates.contains(socket.idiag_state) { orphans.append(socket) }
+        }
+        for socket in orphans { try destroy(socket) }
+    }
+
     /// Destroys a socket that sock_diag has returned. The cookie in its ID protects a newer one with the same 4-tuple.
     borrowing func destroy(_ socket: inet_diag_msg) throws(SystemError) {
         var request = inet_diag_req_v2()

@@ -34,6 +34,10 @@ package struct NftablesBatch {
         /// The nftables sets of virtual addresses whose outgoing RSTs are dropped while their connections are being
         /// restored. Each element expires by itself.
         case muted4, muted6
+        /// The virtual addresses for which segments of unknown connections cause no RST. Each element expires by itself.
+        case quiet4, quiet6
+        /// The virtual addresses whose connections wait for a grant, and must not send. Each element expires by itself.
+        case suspended4, suspended6
         /// The addresses of a killed gateway, whose outgoing RSTs pass the closed gate. Each element expires by itself.
         case resetting4, resetting6
         /// The routed addresses that this machine has just withdrawn, and must not send back to the router. Each element
@@ -51,12 +55,15 @@ package struct NftablesBatch {
             .virtual4, .virtual6, .alive4, .alive6, .held4, .held6, .resetting4, .resetting6, .virtualTarget6,
             .aliveTarget6,
         ]
-        package static let resetFilterSets: [AddressSet] = [.muted4, .muted6]
+        package static let resetFilterSets: [AddressSet] = [.muted4, .muted6] + forwardingOutputSets
+        static let forwardingOutputSets: [AddressSet] = [.quiet4, .quiet6, .suspended4, .suspended6]
 
         package static func virtual(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .virtual4 : .virtual6 }
         package static func alive(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .alive4 : .alive6 }
         package static func held(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .held4 : .held6 }
         package static func muted(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .muted4 : .muted6 }
+        static func quiet(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .quiet4 : .quiet6 }
+        static func suspended(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .suspended4 : .suspended6 }
         static func resetting(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .resetting4 : .resetting6 }
         static func granted(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .granted4 : .granted6 }
         static func forwarded(_ address: IPAddress) -> AddressSet { address.isIPv4 ? .forwarded4 : .forwarded6 }
@@ -67,8 +74,11 @@ package struct NftablesBatch {
 
         fileprivate var keyBytes: UInt32 {
             switch self {
-            case .virtual4, .alive4, .held4, .muted4, .resetting4, .withdrawn4, .granted4, .forwarded4: 4
-            case .virtual6, .alive6, .held6, .muted6, .resetting6, .withdrawn6, .granted6, .forwarded6, .virtualTarget6,
+            case .virtual4, .alive4, .held4, .muted4, .resetting4, .withdrawn4, .quiet4, .suspended4, .granted4,
+                .forwarded4:
+                4
+            case .virtual6, .alive6, .held6, .muted6, .resetting6, .withdrawn6, .quiet6, .suspended6, .granted6,
+                .forwarded6, .virtualTarget6,
                 .aliveTarget6:
                 16
             }
@@ -78,7 +88,8 @@ package struct NftablesBatch {
             switch self {
             case .virtual4, .virtual6, .virtualTarget6: false
             case .alive4, .alive6, .held4, .held6, .muted4, .muted6, .resetting4, .resetting6, .withdrawn4, .withdrawn6,
-                .granted4, .granted6, .forwarded4, .forwarded6, .aliveTarget6:
+                .quiet4, .suspended4, .granted4, .quiet6, .suspended6, .granted6, .forwarded4, .forwarded6,
+                .aliveTarget6:
                 true
             }
         }
@@ -87,9 +98,11 @@ package struct NftablesBatch {
         /// and ipv6_addr.
         fileprivate var keyType: [NftablesAttribute] {
             switch self {
-            case .virtual4, .alive4, .held4, .muted4, .resetting4, .withdrawn4, .granted4, .forwarded4:
+            case .virtual4, .alive4, .held4, .muted4, .resetting4, .withdrawn4, .quiet4, .suspended4, .granted4,
+                .forwarded4:
                 [.number(NFTA_SET_KEY_TYPE, 7)]
-            case .virtual6, .alive6, .held6, .muted6, .resetting6, .withdrawn6, .granted6, .forwarded6:
+            case .virtual6, .alive6, .held6, .muted6, .resetting6, .withdrawn6, .quiet6, .suspended6, .granted6,
+                .forwarded6:
                 [.number(NFTA_SET_KEY_TYPE, 8)]
             case .virtualTarget6, .aliveTarget6: .keyType(ofNetworkHeaderField: NftablesBatch.solicitationTarget)
             }
@@ -101,7 +114,8 @@ package struct NftablesBatch {
             case .virtual6: [self, .virtualTarget6]
             case .alive6: [self, .aliveTarget6]
             case .virtual4, .alive4, .held4, .held6, .muted4, .muted6, .resetting4, .resetting6, .withdrawn4,
-                .withdrawn6, .granted4, .granted6, .forwarded4, .forwarded6, .virtualTarget6, .aliveTarget6:
+                .withdrawn6, .quiet4, .suspended4, .granted4, .quiet6, .suspended6, .granted6, .forwarded4, .forwarded6,
+                .virtualTarget6, .aliveTarget6:
                 [self]
             }
         }
@@ -368,6 +382,23 @@ package struct NftablesBatch {
             protocolNumber: UInt16(ETH_P_IP), protocolAt: 9, field: (12, 4), .muted4, flags: reset, among: mask)
         addSegmentRule(
             protocolNumber: UInt16(ETH_P_IPV6), protocolAt: 6, field: (8, 16), .muted6, flags: reset, among: mask)
+    }
+
+    /// Adds the rules for `forwardingOutputSets`. The kernel aborts its own connections with RST and ACK, which passes
+    /// both. So do handshakes, because an address can return a moment before it leaves the set `suspended`.
+    mutating func addForwardingOutputRules() {
+        let (syn, reset, push, ack): (UInt8, UInt8, UInt8, UInt8) = (0x02, 0x04, 0x08, 0x10)
+        for version in [IPAddress(v4: 0), IPAddress(high: 0, low: 0)] {
+            let match = PacketMatch(version)
+            let drops: [(set: AddressSet, flags: UInt8, mask: UInt8)] = [
+                (.quiet(version), reset, reset | push | ack), (.suspended(version), 0, syn | reset),
+            ]
+            for (set, flags, mask) in drops {
+                addSegmentRule(
+                    protocolNumber: match.protocolNumber, protocolAt: match.protocolOffset, field: match.sourceField,
+                    set, flags: flags, among: mask)
+            }
+        }
     }
 
     /// Adds a rule that drops TCP segments whose address at `field` is in the set and whose flags, after masking, equal

@@ -20,11 +20,14 @@ package final class OutgoingTCPResetFilter: Sendable {
             for set in NftablesBatch.AddressSet.resetFilterSets { batch.add(set) }
             batch.clearRules()
             batch.addResetDropRules()
+            batch.addForwardingOutputRules()
         }
         var table = try NftablesTable("gwnode-rebuild-\(interface)", .inet, layout: layout)
         try table.commit("set up the TCP reset filter") { batch in
             batch.ensureTable()
             layout(&batch)
+            batch.clear(.suspended4)
+            batch.clear(.suspended6)
         }
         socket = table.socket.raw
         self.table = Lock(table)
@@ -44,6 +47,20 @@ package final class OutgoingTCPResetFilter: Sendable {
                 batch.clear(.muted4)
                 batch.clear(.muted6)
                 batch.add(addresses, to: { .muted($0) }, timeoutMilliseconds: timeout.count / 1_000_000)
+            }
+        }
+    }
+
+    /// Replaces the addresses that answer no unknown connection, and those whose connections must not send.
+    ///
+    /// Unlike the gate, this chain covers all interfaces. TCP also backs off when it drops a segment, whereas the gate's
+    /// drops count as local congestion, which uses up `tcp_retries2` in 8 s.
+    package func restrictOutput(quiet: [IPAddress], suspended: [IPAddress]) throws(SystemError) {
+        try table.withLock { table throws(SystemError) in
+            try table.commit("restrict the output of virtual addresses") { batch in
+                for set in NftablesBatch.AddressSet.forwardingOutputSets { batch.clear(set) }
+                batch.add(quiet, to: { .quiet($0) }, timeoutMilliseconds: ForwardingTable.lifetimeMilliseconds)
+                batch.add(suspended, to: { .suspended($0) }, timeoutMilliseconds: ForwardingTable.lifetimeMilliseconds)
             }
         }
     }

@@ -14,6 +14,7 @@ struct PacketMatch {
     }
 
     var protocolNumber: UInt16 { UInt16(address.isIPv4 ? ETH_P_IP : ETH_P_IPV6) }
+    var protocolOffset: UInt32 { address.isIPv4 ? 9 : 6 }
     var sourceField: (offset: UInt32, length: UInt32) { (sourceOffset, addressBytes) }
     var source: [NftablesAttribute] { .payload(offset: sourceOffset, length: addressBytes) }
     var destination: [NftablesAttribute] { .payload(offset: sourceOffset + addressBytes, length: addressBytes) }
@@ -25,7 +26,7 @@ struct PacketMatch {
     }
 
     func hasProtocol(_ number: Int) -> [NftablesAttribute] {
-        .payload(offset: address.isIPv4 ? 9 : 6, length: 1) + .compare([UInt8(number)])
+        .payload(offset: protocolOffset, length: 1) + .compare([UInt8(number)])
     }
 
     private func transport(offset: UInt32, length: UInt32, into register: UInt32 = NFT_REG_1.rawValue)

@@ -190,6 +190,8 @@ extension ConnectionForwarding {
         package var owners: [Owner]
         /// The senders of forwarded frames. Empty while nothing is forwarded.
         var peers: [EthernetAddress]
+        /// Whether this node's connections are kept from sending on any interface.
+        package var isSuspended = false
     }
 
     /// The addresses whose connections the workers are to migrate or close.

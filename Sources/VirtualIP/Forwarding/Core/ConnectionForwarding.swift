@@ -367,7 +367,8 @@ package struct ConnectionForwarding {
             let peers = own.needsGrant || !owners.isEmpty ? macs[own.address] ?? [:] : [:]
             return Rules(
                 address: own.address, suppressesResets: others.suppressesResets(at: now) || own.isAway,
-                isOwner: own.needsGrant, owners: owners, peers: peers.sorted { $0.key < $1.key }.map(\.value))
+                isOwner: own.needsGrant, owners: owners, peers: peers.sorted { $0.key < $1.key }.map(\.value),
+                isSuspended: own.mustNotSend(at: now))
         }
         guard current != rules else { return [] }
         rules = current

@@ -36,6 +36,7 @@ struct OwnedConnections {
     private static let leavingTimeout = PlannedMove.handoverTimeout * 3
     /// How long an owner waits for a grant, in addition to `pauseTolerance`.
     private static let grantTimeout = Nanoseconds.seconds(10)
+    private static let briefLapse = Nanoseconds.seconds(2)
     private static let maxFinalMigration = Nanoseconds.seconds(5)
 
     let address: IPAddress
@@ -97,6 +98,12 @@ struct OwnedConnections {
     var isAway: Bool { state == .handingOver || hasLeft }
 
     func isGranted(at now: Instant) -> Bool { state == .owning && holder != nil && now < grantedUntil }
+
+    /// The gate suffices for a brief lapse, unless another node may have rebuilt connections that use another interface.
+    func mustNotSend(at now: Instant) -> Bool {
+        if state == .suspended, successorSeenAt != nil { return true }
+        return hasLeft && now >= max(grantedUntil, stateSince) + Self.briefLapse
+    }
 
     /// A description of the first violated rule among the fields, or nil if all hold.
     func brokenInvariant(isHeld: Bool) -> StaticString? {

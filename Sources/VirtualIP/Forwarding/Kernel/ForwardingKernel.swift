@@ -62,17 +62,22 @@ struct ForwardingKernel {
                 nextLinkCheck = now + NftablesTable.checkInterval
                 try findLinks()
             }
+            var isOutputDue = isFullCheck && rules.contains(where: \.suppressesResets)
             for link in Set(links.values) {
                 let isDamaged = tables[link.name].map {
                     hadFailed || $0.link != link || $0.isDamaged(countingRules: isFullCheck)
                 }
                 let hasNewAddress = links.contains { $0.value == link && previous[$0.key] != link }
-                if isDamaged != false || hasNewAddress { try install(on: link, replacing: isDamaged == true, flows()) }
+                if isDamaged != false || hasNewAddress {
+                    try install(on: link, replacing: isDamaged == true, flows())
+                    isOutputDue = true
+                }
                 if isDamaged == true, !hadFailed { Log.warning("vip: restored the forwarding rules of \(link.name)") }
                 guard isFullCheck else { continue }
                 try tables[link.name]?.renewLifetimes()
                 try updateResetFilter(on: link)
             }
+            if isOutputDue { try restrictOutput() }
             for address in routed where isFullCheck { try route(address) }
         } catch { failure = error }
         repairFailure = tables.isEmpty ? nil : failure
@@ -136,25 +141,25 @@ struct ForwardingKernel {
     private mutating func install(
         on link: ForwardingTable.Link, replacing: Bool, _ flows: [IPAddress: [NodeID: Set<TCPFlow>]]
     ) throws(SystemError) {
+        // Clients must not be reset while the sets are filled.
+        try restrictOutput(suppressingAllResets: true)
         var table = try ForwardingTable(link, replacing: replacing, through: filter)
         if tables[link.name] == nil { TrafficControlResetFilter.remove(from: link) }
         // A failure is reported once the filter is needed.
         try? TrafficControlResetFilter.addQdisc(to: link)
         table.filteredAddresses = tables[link.name]?.filteredAddresses ?? []
         tables[link.name] = table
-        let rules = rules.filter { links[$0.address] == link }
-        // Clients must not be reset while the sets are filled.
-        try table.setRules(
-            rules.map {
-                Rules(
-                    address: $0.address, suppressesResets: true, isOwner: $0.isOwner, owners: $0.owners, peers: $0.peers
-                )
-            })
+        try table.setRules(rules.filter { links[$0.address] == link })
         for (address, owners) in flows where links[address] == link {
             for (node, flows) in owners { try table.changeFlows(of: node, address, added: Array(flows), removed: []) }
         }
-        try table.setRules(rules)
         tables[link.name] = table
+    }
+
+    private func restrictOutput(suppressingAllResets: Bool = false) throws(SystemError) {
+        try filter.restrictOutput(
+            quiet: rules.filter { suppressingAllResets || $0.suppressesResets }.map(\.address),
+            suspended: rules.filter(\.isSuspended).map(\.address))
     }
 
     private mutating func updateResetFilter(on link: ForwardingTable.Link) throws(SystemError) {
@@ -211,6 +216,7 @@ struct ForwardingKernel {
                 let links = kernel.links
                 try kernel.tables[name]?.setRules(rules.filter { links[$0.address]?.name == name })
             }
+            try kernel.restrictOutput()
         }
         for address in wasRouted.subtracting(owned) { try? LocalRoutes.accept(packetsTo: address, on: nil) }
     }

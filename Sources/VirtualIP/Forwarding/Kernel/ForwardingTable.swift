@@ -24,8 +24,8 @@ struct ForwardingTable {
     private static let elementsPerTransaction = 256
     /// Resets are suppressed and packets forwarded for this long after the last check, so that a killed process leaves
     /// nothing in force, nor one that an older version has replaced.
-    private static let lifetimeMilliseconds: UInt64 = 5000
-    private static let renewedSets: [NftablesBatch.AddressSet] = [.muted4, .muted6, .forwarded4, .forwarded6]
+    static let lifetimeMilliseconds: UInt64 = 5000
+    private static let renewedSets: [NftablesBatch.AddressSet] = [.forwarded4, .forwarded6]
 
     let link: Link
     /// The addresses for which `TrafficControlResetFilter` may exist, whose resets `setRules` must therefore mark.
@@ -91,14 +91,13 @@ struct ForwardingTable {
     }
 
     func renewLifetimes() throws(SystemError) {
-        guard rules.contains(where: { $0.suppressesResets || !$0.owners.isEmpty }) else { return }
+        guard rules.contains(where: { !$0.owners.isEmpty }) else { return }
         try commit("renew the forwarding rules", addLifetimes)
     }
 
     private func addLifetimes(to batch: inout NftablesBatch) {
         for set in Self.renewedSets { batch.clear(set) }
-        let (muted, forwarded) = (rules.filter(\.suppressesResets), rules.filter { !$0.owners.isEmpty })
-        batch.add(muted.map(\.address), to: { .muted($0) }, timeoutMilliseconds: Self.lifetimeMilliseconds)
+        let forwarded = rules.filter { !$0.owners.isEmpty }
         batch.add(forwarded.map(\.address), to: { .forwarded($0) }, timeoutMilliseconds: Self.lifetimeMilliseconds)
     }
 
@@ -161,13 +160,6 @@ struct ForwardingTable {
             for chain in Chain.allCases {
                 batch.chain = chain.rawValue
                 batch.clearRules()
-                // Every outgoing packet passes these, so one rule for each IP version serves all addresses.
-                for group in rules.filter(\.suppressesResets).map(\.address).byVersion where chain == .outgoing {
-                    let match = PacketMatch(group[0])
-                    let muted = [NftablesAttribute].lookup(NftablesBatch.AddressSet.muted(group[0]).rawValue)
-                    batch.addRule(
-                        protocolNumber: match.protocolNumber, match.isBareReset + match.source + muted + .drop)
-                }
                 for rule in rules where rule.isOwner || !rule.owners.isEmpty || filteredAddresses.contains(rule.address)
                 {
                     for expressions in self.rules(in: chain, rule, sets[rule.address] ?? []) {

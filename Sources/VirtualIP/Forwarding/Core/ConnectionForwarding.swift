@@ -182,8 +182,11 @@ package struct ConnectionForwarding {
             let deferred = remaining.filter { !$0.isPlaceholder }
             if forwarded[index].isHeld { share(deferred.map(\.flow), &actions) }
         case .resetting(let flows):
-            let awaiting = Set(forwarded.filter(\.awaitsOwner).map(\.address))
-            share(flows.filter { awaiting.contains($0.local.ip) }, &actions)
+            for index in forwarded.indices where forwarded[index].awaitsOwner {
+                let deferred = flows.filter { $0.local.ip == forwarded[index].address }
+                forwarded[index].deferResets(of: deferred)
+                share(deferred, &actions)
+            }
         case .move(let request): handle(request, conditions, &actions)
         case .offered(let batch):
             batches.discard(where: { $0.peer == batch.peer }, &actions)

@@ -161,6 +161,12 @@ struct ForwardedConnections {
         for node in peers.keys.sorted() { refuse(restored, of: node, &actions) }
     }
 
+    /// Repeats the resets once no owner is awaited, or passes them to the next holder.
+    mutating func deferResets(of flows: [TCPFlow]) {
+        let room = max(ConnectionResetSchedule.Limit.capacity - remaining.count, 0)
+        remaining += ConnectionRebuildRecord.all(of: flows.prefix(room))
+    }
+
     mutating func expectSilence(of node: NodeID, until end: Instant) { peers[node]?.upgradesUntil = end }
 
     /// The guard hands over or resets the connections of a killed holder, but knows nothing of an owner's.

@@ -164,5 +164,7 @@ package final class ConnectionRebuilder: Sendable {
             return addresses
         }
         host.reportAbandoned(flows.filter { addresses.contains($0.local.ip) })
+        // The other holder may have lost the addresses already, and this node may be the next.
+        state.resetAbsent(flows)
     }
 }

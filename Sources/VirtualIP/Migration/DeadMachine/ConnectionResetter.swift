@@ -15,7 +15,8 @@ struct ConnectionResetter: ~Copyable {
                 Log.warning("vip: cannot reset the lost client connections to \(address): \(error)")
             }
         }
-        schedule.add(records.filter { sockets[$0.local.ip] != nil }, at: .now())
+        // Without a socket, the address has probably just left, and its next holder needs these records.
+        schedule.add(records, at: .now())
         turn()
     }
 

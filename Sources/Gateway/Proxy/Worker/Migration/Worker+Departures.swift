@@ -91,8 +91,10 @@ extension Worker where E: ~Copyable {
     mutating func dropConnections(_ selection: ConnectionSelection) {
         let slots = clients.liveSlots.filter { slot in
             let client = clients[slot].pointee
-            let isRebuildable = client.isMigratable && !client.isStream || client.tunnelMobility == .movable
-            return isServed(slot) && flow(of: slot).map { selection.includes($0, isRebuildable: isRebuildable) } == true
+            guard isServed(slot) else { return false }
+            let isPlain = client.isMigratable && !client.isStream
+            let isRebuildable = isPlain && !hasDeliveredPartOfResponse(slot) || client.tunnelMobility == .movable
+            return flow(of: slot).map { selection.includes($0, isRebuildable: isRebuildable) } == true
         }
         let connections = slots.filter { !clients[$0].pointee.isStream }
         for slot in connections {
@@ -109,6 +111,14 @@ extension Worker where E: ~Copyable {
             perform(request.pointee.exchange.abandonForMove(), request)
         }
         for slot in connections where clients[slot].pointee.isActive { handleClientLost(slot) }
+    }
+
+    /// Such a client matches no record of an idle connection, so no other node can have rebuilt it.
+    private func hasDeliveredPartOfResponse(_ slot: ConnectionSlot) -> Bool {
+        guard let request = request(on: clients[slot]),
+            let queues = try? TCPRepairSocket.queueLengths(of: engine.descriptor(slot))
+        else { return false }
+        return request.pointee.sentBytes > UInt64(engine.unsentBytes(slot) + queues.unacknowledged)
     }
 
     mutating func handleDetached(_ slot: ConnectionSlot) {

@@ -10,13 +10,13 @@ let forwardingMutants = [
         mutated: "if !MUTANT { refuse(conflicts, of: node, &actions) }"),
     Mutant(
         name: "an owner that is cut off keeps its grant", source: "an owner needs a grant",
-        file: "OwnedConnections.swift", original: "let end = reply.sentAt + grantDuration",
-        mutated: "let end = reply.sentAt + grantDuration * (MUTANT ? 20 : 1)", firstSeed: 44),
+        file: "OwnedConnections.swift", original: "let end = reply.sentAt + grantDuration.current(conditions)",
+        mutated: "let end = reply.sentAt + grantDuration.current(conditions) * (MUTANT ? 20 : 1)", firstSeed: 44),
     Mutant(
         name: "a suspended node serves before the holder has checked its list", source: "a rebuild is final",
         file: "OwnedConnections.swift", original: "if state == .suspended { nextListing = .zero }",
         mutated: "if state == .suspended { nextListing = .zero }; "
-            + "if MUTANT { extendGrant(to: conditions.now + grantDuration, &actions) }"),
+            + "if MUTANT { extendGrant(to: conditions.now + grantDuration.short, &actions) }"),
     Mutant(
         name: "a holder rebuilds the connections of an owner that it has not heard", source: "one node per connection",
         file: "ConnectionRebuildRecordTable.swift", original: "$0.node != node && receivedAt",

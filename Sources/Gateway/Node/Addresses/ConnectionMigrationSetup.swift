@@ -122,10 +122,18 @@ struct ConnectionMigrationSetup {
                 timeout = waits ? max(timeout, ConnectionForwarding.maxOwnership) : stopTimeout
             }
             let isOmitted = dataPlane.omitsPauseTolerance.load(ordering: .relaxed)
-            return ConnectionForwarding.Policy(
+            var policy = ConnectionForwarding.Policy(
                 pauseTolerance: view?.state.pauseTolerance(isOmittedFromFile: isOmitted) ?? .zero,
                 ownerTimeout: timeout,
                 stopTimeout: stopTimeout, isStale: view?.isStale == true)
+            guard let view, let configuration = view.state.configuration else { return policy }
+            policy.lendsAddresses = configuration.spreadsAddresses || configuration.hasAddressRules
+            for (node, report) in view.lastReports {
+                if report.reportExtension.isWitness { policy.witnesses.insert(node) }
+                guard let forwarding = report.reportExtension.forwarding, forwarding.obstacle == nil else { continue }
+                if !report.reportExtension.lacksCarrier { policy.forwardingPeers.insert(node) }
+            }
+            return policy
         }
 
         func acceptsKeys(_ node: NodeID) -> Bool? {

@@ -20,13 +20,14 @@ struct BatchMigration {
         var wasAddressLost = false
     }
 
-    private static let commitTimeout = Nanoseconds.seconds(1)
+    private static let minCommitTimeout = Nanoseconds.seconds(1)
     private static let commitInterval = Nanoseconds.milliseconds(40)
     /// After a failure, the workers serve the connections for this long before they release them again.
     private static let retryDelay = Nanoseconds.milliseconds(200)
     /// After this many failures in a row, connections close after their response instead.
     private static let maxFailures = 10
 
+    var pauseTolerance = Nanoseconds.zero
     private var nextID: UInt64
     private var outgoing: (batch: Batch, phase: Phase, deadline: Instant)?
     private var failures = 0
@@ -35,6 +36,8 @@ struct BatchMigration {
     private var incoming: [Import] = []
 
     init(firstID: UInt64) { nextID = firstID }
+
+    private var commitTimeout: Nanoseconds { max(Self.minCommitTimeout, pauseTolerance) }
 
     var migrates: Bool { failures < Self.maxFailures }
 
@@ -76,7 +79,7 @@ struct BatchMigration {
             return
         }
         guard isAccepted else { return outgoing = (batch, .offered, now) }
-        (outgoing, failures) = ((batch, .committed, now + Self.commitTimeout), 0)
+        (outgoing, failures) = ((batch, .committed, now + commitTimeout), 0)
         repeatCommitAt = now + Self.commitInterval
         actions += [.erase(batch), .send(.batchCommitted(id), to: node)]
     }
@@ -90,7 +93,7 @@ struct BatchMigration {
     // MARK: The holder
 
     mutating func didRestore(_ batch: Batch, _ flows: [TCPFlow]?, at now: Instant, _ actions: inout [Action]) {
-        if let flows { incoming.append(Import(batch: batch, flows: flows, deadline: now + Self.commitTimeout)) }
+        if let flows { incoming.append(Import(batch: batch, flows: flows, deadline: now + commitTimeout)) }
         actions.append(.send(.batchReply(batch.id, isAccepted: flows != nil), to: batch.peer))
     }
 

@@ -12,6 +12,11 @@ extension ConnectionForwarding {
         package var stopTimeout: Nanoseconds
         /// Whether committed changes have failed to take effect on this node.
         package var isStale: Bool
+        /// Whether followers can borrow addresses, so that the holder can change within a term.
+        package var lendsAddresses = true
+        package var witnesses: Set<NodeID> = []
+        /// The peers whose last status report says that they can forward.
+        package var forwardingPeers: Set<NodeID> = []
 
         package init(pauseTolerance: Nanoseconds, ownerTimeout: Nanoseconds, stopTimeout: Nanoseconds, isStale: Bool) {
             self.pauseTolerance = pauseTolerance

@@ -118,6 +118,7 @@ package struct ConnectionForwarding {
         if isInputFiltered { conditions.links = [:] }
         if conditions.now > deadline + Self.stallGrace { graceEnd = conditions.now + Self.stallGrace }
         (conditions.graceEnd, conditions.isStopping) = (graceEnd, isStopping)
+        batches.pauseTolerance = conditions.policy.pauseTolerance
         for event in events {
             handle(event, conditions, &actions)
             assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "") after an event")
@@ -201,7 +202,8 @@ package struct ConnectionForwarding {
             batches.didRestore(batch, flows, at: now, &actions)
         case .exported(let flows, let timeout):
             exportedFlows = flows
-            batches.didExport(timeout: flows.isEmpty ? nil : timeout, at: now)
+            let delay = owned.map(\.grantDuration).first { $0.isSlow(at: now) }?.long(conditions) ?? .zero
+            batches.didExport(timeout: flows.isEmpty ? nil : timeout + delay, at: now)
         case .released(let address):
             guard drain.addresses.contains(address), let holder = index(of: address).flatMap({ owned[$0].holder })
             else { return }
@@ -225,7 +227,7 @@ package struct ConnectionForwarding {
                 others.gain(conditions, &actions)
                 others.didRebuild([], remaining: [], &actions)
             } else if isUpgrade {
-                own.inherit(at: conditions.now, findingPathsFor: upgradePause)
+                own.inherit(conditions, findingPathsFor: upgradePause)
             }
             if isUpgrade { others.inherit(at: conditions.now) }
             owned.append(own)

@@ -289,11 +289,12 @@ struct ForwardedConnections {
                 // A list that has started to arrive is waited for as long as its sender is heard.
                 let isListing = peer.role != .holder && peer.heardAt > heldSince
                 let wait = peer.isReportedDead ? min(maxSilence, Self.shortWait) : maxSilence
-                end =
+                let usualEnd =
                     peer.isForwarded || peer.isAwaited && isListing
                     ? max(peer.heardAt, heldSince, peer.upgradesUntil) + wait
                     : peer.isAwaited
                         ? peer.endOfPause(tolerating: policy.pauseTolerance, heldSince: heldSince) : .distantFuture
+                end = Self.extend(usualEnd, whileHearing: node, conditions)
             } else {
                 let isHeldByAnother = peers.contains {
                     $0.key != node && $0.value.role == .holder && $0.value.heardAt > peer.heardAt + maxSilence
@@ -317,6 +318,16 @@ struct ForwardedConnections {
         guard pendingRebuilds == 0, !peers.values.contains(where: \.isAwaited) else { return }
         rebuilt = []
         if now >= suppressesResetsUntil { resetRemaining(&actions) }
+    }
+
+    /// A lossy link can hold reports up for seconds. While the lease is long, an answer to a heartbeat counts too.
+    private static func extend(_ end: Instant, whileHearing node: NodeID, _ conditions: Conditions) -> Instant {
+        let raft = conditions.cluster.raft
+        guard end != .distantFuture, conditions.now < raft.longLeaseEnd ?? .zero,
+            let contact = raft.peers.first(where: { $0.id == node })?.lastContact
+        else { return end }
+        return max(
+            end, min(contact + min(shortWait, conditions.policy.pauseTolerance), end + OwnedConnections.grantTimeout))
     }
 
     private mutating func resetRemaining(_ actions: inout [Action]) {

@@ -20,18 +20,25 @@ struct ForwardingPaths {
         var participates = false
         var result: Result?
         var probe: Probe?
+        /// The probes in a row that the peer has not answered, and those whose frames have not arrived.
         var unanswered = 0
+        var lost = 0
+        /// Is repeated until the peer answers, so that a late answer counts.
+        var nonce: UInt32 = 0
         var nextAt = Instant.zero
     }
 
-    private static let replyTimeout = Nanoseconds.milliseconds(300)
+    private static let replyTimeout = retryInterval
     /// How much later than the peer's reply its frames may arrive.
     private static let frameTimeout = Nanoseconds.milliseconds(100)
     private static let retryInterval = Nanoseconds.seconds(1)
     private static let inUseInterval = Nanoseconds.seconds(2)
     private static let blockedInterval = Nanoseconds.seconds(10)
     private static let openInterval = Nanoseconds.seconds(60)
-    private static let maxUnanswered = 3
+    private static let maxUnanswered = 2
+    /// A peer that says that it forwards is merely slow, whereas another may have restarted without forwarding.
+    private static let maxUnansweredIfForwarding = 30
+    private static let maxLost = 3
 
     private var paths: [NodeID: Path] = [:]
     private var connected: [NodeID] = []
@@ -49,7 +56,7 @@ struct ForwardingPaths {
     /// of a stall would cut its streams.
     func hasResult(_ node: NodeID) -> Bool {
         guard let path = paths[node] else { return true }
-        return path.probe == nil && path.nextAt != .zero && (path.result != .open || path.unanswered == 0)
+        return path.probe == nil && path.nextAt != .zero && (path.result != .open || path.unanswered + path.lost == 0)
     }
 
     mutating func forget() { paths = [:] }
@@ -87,7 +94,9 @@ struct ForwardingPaths {
         for node in peers where !links.isEmpty {
             var path = paths[node] ?? Path()
             if let end = path.probe?.deadline { path.probe?.deadline = max(end, conditions.graceEnd) }
-            endProbe(&path, isInUse: isInUse, at: conditions.now)
+            endProbe(
+                &path, isInUse: isInUse, peerForwards: conditions.policy.forwardingPeers.contains(node),
+                at: conditions.now)
             if isInUse { path.nextAt = min(path.nextAt, conditions.now + Self.inUseInterval) }
             if path.probe == nil, conditions.now >= path.nextAt {
                 requests.append(.send(startProbe(&path, at: conditions.now), to: node))
@@ -107,24 +116,30 @@ struct ForwardingPaths {
     private mutating func startProbe(_ path: inout Path, at now: Instant) -> ForwardingMessage {
         path.nextAt = now + Self.retryInterval
         guard path.participates else { return .hello }
-        nonce &+= 1
-        path.probe = Probe(nonce: nonce, missing: Set(links.keys), deadline: now + Self.replyTimeout)
-        return .probeRequest(nonce: nonce, targets: links)
+        if path.unanswered == 0 {
+            nonce &+= 1
+            path.nonce = nonce
+        }
+        path.probe = Probe(nonce: path.nonce, missing: Set(links.keys), deadline: now + Self.replyTimeout)
+        return .probeRequest(nonce: path.nonce, targets: links)
     }
 
-    private func endProbe(_ path: inout Path, isInUse: Bool, at now: Instant) {
+    private func endProbe(_ path: inout Path, isInUse: Bool, peerForwards: Bool, at now: Instant) {
         guard let probe = path.probe, probe.missing.isEmpty || now >= probe.deadline else { return }
         path.probe = nil
         // The new process of an upgrade has connections before it has results.
         let mayBeNeeded = path.result == .open || path.result == nil && isInUse
         if probe.missing.isEmpty {
-            (path.result, path.unanswered, path.nextAt) = (.open, 0, now + Self.openInterval)
-        } else if probe.isSent, !mayBeNeeded || path.unanswered > 0 {
-            (path.result, path.unanswered, path.nextAt) = (.blocked, 0, now + Self.blockedInterval)
-        } else {
+            path = Path(participates: true, result: .open, nextAt: now + Self.openInterval)
+        } else if probe.isSent {
             // One failure may be a moment's outage, and must not end the connections that depend on this path.
+            (path.lost, path.unanswered) = (path.lost + 1, 0)
+            if mayBeNeeded, path.lost < Self.maxLost { return }
+            path = Path(participates: true, result: .blocked, nextAt: now + Self.blockedInterval)
+        } else {
             path.unanswered += 1
-            if path.unanswered == Self.maxUnanswered { path = Path(nextAt: path.nextAt) }
+            let limit = peerForwards ? Self.maxUnansweredIfForwarding : Self.maxUnanswered
+            if path.unanswered >= limit { path = Path(nextAt: path.nextAt) }
         }
     }
 }

@@ -26,6 +26,12 @@ struct OwnedConnections {
         var sentAt = Instant.zero
         var nextAt = Instant.zero
         var refusal: TCPFlow?
+        /// The values of `sent` after the last report that was no mere repetition, and after the first whole list as an owner.
+        var changedAt: UInt32 = 0
+        var listedAt: UInt32?
+
+        /// Repetitions do not count, because some are always on their way over a slow link.
+        var isAcknowledged: Bool { acknowledged >= changedAt }
     }
 
     static let maxConnections = 1 << 18
@@ -35,12 +41,12 @@ struct OwnedConnections {
     /// A move whose address is still here after this time has failed.
     private static let leavingTimeout = PlannedMove.handoverTimeout * 3
     /// How long an owner waits for a grant, in addition to `pauseTolerance`.
-    private static let grantTimeout = Nanoseconds.seconds(10)
+    static let grantTimeout = Nanoseconds.seconds(10)
     private static let briefLapse = Nanoseconds.seconds(2)
     private static let maxFinalMigration = Nanoseconds.seconds(5)
 
     let address: IPAddress
-    private let grantDuration: Nanoseconds
+    private(set) var grantDuration: GrantDuration
     private(set) var state = State.none
     private var stateSince = Instant.zero
     private var tenure: UInt64
@@ -60,7 +66,9 @@ struct OwnedConnections {
     private var successorSeenAt: Instant?
     /// Whether the connections that can be rebuilt are certain to exist nowhere else.
     private var hasDroppedRebuildable = false
-    private(set) var holder: (node: NodeID, mac: EthernetAddress)?
+    private(set) var holder: (node: NodeID, leaderTerm: Term)?
+    /// The send time of the last report that a holder has granted.
+    private var confirmedAt = Instant.zero
     private(set) var grantedUntil = Instant.zero
     /// Whether the grant has expired at some time since the last listing.
     private var hasLapsed = false
@@ -75,7 +83,7 @@ struct OwnedConnections {
     init(_ address: IPAddress, tenure: UInt64, grantDuration: Nanoseconds) {
         self.address = address
         self.tenure = tenure
-        self.grantDuration = grantDuration
+        self.grantDuration = GrantDuration(short: grantDuration)
     }
 
     /// Whether the connections survive the loss of the address.
@@ -178,6 +186,7 @@ struct OwnedConnections {
 
     /// Drops what another holder may have taken over, before a claim lets its packets in again.
     mutating func prepareToGain(_ conditions: Conditions, _ actions: inout [Action]) {
+        if state == .owning, mayBeGivenUp(conditions) { dropRebuildable(&actions) }
         guard state == .suspended, let seenAt = successorSeenAt else { return }
         // After so long, the other holder has reset the clients.
         if conditions.now - seenAt > conditions.policy.pauseTolerance {
@@ -199,7 +208,9 @@ struct OwnedConnections {
     }
 
     /// Continues the connections that the old process of an upgrade served without their address.
-    mutating func inherit(at now: Instant, findingPathsFor time: Nanoseconds) {
+    mutating func inherit(_ conditions: Conditions, findingPathsFor time: Nanoseconds) {
+        let (now, raft) = (conditions.now, conditions.cluster.raft)
+        grantDuration.didShareRecords(with: raft.membership.allVoters.filter { $0 != raft.id }, at: now)
         enter(.owning, at: now)
         (grantedUntil, pathsKnownAt) = (now, now + time)
     }
@@ -251,11 +262,11 @@ struct OwnedConnections {
     mutating func handOverIfFinal(at now: Instant, _ actions: inout [Action]) {
         guard state == .leaving(isFinal: true) else { return }
         enter(.handingOver, at: now)
-        extendGrant(to: now + grantDuration, &actions)
+        extendGrant(to: now + grantDuration.short, &actions)
     }
 
     func isStored(by node: NodeID) -> Bool {
-        streams[node].map { $0.pending.isEmpty && $0.acknowledged == $0.sent && $0.role == role } == true
+        streams[node].map { $0.pending.isEmpty && $0.isAcknowledged && $0.role == role } == true
     }
 
     func obstacle(toMovingTo node: NodeID, _ conditions: Conditions) -> ConnectionForwarding.MoveObstacle? {
@@ -293,30 +304,44 @@ struct OwnedConnections {
                 actions.append(.drop(.flows(address, Set(new))))
             }
         }
+        if reply.verdict != .resend, let listedAt = stream.listedAt, reply.sequence &+ 1 >= listedAt {
+            grantDuration.didStoreList(on: node)
+        }
         switch reply.verdict {
         case .stored: break
         case .resend: streams[node] = nil
         case .revoked: if hasLeft { dropAll(at: conditions.now, &actions) }
         case .granted(let leaderTerm, let applied):
-            let end = reply.sentAt + grantDuration
+            grantDuration.didGetReply(toReportSentAt: reply.sentAt, at: conditions.now)
+            let end = reply.sentAt + grantDuration.current(conditions)
+            let isRecent = conditions.now < reply.sentAt + grantDuration.long(conditions)
             // After a lapse, tunnels to a backend that the cluster has deselected must close before they continue.
             let isCurrent = conditions.now < grantedUntil || conditions.cluster.raft.applied >= applied
-            guard hasLeft, isCurrent, !conditions.policy.isStale, end > conditions.now else { return }
+            guard hasLeft, isCurrent, !conditions.policy.isStale, isRecent else { return }
             if state == .suspended {
                 if leaderTerm == .zero || leaderTerm > successorTerm ?? .zero { dropRebuildable(&actions) }
                 (hasDroppedRebuildable, state) = (false, .owning)
             } else if mayBeGivenUp(conditions) {
-                dropRebuildable(&actions)
+                let isSameHolder = holder?.node == node && holder?.leaderTerm == leaderTerm
+                if !isSameHolder || !canAwaitVerdict(conditions) { dropRebuildable(&actions) }
             }
-            holder = (node, reply.mac)
-            extendGrant(to: end, &actions)
+            (holder, confirmedAt) = ((node, leaderTerm), max(confirmedAt, reply.sentAt))
+            if end > conditions.now { extendGrant(to: end, &actions) }
         }
     }
 
     /// Whether a holder may have rebuilt the connections by now. Its successor would not know, and its clock may be faster.
     private func mayBeGivenUp(_ conditions: Conditions) -> Bool {
         let maxSilence = ConnectionForwarding.maxSilence(conditions)
-        return conditions.now - max(grantedUntil, stateSince) + grantDuration >= maxSilence - maxSilence / 16
+        return conditions.now - max(confirmedAt, stateSince - grantDuration.short) >= maxSilence - maxSilence / 16
+    }
+
+    /// Whether only the last holder can have rebuilt the connections, in which case its next reply says so. One of two
+    /// voters may have held the address alone.
+    private func canAwaitVerdict(_ conditions: Conditions) -> Bool {
+        let raft = conditions.cluster.raft
+        guard let holder, !conditions.policy.lendsAddresses, raft.membership.voters.count > 2 else { return false }
+        return raft.leader == nil || raft.leader == holder.node
     }
 
     private mutating func extendGrant(to end: Instant, _ actions: inout [Action]) {
@@ -334,6 +359,10 @@ struct OwnedConnections {
         let now = conditions.now
         deadline = .distantFuture
         canResume = conditions.policy.pauseTolerance > .zero && !peers.isEmpty
+        if state != .none, !hasLeft {
+            let uninformed = conditions.cluster.connectedPeers.filter { streams[$0]?.listedAt == nil }
+            grantDuration.didShareRecords(with: uninformed, at: now)
+        }
         switch state {
         case .none: break
         case .holding: recordTerm(conditions.cluster.raft)
@@ -342,7 +371,7 @@ struct OwnedConnections {
             if now >= stateSince + Self.leavingTimeout {
                 stay(at: now, &actions)
             } else if state == .handingOver, grantedUntil < now + renewalInterval * 3 {
-                extendGrant(to: now + grantDuration, &actions)
+                extendGrant(to: now + grantDuration.short, &actions)
             }
             // A node that keeps the address after all, as one without a quorum may, accepts connections again.
             if state == .handingOver, now >= nextListing { list(conditions) }
@@ -352,7 +381,7 @@ struct OwnedConnections {
         report(to: peers.filter(conditions.cluster.connectedPeers.contains), conditions, &actions)
     }
 
-    private var renewalInterval: Nanoseconds { grantDuration / 4 }
+    private var renewalInterval: Nanoseconds { grantDuration.short / 4 }
 
     private mutating func recordTerm(_ raft: RaftCoreStatus) {
         if raft.holdsAlone {
@@ -378,7 +407,7 @@ struct OwnedConnections {
         // Until the clients have learnt of the next holder, the grant lets this node forward earlier owners' packets.
         let isHandingOver = now < min(grantedUntil, stateSince + renewalInterval)
         if flows.isEmpty, !isHandingOver, !awaitsCommit { return clear(entering: .none, at: now, &actions) }
-        let lastContact = max(grantedUntil, stateSince)
+        let lastContact = max(grantedUntil, confirmedAt, stateSince)
         let isHeldByOutsider = conditions.cluster.reports.contains {
             !peers.contains($0.key) && $0.value.at > max(lastContact, pathsKnownAt)
                 && $0.value.heldAddresses.contains(address)
@@ -395,13 +424,14 @@ struct OwnedConnections {
         deadline = min(nextListing, now + renewalInterval)
         guard state == .owning else {
             // Stale copies would keep the holder's connections from migrating back in a move without forwarding.
-            if successorSeenAt.map({ now - $0 > grantDuration * 3 }) == true, !hasDroppedRebuildable {
+            let wait = (grantDuration.isSlow(at: now) ? grantDuration.long(conditions) : grantDuration.short) * 3
+            if successorSeenAt.map({ now - $0 > wait }) == true, !hasDroppedRebuildable {
                 dropRebuildable(&actions)
             }
             return
         }
         if mayBeGivenUp(conditions) {
-            dropRebuildable(&actions)
+            if !canAwaitVerdict(conditions) { dropRebuildable(&actions) }
         } else if now < grantedUntil {
             hasDroppedRebuildable = false
         }
@@ -451,7 +481,7 @@ struct OwnedConnections {
             var stream =
                 streams.removeValue(forKey: node)
                 ?? Stream(pending: flows.map { (flow: $0, isAdded: true) }[...], startedAt: now)
-            let hasNews = stream.role != role || !stream.pending.isEmpty && stream.acknowledged == stream.sent
+            let hasNews = stream.role != role || !stream.pending.isEmpty && stream.isAcknowledged
             if hasNews || now >= stream.nextAt {
                 // Only the last change of a connection counts.
                 let changes = Dictionary(stream.pending.prefix(ConnectionReport.maxChanges).map { ($0, $1) }) { $1 }
@@ -462,9 +492,16 @@ struct OwnedConnections {
                     isComplete: stream.pending.isEmpty, mac: mac, sentAt: now)
                 actions.append(.send(.report(report), to: node))
                 if stream.pending.isEmpty { stream.pending = [] }
-                (stream.sent, stream.role) = (stream.sent &+ 1, role)
+                stream.sent &+= 1
+                if stream.role != role || !changes.isEmpty { stream.changedAt = stream.sent }
+                if role != .owner {
+                    stream.listedAt = nil
+                } else if report.isComplete, stream.listedAt == nil {
+                    stream.listedAt = stream.sent
+                }
+                stream.role = role
                 (stream.sentAt, stream.nextAt) = (now, now + renewalInterval)
-            } else if !needsGrant, stream.acknowledged == stream.sent {
+            } else if !needsGrant, stream.isAcknowledged {
                 // A node without connections only repeats itself until it is heard.
                 stream.nextAt = role == .none ? .distantFuture : stream.sentAt + Self.holderReportInterval
             }

@@ -34,10 +34,13 @@ final class SimulatedForwarder {
 
     private var policy: ConnectionForwarding.Policy {
         let drainTimeout = Nanoseconds.milliseconds(800)
-        return ConnectionForwarding.Policy(
+        var policy = ConnectionForwarding.Policy(
             pauseTolerance: Self.pauseTolerance,
             ownerTimeout: gateway.state.drained.contains(machine.id) ? drainTimeout : ConnectionForwarding.maxOwnership,
             stopTimeout: drainTimeout, isStale: false)
+        policy.lendsAddresses = cluster.options.isSpread
+        policy.forwardingPeers = Set(cluster.machines.map(\.id))
+        return policy
     }
 
     var takeoverPlans: [IPAddress: ConnectionForwarding.TakeoverPlan] {

@@ -79,7 +79,8 @@ package final class ConnectionForwarder: Sendable {
         stats: ConnectionMigrationStats
     ) throws(SystemError) {
         let started = try Posix.Thread(name: "forwarder", stackBytes: 512 << 10) { [self] in
-            // With a raised priority, the migration of many connections would keep the workers from new clients.
+            // Grants must be punctual on a busy machine.
+            ThreadPriority.raiseBelowConsensus()
             ForwarderLoop(self, options, filter, rebuilder, stats: stats).run()
         }
         thread.withLock { $0 = started }

@@ -1,3 +1,5 @@
+import CLinux
+import Glibc
 import Posix
 import Raft
 import Synchronization
@@ -225,16 +227,25 @@ final class ForwarderLoop {
                 Log.warning("vip: connections cannot stay on this node in this move, because \(lastFallback)")
             }
         case .export(let batch):
-            let (flows, timeout) = exporter.export(batch, on: kernel.links[batch.address]?.index ?? 0)
+            let (flows, timeout) = atWorkerPriority {
+                exporter.export(batch, on: kernel.links[batch.address]?.index ?? 0)
+            }
             return .exported(flows, timeout: timeout)
         case .erase: exporter.erase()
         case .resume(_, let replaysPackets): exporter.resume(replaysPackets: replaysPackets)
         case .finishExport(_, let holder): exporter.finish(relayingTo: holder)
-        case .restore(let batch): return .restored(batch, importer.restore(batch))
+        case .restore(let batch): return .restored(batch, atWorkerPriority { importer.restore(batch) })
         case .adopt(let batch, let onlyTLS): rebuilder.abandon(importer.adopt(batch, onlyTLS: onlyTLS))
         case .discard(let batch): importer.discard(batch)
         }
         return nil
+    }
+
+    /// With a raised priority, the migration of many connections would keep the workers from new clients.
+    private func atWorkerPriority<Result>(_ body: () -> Result) -> Result {
+        _ = clinux_set_thread_nice(getpriority(__priority_which_t(PRIO_PROCESS.rawValue), id_t(getpid())))
+        defer { ThreadPriority.raiseBelowConsensus() }
+        return body()
     }
 
     private func drop(_ selection: ConnectionSelection) {

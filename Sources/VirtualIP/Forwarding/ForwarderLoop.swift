@@ -216,6 +216,7 @@ final class ForwarderLoop {
             }
         case .setDrain(let drain): exporter.setDrain(drain)
         case .drop(let selection): drop(selection)
+        case .abort(let flows): abort(flows)
         case .rebuild(let flows, let node): rebuilder.rebuild(flows, of: node)
         case .reset(let records): rebuilder.reset(records)
         case .share(let records):
@@ -246,6 +247,14 @@ final class ForwarderLoop {
         _ = clinux_set_thread_nice(getpriority(__priority_which_t(PRIO_PROCESS.rawValue), id_t(getpid())))
         defer { ThreadPriority.raiseBelowConsensus() }
         return body()
+    }
+
+    private func abort(_ flows: Set<TCPFlow>) {
+        let addresses = Set(flows.map(\.local.ip))
+        stats.addLost((try? SocketDiagnostics().destroyConnections(to: addresses, where: flows.contains)) ?? 0)
+        rebuilder.abandon(Array(flows))
+        Log.warning(
+            "vip: reset \(flows.count) connections from a holder's own machine, or from behind another interface")
     }
 
     private func drop(_ selection: ConnectionSelection) {

@@ -157,6 +157,8 @@ extension ConnectionForwarding {
         case setDrain(Drain)
         /// Closes connections silently before the next action, and asks the holder to reset their clients.
         case drop(ConnectionSelection)
+        /// Resets connections from this machine, because the holder may have no route to their clients.
+        case abort(Set<TCPFlow>)
         /// Rebuilds the connections of an owner that has failed, or resets their clients.
         case rebuild(Set<TCPFlow>, of: NodeID)
         case reset([ConnectionRebuildRecord])

@@ -145,7 +145,7 @@ package struct ConnectionForwarding {
             switch action {
             case .setDrain, .adopt, .discard, .erase: 0
             case .resume: 1
-            case .drop: 2
+            case .abort, .drop: 2
             case .changeFlows: 3
             case .setRules: 4
             case .grant, .captureProbes, .sendProbes, .finishExport: 5
@@ -306,7 +306,7 @@ package struct ConnectionForwarding {
     private mutating func handle(_ request: MoveRequest, _ conditions: Conditions, _ actions: inout [Action]) {
         switch request {
         case .announce(let id, let addresses, let recipient):
-            guard paths.open.contains(recipient) else {
+            guard paths.open.contains(recipient), addresses.allSatisfy({ conditions.links[$0] != nil }) else {
                 return actions.append(.reportMove(id, isInputFiltered ? .firewall : .noPath(recipient)))
             }
             let idle: Set<IPAddress> =
@@ -317,15 +317,19 @@ package struct ConnectionForwarding {
             move = Move(id: id, addresses: addresses, idle: idle, recipient: recipient)
             for index in addresses.compactMap(index(of:)) {
                 owned[index].stay(at: conditions.now, &actions)
-                owned[index].leave(isFinal: false, forwarded: forwarded[index].served, conditions)
+                owned[index].leave(to: recipient, isFinal: false, forwarded: forwarded[index].served, conditions)
             }
         case .complete(let id):
             guard let announced = move, announced.id == id else { return }
             let late = announced.idle.filter { !conditions.listNewConnections($0).isEmpty }
-            for index in late.compactMap(index(of:)) { owned[index].leave(isFinal: false, conditions) }
+            for index in late.compactMap(index(of:)) {
+                owned[index].leave(to: announced.recipient, isFinal: false, conditions)
+            }
             let addresses = announced.addresses.union(late)
             move = Move(id: id, addresses: addresses, idle: [], recipient: announced.recipient)
-            for index in addresses.compactMap(index(of:)) { owned[index].leave(isFinal: true, conditions) }
+            for index in addresses.compactMap(index(of:)) {
+                owned[index].leave(to: announced.recipient, isFinal: true, conditions)
+            }
         case .cancel:
             guard let addresses = move.take()?.addresses else { return }
             for index in owned.indices where addresses.contains(owned[index].address) {
@@ -346,7 +350,7 @@ package struct ConnectionForwarding {
         let obstacle =
             !paths.open.contains(move.recipient) || indices.count < move.addresses.count
             ? .noPath(move.recipient)
-            : indices.compactMap { owned[$0].obstacle(toMovingTo: move.recipient, conditions) }.first
+            : indices.compactMap { owned[$0].obstacle(toMovingTo: move.recipient) }.first
         guard obstacle != nil || indices.allSatisfy({ owned[$0].isStored(by: move.recipient) }) else { return }
         self.move?.isReported = true
         for index in indices where obstacle == nil { owned[index].handOverIfFinal(at: conditions.now, &actions) }

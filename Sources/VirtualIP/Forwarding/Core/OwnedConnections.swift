@@ -25,7 +25,6 @@ struct OwnedConnections {
         var role: ConnectionReport.Role?
         var sentAt = Instant.zero
         var nextAt = Instant.zero
-        var refusal: TCPFlow?
         /// The values of `sent` after the last report that was no mere repetition, and after the first whole list as an owner.
         var changedAt: UInt32 = 0
         var listedAt: UInt32?
@@ -42,6 +41,7 @@ struct OwnedConnections {
     private static let leavingTimeout = PlannedMove.handoverTimeout * 3
     /// How long an owner waits for a grant, in addition to `pauseTolerance`.
     static let grantTimeout = Nanoseconds.seconds(10)
+    private static let unforwardableTimeout = Nanoseconds.seconds(1)
     private static let briefLapse = Nanoseconds.seconds(2)
     private static let maxFinalMigration = Nanoseconds.seconds(5)
 
@@ -53,6 +53,9 @@ struct OwnedConnections {
     private(set) var flows: Set<TCPFlow> = []
     /// The connections that continue elsewhere. The kernel may keep listing one that no worker could drop.
     private var refused: Set<TCPFlow> = []
+    /// Those of `refused` that the next holder of a planned move cannot forward to. They end unless they migrate soon.
+    private var unforwardable: Set<TCPFlow> = []
+    private var recipient: NodeID?
     private var flowsAtGain: Set<TCPFlow> = []
     private var streams: [NodeID: Stream] = [:]
     private var nextListing = Instant.zero
@@ -119,6 +122,7 @@ struct OwnedConnections {
         if flows.count > Self.maxConnections { return "too many connections are listed" }
         if endedSilently.count > Self.maxConnections { return "too many connections await a reset" }
         if !flows.isDisjoint(with: refused) { return "a connection that continues elsewhere is listed" }
+        if !unforwardable.isSubset(of: refused) { return "a connection that cannot be forwarded may be listed" }
         if hasDroppedRebuildable, !hasLeft { return "connections count as dropped although the address has not left" }
         if timeout == nil, endsAt != .distantFuture { return "the ownership ends without a timeout" }
         if !needsGrant {
@@ -151,7 +155,7 @@ struct OwnedConnections {
     private mutating func clear(entering state: State, at now: Instant, _ actions: inout [Action]) {
         enter(state, at: now)
         if grantedUntil > now { actions.append(.grant(address, until: .zero)) }
-        (flows, refused, streams, holder, grantedUntil) = ([], [], [:], nil, .zero)
+        (flows, refused, unforwardable, streams, holder, grantedUntil) = ([], [], [], [:], nil, .zero)
         (endsAt, timeout, successorSeenAt, hasDroppedRebuildable) = (.distantFuture, nil, nil, false)
     }
 
@@ -205,6 +209,11 @@ struct OwnedConnections {
             successorSeenAt = nil
         }
         if state == .suspended { nextListing = .zero }
+        if state == .suspended {
+            // The move has failed, so the holder must check these connections like all others.
+            refused.subtract(unforwardable)
+            unforwardable = []
+        }
     }
 
     /// Continues the connections that the old process of an upgrade served without their address.
@@ -230,18 +239,28 @@ struct OwnedConnections {
 
     /// - Parameter forwarded: The other owners' connections. This kernel has a half-open socket for one of them if both
     ///   nodes got its SYN, and the next holder must not forward its packets here.
-    mutating func leave(isFinal: Bool, forwarded: [Set<TCPFlow>] = [], _ conditions: Conditions) {
+    mutating func leave(to recipient: NodeID, isFinal: Bool, forwarded: [Set<TCPFlow>] = [], _ conditions: Conditions) {
         guard state == .holding && !isFinal || state == .leaving(isFinal: false) else { return }
         enter(.leaving(isFinal: isFinal), at: conditions.now)
+        self.recipient = recipient
         if isFinal {
-            add(conditions.listNewConnections(address))
+            let new = conditions.listNewConnections(address)
+            add(new)
+            exclude(new.filter { flows.contains($0) && conditions.isFromThisMachine($0) })
         } else {
             for others in forwarded { refused.formUnion(others) }
             list(conditions)
+            exclude(flows.filter(conditions.isFromThisMachine))
         }
         // A listing during the handover would take processor time from it.
         nextListing = conditions.now + .milliseconds(50)
         for node in streams.keys { streams[node]?.nextAt = .zero }
+    }
+
+    private mutating func exclude(_ listed: Set<TCPFlow>) {
+        unforwardable.formUnion(listed)
+        refused.formUnion(listed)
+        change(added: [], removed: Array(listed))
     }
 
     /// Adds the connections that have arrived since the move was announced, or since the address left.
@@ -269,21 +288,19 @@ struct OwnedConnections {
         streams[node].map { $0.pending.isEmpty && $0.isAcknowledged && $0.role == role } == true
     }
 
-    func obstacle(toMovingTo node: NodeID, _ conditions: Conditions) -> ConnectionForwarding.MoveObstacle? {
+    func obstacle(toMovingTo node: NodeID) -> ConnectionForwarding.MoveObstacle? {
         guard case .leaving(let isFinal) = state else { return .addressLost }
-        guard let stream = streams[node] else { return .noPath(node) }
-        if let flow = stream.refusal { return .localClient(flow.peer) }
-        // The check of all connections would prolong the time for which new ones are blocked.
         guard !isFinal, isStored(by: node) else { return nil }
         if flows.count >= Self.maxConnections { return .tooManyConnections }
+        // The fallback lets the requests of such clients finish, but it would cut the streams of all others.
+        guard flows.isEmpty else { return nil }
         // The kernel lists both ends of a local connection, and the client's port is usually the higher one.
-        return flows.lazy.filter(conditions.isFromThisMachine).map(\.peer).max { $0.port < $1.port }.map {
-            .localClient($0)
-        }
+        return unforwardable.map(\.peer).max { $0.port < $1.port }.map { .localClient($0) }
     }
 
     mutating func didMigrate(_ migrated: [TCPFlow], at now: Instant) {
         lastMigrationAt = now
+        unforwardable.subtract(migrated)
         change(added: [], removed: migrated.filter(flows.contains))
     }
 
@@ -297,8 +314,9 @@ struct OwnedConnections {
         else { return }
         streams[node]?.acknowledged = reply.sequence &+ 1
         if case let new = reply.refused.filter(flows.contains), !new.isEmpty {
-            streams[node]?.refusal = new.first
-            if hasLeft, reply.sentAt >= stateSince {
+            if case .leaving = state, node == recipient {
+                exclude(Set(new))
+            } else if hasLeft, reply.sentAt >= stateSince {
                 refused.formUnion(new)
                 change(added: [], removed: new)
                 actions.append(.drop(.flows(address, Set(new))))
@@ -406,7 +424,13 @@ struct OwnedConnections {
         if now < grantedUntil { resetEnded(&actions) }
         // Until the clients have learnt of the next holder, the grant lets this node forward earlier owners' packets.
         let isHandingOver = now < min(grantedUntil, stateSince + renewalInterval)
-        if flows.isEmpty, !isHandingOver, !awaitsCommit { return clear(entering: .none, at: now, &actions) }
+        if !unforwardable.isEmpty, now >= stateSince + Self.unforwardableTimeout {
+            actions += [.abort(unforwardable), .drop(.flows(address, unforwardable))]
+            unforwardable = []
+        }
+        if flows.isEmpty, unforwardable.isEmpty, !isHandingOver, !awaitsCommit {
+            return clear(entering: .none, at: now, &actions)
+        }
         let lastContact = max(grantedUntil, confirmedAt, stateSince)
         let isHeldByOutsider = conditions.cluster.reports.contains {
             !peers.contains($0.key) && $0.value.at > max(lastContact, pathsKnownAt)
@@ -451,6 +475,7 @@ struct OwnedConnections {
         var current = conditions.listConnections(address)
         if !refused.isEmpty {
             refused.formIntersection(current)
+            unforwardable.formIntersection(current)
             current.subtract(refused)
         }
         if current.count > Self.maxConnections { current = Set(current.prefix(Self.maxConnections)) }

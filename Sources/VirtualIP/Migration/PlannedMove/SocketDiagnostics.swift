@@ -79,9 +79,13 @@ package struct SocketDiagnostics: ~Copyable {
     }
 
     /// Destroys the connections to `addresses`, and returns how many of them some process still had.
-    borrowing func destroyConnections(to addresses: Set<IPAddress>) throws(SystemError) -> Int {
+    borrowing func destroyConnections(to addresses: Set<IPAddress>, where isSelected: (TCPFlow) -> Bool = { _ in true })
+        throws(SystemError) -> Int
+    {
         var sockets: [inet_diag_msg] = []
-        try forEach(to: addresses) { sockets.append($0) }
+        try forEach(to: addresses) { socket in
+            if let flow = TCPFlow(socket), isSelected(flow) { sockets.append(socket) }
+        }
         for socket in sockets { try destroy(socket) }
         return sockets.count { $0.idiag_inode != 0 }
     }

@@ -134,7 +134,7 @@ final class SimulatedForwarder {
                 }
             }
         case .setDrain(let drain): setDrain(drain)
-        case .drop: break
+        case .abort, .drop: break
         case .rebuild(let flows, let node):
             machine.trace("gives up node \(node)")
             gateway.rebuilder.rebuild(flows, of: node)

@@ -166,12 +166,15 @@ extension PlannedMove {
     package enum Warning: Equatable, Sendable, CustomStringConvertible {
         case connectionsOpen
         case offerTimedOut(NodeID)
+        case announcementTimedOut(NodeID)
         case keysNotDiscarded(NodeID)
 
         package var description: String {
             switch self {
             case .connectionsOpen: "some connections are still open; the move may close them"
             case .offerTimedOut(let node): "node \(node) did not take over the open connections in time"
+            case .announcementTimedOut(let node):
+                "node \(node) did not confirm the list of open connections in time; it or the link to it is down or overloaded"
             case .keysNotDiscarded(let node):
                 "resetting open TLS connections, because node \(node) may still have their keys"
             }

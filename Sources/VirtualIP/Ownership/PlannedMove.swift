@@ -22,6 +22,8 @@ package struct PlannedMove: Sendable {
     /// This allows for a probe that times out, and for the longest list of connections. No client waits meanwhile.
     private static let announcementTimeout = Nanoseconds.seconds(3)
     private static let lastAnnouncementTimeout = Nanoseconds.milliseconds(300)
+    /// Each repetition waits this much longer, up to almost the second for which the gate blocks new connections.
+    private static let lastAnnouncementIncrement = Nanoseconds.milliseconds(200)
     private static let maxAnnouncements: UInt64 = 4
     /// How long after the drain timeout the last connections may take to migrate or close.
     private static let maxOwnerOvertime = Nanoseconds.seconds(7)
@@ -131,7 +133,8 @@ package struct PlannedMove: Sendable {
             return block(.newConnections, in: .blockingNewConnections, conditions)
         case .blockingNewConnections:
             if forwardingNode == nil { return releaseConnections(conditions) }
-            let deadline = conditions.now + Self.lastAnnouncementTimeout
+            let deadline =
+                conditions.now + Self.lastAnnouncementTimeout + Self.lastAnnouncementIncrement * repeatedAnnouncements
             return enter(.announcingLastConnections, until: deadline, .forwarding(.complete(move: announcementID)))
         case .announcingLastConnections:
             return isComplete && isForwardingReady ? commitForwarding(conditions) : handleFailedAnnouncement(conditions)
@@ -223,6 +226,10 @@ package struct PlannedMove: Sendable {
             recipient = cluster.raft.leader
         }
         guard settings.migratesConnections, cluster.fence == .kernel else { return awaitRequests(conditions) }
+        // The recipient may be reconnecting, and a transfer fails without it in any case.
+        if case .leadership = purpose, settings.forwardsConnections, let recipient {
+            return announce(to: recipient, conditions)
+        }
         guard let recipient, cluster.connectedPeers.contains(recipient) else {
             return postponeLoan(conditions) ?? awaitRequests(conditions)
         }
@@ -259,12 +266,25 @@ package struct PlannedMove: Sendable {
         guard let recipient = forwardingNode, conditions.cluster.holds(addresses),
             !hasEvent || !conditions.cluster.connectedPeers.contains(recipient)
         else { return abortForwarding(conditions) }
-        if phase == .announcingLastConnections, repeatedAnnouncements + 1 < Self.maxAnnouncements {
+        if mayRepeatAnnouncement(to: recipient, conditions) {
             repeatedAnnouncements += 1
             return [.blockIngress(.nothing, [])] + announce(to: recipient, conditions)
         }
-        guard let postponement = postponeLoan(conditions) else { return abortForwarding(conditions) }
-        return endForwarding(hasFailed: true) + postponement
+        let warning = [Action.warn(.announcementTimedOut(recipient))]
+        switch purpose {
+        case .stop, .withdrawal: return warning + abortForwarding(conditions)
+        case .leadership: return warning + endForwarding(hasFailed: true) + finish(conditions)
+        case .loan(let move, _):
+            return warning + endForwarding(hasFailed: true) + [.report(.failed(move, at: conditions.now))]
+                + finish(conditions)
+        }
+    }
+
+    /// Only a transfer repeats the long first step, because a loan is requested again, and a stop must not take longer.
+    private func mayRepeatAnnouncement(to recipient: NodeID, _ conditions: Conditions) -> Bool {
+        if phase == .announcingLastConnections { return repeatedAnnouncements + 1 < Self.maxAnnouncements }
+        guard case .leadership = purpose else { return false }
+        return repeatedAnnouncements == 0 && conditions.cluster.connectedPeers.contains(recipient)
     }
 
     private mutating func commitForwarding(_ conditions: Conditions) -> [Action] {

@@ -347,6 +347,8 @@ package struct ConnectionForwarding {
         guard let move, !move.isReported, paths.hasResult(move.recipient), !batches.isImporting(move.addresses)
         else { return }
         let indices = owned.indices.filter { move.addresses.contains(owned[$0].address) }
+        // An address that has lapsed and returned is no obstacle. The move times out, and announces it again.
+        if indices.contains(where: { owned[$0].state == .holding }) { return }
         let obstacle =
             !paths.open.contains(move.recipient) || indices.count < move.addresses.count
             ? .noPath(move.recipient)

@@ -139,7 +139,9 @@ final class SimulatedMover {
         case .reportCutRequests(let includesOpenConnections):
             let open = includesOpenConnections ? openSockets.count { $0.state != .frozen } : 0
             perform(.countLost(departure.interrupted.count + open))
-        case .warn(let warning): machine.trace("warns: \(warning)")
+        case .warn(let warning):
+            machine.trace("warns: \(warning)")
+            if case .announcementTimedOut = warning { expectedTransfer = nil }
         case .startRoutedForwarding, .stopRoutedForwarding: break
         }
     }

@@ -79,9 +79,13 @@ private let (local, peer) = (NodeID(1), NodeID(2))
             let repetition: [PlannedMove.Action] = [
                 .blockIngress(.nothing, []), .forwarding(.announce(move: id + 1, [address], to: peer)),
             ]
-            #expect(timeOut() == (id < 10 ? repetition : [.forwarding(.cancel), .blockIngress(.nothing, [])]))
+            let failure: [PlannedMove.Action] = [
+                .warn(.announcementTimedOut(peer)), .forwarding(.cancel), .blockIngress(.nothing, []),
+            ]
+            #expect(move.deadline == now + .milliseconds(300 + 200 * (id - 7)))
+            #expect(timeOut() == (id < 10 ? repetition : failure))
         }
-        #expect(turn() == [.announce(migratingTo: peer)])
+        #expect(turn() == [.stopRoutedForwarding, .endDeparture, .report(.ended)], "no stream is cut")
     }
 
     @Test mutating func requestsThatStartDuringALongWaitGetTheRestOfTheTimeout() {

@@ -2,9 +2,9 @@ import Posix
 import Synchronization
 
 /// Limits the number of open client connections across all workers, both in total and per client address.
-final class ClientConnectionLimiter: Sendable {
+package final class ClientConnectionLimiter: Sendable {
     /// Keeps slots from new clients until the connections that migrate here have been admitted or discarded.
-    final class Reservation: Sendable {
+    package final class Reservation: Sendable {
         private let limiter: ClientConnectionLimiter
         private let count: Int
 
@@ -22,13 +22,13 @@ final class ClientConnectionLimiter: Sendable {
     private let total = Atomic<Int>(0)
     private let addresses: ConnectionsPerClientIPSketch
 
-    init(limit: Int, seed: UInt64) {
+    package init(limit: Int, seed: UInt64) {
         self.limit = limit
         addresses = ConnectionsPerClientIPSketch(seed: seed)
     }
 
     /// Counts a new connection against the total limit. Returns false if the limit is reached.
-    func tryAcquire(isReserved: Bool) -> Bool {
+    package func tryAcquire(isReserved: Bool) -> Bool {
         let count = total.add(1, ordering: .sequentiallyConsistent).newValue
         if count + (isReserved ? 0 : reserved.load(ordering: .sequentiallyConsistent)) <= limit { return true }
         release()
@@ -36,7 +36,7 @@ final class ClientConnectionLimiter: Sendable {
     }
 
     /// Returns nil if there is no room for `count` more connections.
-    func reserve(_ count: Int) -> Reservation? {
+    package func reserve(_ count: Int) -> Reservation? {
         let reservation = Reservation(count, in: self)
         let needed = reserved.load(ordering: .sequentiallyConsistent) + total.load(ordering: .sequentiallyConsistent)
         return needed <= limit ? reservation : nil

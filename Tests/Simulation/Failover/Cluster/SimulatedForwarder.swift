@@ -11,6 +11,8 @@ final class SimulatedForwarder {
     private unowned let gateway: SimulatedGateway
     let thread: SimulatedThread
     private(set) var forwarding: ConnectionForwarding
+    /// Slows down the messages of forwarding alone. It must not decrease, or they would overtake each other.
+    var messageDelay = Nanoseconds.zero
     private var inbox: [ConnectionForwarding.Event] = []
     private var isPerforming = false
     private var isCapturingProbes = false
@@ -110,7 +112,7 @@ final class SimulatedForwarder {
         let (id, table) = (machine.id, machine.forwardingTable)
         switch action {
         case .send(let message, let node):
-            cluster.network.sendMoveMessage(from: machine, to: node) {
+            send(to: node) {
                 $0.forwarder?.handle(.message(message, from: id))
             }
         case .changeFlows(let node, _, let added, let removed):
@@ -175,6 +177,11 @@ final class SimulatedForwarder {
         }
     }
 
+    private func send(to node: NodeID, _ deliver: @escaping (SimulatedGateway) -> Void) {
+        let send = { [self] in cluster.network.sendMoveMessage(from: machine, to: node, deliver) }
+        if messageDelay == .zero { send() } else { thread.run(after: messageDelay, send) }
+    }
+
     private func setDrain(_ drain: ConnectionForwarding.Drain) {
         let previous = departure.take()
         self.drain = drain
@@ -219,7 +226,7 @@ final class SimulatedForwarder {
         inbox.insert(.exported(images.map(\.client.flow), timeout: .milliseconds(300)), at: 0)
         if images.isEmpty { return }
         machine.trace("offers the clients \(images.map(\.client.number)) to node \(batch.peer)")
-        cluster.network.sendMoveMessage(from: machine, to: batch.peer) { $0.forwarder?.receive(offered, images) }
+        send(to: batch.peer) { $0.forwarder?.receive(offered, images) }
         cluster.observers.didOfferBatch?(machine, cluster.machine(batch.peer))
     }
 

@@ -13,7 +13,12 @@ package final class ForwardingScenario {
         case faults
     }
 
+    /// An isolated node has lost even a long grant after this time.
+    private static let grantsEnd = SimulatedForwarder.pauseTolerance / 2 + .milliseconds(240)
+
     private let severity: Severity
+    /// Whether reports and their replies take longer than a short grant lasts.
+    private let isSlow: Bool
     private let layout: MovePlan.Layout
     private let cluster: SimulatedCluster
     private var batchFaultDuration: Nanoseconds?
@@ -24,6 +29,7 @@ package final class ForwardingScenario {
         var random = RandomSource(seed: seed)
         severity = random.choose(Severity.allCases + [.faults])
         layout = random.choose([.oneHolder, .oneHolder, .spread, .hold])
+        isSlow = severity == .moves && seed % 3 == 0
         let plan = MovePlan(layout: layout, trigger: .transfer, obstacle: .none, forwards: true)
         cluster = SimulatedCluster(plan.options, random: RandomSource(seed: mix(seed)))
         cluster.network.retransmitsAfterCuts = severity != .faults || cluster.chance(500)
@@ -35,6 +41,7 @@ package final class ForwardingScenario {
         for machine in cluster.machines { machine.start() }
         awaitQuiet()
         for _ in 0..<4 {
+            for gateway in cluster.gateways where isSlow { gateway.forwarder?.messageDelay = .milliseconds(100) }
             addClients()
             cluster.run(for: cluster.draw(milliseconds(250...350)))
             switch severity {
@@ -191,8 +198,8 @@ package final class ForwardingScenario {
             victim.trace("is isolated for \(duration)")
             let isAlone = cluster.network.cuts.isEmpty
             isolate(victim, for: duration)
-            if isAlone, duration > .milliseconds(400) {
-                cluster.schedule(after: .milliseconds(400)) { [self] in checkStopped(victim) }
+            if isAlone, duration > Self.grantsEnd {
+                cluster.schedule(after: Self.grantsEnd) { [self] in checkStopped(victim) }
             }
         }
     }
@@ -250,7 +257,7 @@ package final class ForwardingScenario {
         if let client = mustSurvive.first(where: { $0.state == .reset || !$0.isOpen && $0.kind != .unmovable }) {
             cluster.fail("client \(client.number) (\(client.kind)) was \(client.state)")
         }
-        if severity == .moves,
+        if severity == .moves, !isSlow,
             let client = cluster.clients.first(where: { $0.hasRetransmitted || $0.hasRetransmittedSYN })
         {
             cluster.fail("a move made client \(client.number) retransmit")

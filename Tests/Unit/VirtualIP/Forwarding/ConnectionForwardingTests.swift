@@ -17,6 +17,17 @@ private let address = IPAddress("10.0.0.100")!
     private var drops: [ConnectionSelection] = []
     private var obstacles: [ConnectionForwarding.MoveObstacle?] = []
     private var losesCommits = false
+    private var offLink: [Set<TCPFlow>] = [[], []]
+    private var aborted: Set<TCPFlow> = []
+    private var resets: Set<TCPFlow> = []
+    private var grantEnd = Instant.zero
+    private var rules: [ConnectionForwarding.Rules?] = [nil, nil]
+    private var tolerance = Nanoseconds.seconds(1)
+    private var lendsAddresses = true
+    /// Peers that get records of connections, but never answer.
+    private var silentPeers: [NodeID] = []
+    private var delays: [Nanoseconds] = [.zero, .zero]
+    private var delayed: [(event: ConnectionForwarding.Event, receiver: Int, at: Instant)] = []
     private var adoptions: [Bool] = []
     private var reports: [NodeID: AddressView.Report] = [:]
 
@@ -30,16 +41,17 @@ private let address = IPAddress("10.0.0.100")!
     }
 
     private func conditions(of index: Int) -> ConnectionForwarding.Conditions {
-        let recovered = RecoveredRaftState(initialMembership: Membership(voters: ids))
+        let recovered = RecoveredRaftState(initialMembership: Membership(voters: ids + [NodeID(3)]))
         let raft = Raft(RaftSettings(id: ids[index], timing: .lan, seed: 1), recovered: recovered, at: .zero).status
         let view = AddressView(
-            raft: raft, loans: VirtualIPLoanTable(), isDrained: false, connectedPeers: [ids[1 - index]],
+            raft: raft, loans: VirtualIPLoanTable(), isDrained: false, connectedPeers: [ids[1 - index]] + silentPeers,
             heldAddresses: [], isAnycast: false, ingressBlock: .nothing, fence: .kernel, reports: reports)
-        let policy = ConnectionForwarding.Policy(
-            pauseTolerance: .seconds(1), ownerTimeout: .seconds(60), stopTimeout: .seconds(10), isStale: false)
+        var policy = ConnectionForwarding.Policy(
+            pauseTolerance: tolerance, ownerTimeout: .seconds(60), stopTimeout: .seconds(10), isStale: false)
+        (policy.lendsAddresses, policy.forwardingPeers) = (lendsAddresses, Set(ids))
         return ConnectionForwarding.Conditions(
             now: now, cluster: view, policy: policy, links: [address: EthernetAddress([UInt8(index)])],
-            isFromThisMachine: { _ in false }, listConnections: { [sockets] _ in sockets[index] },
+            isFromThisMachine: offLink[index].contains, listConnections: { [sockets] _ in sockets[index] },
             listNewConnections: { _ in [] }, isHalfOpen: halfOpen.contains)
     }
 
@@ -51,6 +63,13 @@ private let address = IPAddress("10.0.0.100")!
             for action in nodes[index].turn([event], conditions(of: index)) {
                 switch action {
                 case .send(.batchCommitted, _) where losesCommits: break
+                case .send(_, let node) where silentPeers.contains(node): break
+                case .send(let message, _) where delays[index] > .zero:
+                    delayed.append((.message(message, from: ids[index]), 1 - index, now + delays[index]))
+                case .abort(let flows): aborted.formUnion(flows)
+                case .reset(let records): resets.formUnion(records.map(\.flow))
+                case .grant(_, let end): grantEnd = end
+                case .setRules(let current): rules[index] = current.first
                 case .export(let batch):
                     let offered = ConnectionForwarding.Batch(id: batch.id, address: address, peer: ids[index])
                     pending += [
@@ -80,10 +99,14 @@ private let address = IPAddress("10.0.0.100")!
         handle(.rebuilt(address, restored: [], remaining: []), on: index)
     }
 
-    private mutating func pass(milliseconds: Int) {
+    private mutating func pass(milliseconds: Int, on running: [Int] = [0, 1]) {
         for _ in 0..<milliseconds / 20 {
             now = now + .milliseconds(20)
-            for index in 0...1 { handle(.move(.cancel), on: index) }
+            while let due = delayed.firstIndex(where: { $0.at <= now }) {
+                let (event, receiver, _) = delayed.remove(at: due)
+                handle(event, on: receiver)
+            }
+            for index in running { handle(.conceded([]), on: index) }
         }
     }
 
@@ -194,5 +217,86 @@ private let address = IPAddress("10.0.0.100")!
         #expect(obstacles == [.firewall])
         #expect(nodes[0].keptAddresses == [])
         #expect(nodes[0].status.obstacle?.contains("fib daddr type") == true)
+    }
+
+    @Test(arguments: [false, true]) mutating func slowLinkLengthensGrantsOnceAllPeersHaveTheList(oneLacksIt: Bool) {
+        (sockets[0], silentPeers) = ([Self.flow(1)], oneLacksIt ? [NodeID(3)] : [])
+        delays = [.milliseconds(100), .milliseconds(100)]
+        handle(.move(.announce(move: 7, [address], to: ids[1])), on: 0)
+        pass(milliseconds: 240)
+        handle(.move(.complete(move: 7)), on: 0)
+        pass(milliseconds: 240)
+        #expect(obstacles == [nil, nil])
+        handle(.held([]), on: 0)
+        gain(on: 1)
+        pass(milliseconds: 3000)
+        #expect((grantEnd > now) == !oneLacksIt)
+        pass(milliseconds: 18_000)
+        #expect(grantEnd > now && drops == [], "the records of the third node have expired")
+        delays = [.zero, .zero]
+        pass(milliseconds: 11_000)
+        #expect(grantEnd > now && grantEnd <= now + .milliseconds(160))
+    }
+
+    @Test(arguments: [false, true]) mutating func ownerAwaitsALateVerdictUnlessTheAddressCanBeLent(lends: Bool) {
+        lendsAddresses = lends
+        makeOwner()
+        delays[1] = .seconds(6)
+        pass(milliseconds: 5000)
+        #expect(grantEnd < now)
+        delays[1] = .zero
+        pass(milliseconds: 100)
+        #expect(grantEnd > now)
+        #expect(drops == (lends ? [.rebuildable(address, among: [Self.flow(1)])] : []))
+    }
+
+    @Test(arguments: [0, 1]) mutating func clientOnEitherMachineCostsOnlyItsOwnConnection(machine: Int) {
+        (sockets[0], offLink[machine]) = ([Self.flow(1), Self.flow(2)], [Self.flow(2)])
+        move(from: 0)
+        handle(.held([]), on: 0)
+        gain(on: 1)
+        pass(milliseconds: 500)
+        #expect(obstacles == [nil, nil] && aborted == [], "it may still migrate")
+        pass(milliseconds: 600)
+        #expect(aborted == [Self.flow(2)] && forwarded[1] == [Self.flow(1)] && grantEnd > now)
+    }
+
+    @Test mutating func lapseWithoutASuccessorOnlySuspendsTheConnections() {
+        sockets[0] = [Self.flow(1)]
+        handle(.held([]), on: 0)
+        pass(milliseconds: 15_000)
+        #expect(rules[0]?.isSuspended == true)
+        gain(on: 0)
+        #expect(rules[0]?.isSuspended == false && drops == [] && resets == [])
+    }
+
+    @Test mutating func lapseDuringAMoveIsNoObstacle() {
+        sockets[0] = [Self.flow(1)]
+        handle(.move(.announce(move: 7, [address], to: ids[1])), on: 0)
+        handle(.held([]), on: 0)
+        gain(on: 0)
+        handle(.move(.complete(move: 7)), on: 0)
+        #expect(obstacles == [nil])
+    }
+
+    @Test(arguments: [(0, 3000), (2000, 2000), (9000, 1000)])
+    mutating func resetsWaitForTheRestOfTheTolerance(silence: Int, wait: Int) {
+        (tolerance, delays[0]) = (.seconds(3), .seconds(60))
+        pass(milliseconds: silence, on: [1])
+        gain(on: 1)
+        handle(.resetting([Self.flow(1)]), on: 1)
+        pass(milliseconds: wait - 20, on: [1])
+        #expect(resets == [])
+        pass(milliseconds: 20, on: [1])
+        #expect(resets == [Self.flow(1)])
+    }
+
+    @Test mutating func killedOwnerIsNotAwaitedForTheWholeTolerance() {
+        tolerance = .seconds(3)
+        makeOwner()
+        delays[0] = .seconds(60)
+        handle(.gatewayDied(ids[0]), on: 1)
+        pass(milliseconds: 1000, on: [1])
+        #expect(forwarded[1] == [])
     }
 }

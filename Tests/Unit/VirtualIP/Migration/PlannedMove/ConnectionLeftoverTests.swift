@@ -52,6 +52,36 @@ struct LeftoversAsRoot {
         withExtendedLifetime(client) {}
     }
 
+    @Test func suspendedOutputLeavesAnOrphanThatIsDestroyed() throws {
+        try Self.ip("link", "set", "lo", "up")
+        let (closed, open) = (try LoopbackConnection(), try LoopbackConnection())
+        let servers = try [closed, open].map { try #require(MigratedConnection(owning: $0.detachServer())) }
+        let filter = try OutgoingTCPResetFilter(interface: "eth0")
+        try filter.restrictOutput(quiet: [], suspended: [closed.address.ip])
+        close(servers[0].socket.descriptor)
+        #expect(try Self.states(of: servers[0].flow).contains("FIN-WAIT-1"))
+        try SocketDiagnostics().destroyOrphans(of: [closed.address.ip])
+        #expect(try !Self.states(of: servers[0].flow).contains("FIN-WAIT-1"))
+        #expect(try Self.states(of: servers[1].flow).contains("ESTAB"))
+        try filter.restrictOutput(quiet: [], suspended: [])
+        close(servers[1].socket.descriptor)
+        withExtendedLifetime((closed, open)) {}
+    }
+
+    @Test func resetsAreSuppressedOnOtherInterfacesToo() throws {
+        try Self.ip("link", "set", "lo", "up")
+        let connection = try LoopbackConnection()
+        let server = try #require(MigratedConnection(owning: connection.detachServer()))
+        let filter = try OutgoingTCPResetFilter(interface: "eth0")
+        try filter.restrictOutput(quiet: [server.local.ip], suspended: [])
+        TCPRepairSocket.abandon(server.socket.descriptor)
+        close(server.socket.descriptor)
+        try connection.clientSendsWithoutWaiting("a")
+        #expect(try Self.states(of: TCPFlow(local: server.peer, peer: server.local)).contains("ESTAB"))
+        try filter.restrictOutput(quiet: [], suspended: [])
+        #expect(try connection.clientReceives() == .failure(ECONNRESET))
+    }
+
     /// TCP_DEFER_ACCEPT ignores the client's ACK, as if it had gone to another node.
     @Test(arguments: [SocketDiagnostics.ConnectionFate.resuming, .hasEnded])
     func halfOpenSocketMakesRoomForAMigratedConnection(fate: SocketDiagnostics.ConnectionFate) throws {

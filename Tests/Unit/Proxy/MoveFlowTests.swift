@@ -152,6 +152,27 @@ import VirtualIP
         #expect(gateway.failures(backend.address) == 0)
     }
 
+    @Test func aStartedResponseIsNotDroppedAsRebuildable() throws {
+        let backend = try TestBackend { socket, backend in
+            backend.record(try socket.readMessage())
+            if backend.requests.count == 1 { try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n") }
+            _ = try socket.readToEnd()
+        }
+        let gateway = try gateway(backend)
+        let (started, waiting) = (try gateway.connect(), try gateway.connect())
+        try started.send(TestSocket.get)
+        #expect(try started.readMessage(hasBody: false).status == 200)
+        // This byte carries the acknowledgement, which the kernel could otherwise delay.
+        try started.send("G")
+        try waiting.send(TestSocket.get)
+        #expect(gateway.wait { backend.requests.count == 2 })
+        let flows = try [started, waiting].map { TCPFlow(local: gateway.address, peer: try #require($0.localAddress)) }
+        gateway.pool.drop(.rebuildable(gateway.address.ip, among: Set(flows)), waitingUntil: .distantFuture)
+        let remaining = { SocketDiagnostics.knownFlows(to: [gateway.address.ip]).filter(flows.contains) }
+        #expect(gateway.wait { remaining() == [flows[0]] })
+        withExtendedLifetime((started, waiting)) {}
+    }
+
     @Test func requestsToALostAddressAreNotBlamedOnTheirClients() throws {
         let backend = try TestBackend { socket, backend in
             backend.record(try socket.readMessage())

@@ -85,4 +85,9 @@ private let safetyMoveMutants = [
         name: "a copy whose withdrawal was lost is trusted", source: "found here", file: "ImportedConnections.swift",
         original: "if now - moves[index].lastBatchAt <", mutated: "if MUTANT || now - moves[index].lastBatchAt <",
         firstSeed: 315),
+    Mutant(
+        name: "dropped connections are forgotten when their address returns", source: "found here",
+        file: "VirtualIPOwnershipTracker.swift",
+        original: "} + returned", mutated: "} + (MUTANT ? [] : returned)",
+        firstSeed: 19861),
 ]

@@ -6,9 +6,6 @@ package struct VirtualIPOwnershipTracker: Sendable {
     /// were late records of its previous holder.
     package static let evidenceLifetime = Nanoseconds.milliseconds(500)
 
-    /// How long a report of abandoned connections waits for their address, which may have no holder for a while.
-    package static let abandonedLifetime = ConnectionRebuildRecordTable.lifetime
-
     package private(set) var held: Set<IPAddress> = []
     private var lost: Set<IPAddress> = []
     /// The last time that another node reported connections to an address while this node held it.
@@ -44,7 +41,7 @@ package struct VirtualIPOwnershipTracker: Sendable {
     package mutating func takeAbandoned(adding flows: [ConnectionRebuildRecord.Flow], at now: Instant)
         -> [ConnectionRebuildRecord.Flow]
     {
-        let recent = abandoned.filter { now - $0.at <= Self.abandonedLifetime } + flows.map { (flow: $0, at: now) }
+        let recent = abandoned.filter { now - $0.at <= Self.evidenceLifetime } + flows.map { (flow: $0, at: now) }
         abandoned = recent.filter { !held.contains($0.flow.local.ip) }.suffix(ConnectionRebuildRecordTable.capacity)
         let returned = takeDropped(to: held)
         return recent.map(\.flow).filter { held.contains($0.local.ip) } + returned

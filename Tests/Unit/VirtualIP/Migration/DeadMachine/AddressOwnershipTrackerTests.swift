@@ -56,7 +56,7 @@ private let flows = [first, second].map {
         _ = tracker.setHeld([first])
         #expect(tracker.takeAbandoned(adding: flows, at: .zero) == [flows[0]])
         _ = tracker.setHeld([first, second])
-        let now = Instant.zero + VirtualIPOwnershipTracker.abandonedLifetime * (isRecent ? 1 : 2)
+        let now = Instant.zero + VirtualIPOwnershipTracker.evidenceLifetime * (isRecent ? 1 : 2)
         #expect(tracker.takeAbandoned(adding: [], at: now) == (isRecent ? [flows[1]] : []))
         #expect(tracker.takeAbandoned(adding: [], at: now).isEmpty)
     }

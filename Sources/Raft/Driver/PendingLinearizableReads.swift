@@ -29,7 +29,8 @@ package struct PendingLinearizableReads: ~Copyable {
         -> LinearizableReadID?
     {
         guard pending.count < Self.maxCount else { return nil }
-        let id = nextID()
+        sequence += 1
+        let id = LinearizableReadID(boot: boot, sequence: sequence)
         pending[id] = Pending(deadline: deadline, retryAt: retryAt, completion: completion)
         nextDeadline = min(nextDeadline, deadline, retryAt)
         return id
@@ -51,7 +52,8 @@ package struct PendingLinearizableReads: ~Copyable {
         }
     }
 
-    /// Fails the reads that have timed out, and returns new IDs for those that are due for a retry.
+    /// Fails the reads that have timed out, and returns those that are due for a retry. A retry keeps its ID, so that a
+    /// late reply still counts: every attempt began after the read was requested.
     package mutating func takeDue(at now: Instant, retryAt: Instant) -> [LinearizableReadID] {
         guard nextDeadline <= now else { return [] }
         var due: [LinearizableReadID] = []
@@ -61,11 +63,8 @@ package struct PendingLinearizableReads: ~Copyable {
                 pending[id] = nil
                 read.completion(.failure(read.isRefused ? .noLeader : .timedOut))
             } else if read.retryAt <= now {
-                pending[id] = nil
-                let retryID = nextID()
-                pending[retryID] = Pending(
-                    deadline: read.deadline, retryAt: retryAt, isRefused: read.isRefused, completion: read.completion)
-                due.append(retryID)
+                pending[id]?.retryAt = retryAt
+                due.append(id)
                 nextDeadline = min(nextDeadline, read.deadline, retryAt)
             } else {
                 nextDeadline = min(nextDeadline, read.deadline, read.retryAt)
@@ -78,10 +77,5 @@ package struct PendingLinearizableReads: ~Copyable {
         let all = pending
         pending = [:]
         for read in all.values { read.completion(.failure(error)) }
-    }
-
-    private mutating func nextID() -> LinearizableReadID {
-        sequence += 1
-        return LinearizableReadID(boot: boot, sequence: sequence)
     }
 }

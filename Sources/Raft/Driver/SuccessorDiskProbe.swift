@@ -61,6 +61,6 @@ package struct SuccessorDiskProbe {
         }
         guard let position = raft.appendProbe(at: now) else { return pause(at: now) }
         lastProbe = position
-        state = .probing(position.index, passes: passes, deadline: now + timing.minElectionTimeout)
+        state = .probing(position.index, passes: passes, deadline: raft.resendAt)
     }
 }

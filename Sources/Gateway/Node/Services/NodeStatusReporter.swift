@@ -11,6 +11,8 @@ struct NodeStatusReporter: Sendable {
     /// The timeout for confirming the status with a quorum. It is well above the duration of an election, so a request
     /// made during an election succeeds afterwards.
     private static let statusTimeout = Nanoseconds.milliseconds(500)
+    /// This leaves time for the response, for which `gwnode status` waits 2 s.
+    private static let slowStatusTimeout: Nanoseconds = .milliseconds(1500)
 
     private let context: NodeContext
     private let liveStats = LiveTrafficStatsStore()
@@ -50,7 +52,7 @@ struct NodeStatusReporter: Sendable {
             guard view.current?.raft.hasQuorum == true else { return completion(.success(unconfirmedStatus())) }
             let isLeaseLong = view.current?.raft.promisedUntil != nil
             context.raft.readBarrier(
-                timeout: isLeaseLong ? RaftTiming(node.timing).longLeaseDuration : Self.statusTimeout
+                timeout: isLeaseLong ? Self.slowStatusTimeout : Self.statusTimeout
             ) { result in
                 // The read barrier completes before the consensus thread publishes the resulting cluster view, so build
                 // the status only after one more iteration of that thread's loop.

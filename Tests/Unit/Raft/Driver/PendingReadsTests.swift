@@ -18,16 +18,15 @@ struct PendingReadsTests {
         return pending.add(deadline: start + Nanoseconds(100), retryAt: start + Nanoseconds(30)) { results.record($0) }!
     }
 
-    @Test func unansweredReadIsRetriedWithANewID() {
+    @Test func aLateReplyCompletesARetriedReadOnce() {
         var pending = PendingLinearizableReads(boot: 5)
         let first = add(&pending)
         #expect(pending.takeDue(at: start + Nanoseconds(29), retryAt: start + Nanoseconds(60)).isEmpty)
         let second = pending.takeDue(at: start + Nanoseconds(30), retryAt: start + Nanoseconds(60))
-        #expect(second.count == 1 && second != [first])
+        #expect(second == [first])
         pending.handleServed(first, index: LogIndex(1))
-        #expect(results.values.isEmpty)
         pending.handleServed(second[0], index: LogIndex(2))
-        #expect(results.values == [.success(LogIndex(2))])
+        #expect(results.values == [.success(LogIndex(1))])
     }
 
     @Test func readWithoutALeaderFailsAtItsDeadline() {

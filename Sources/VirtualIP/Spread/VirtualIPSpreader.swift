@@ -235,9 +235,16 @@ package struct VirtualIPSpreader: Sendable {
         for (address, loan) in conditions.sortedLoans
         where loan.node != conditions.raft.id && leaderState.ended[address] == nil {
             guard !conditions.occupied.contains(address) else { continue }
+            if leaderState.firstGrantedAt[address] == nil, wouldShortenGrants(loan, conditions) { continue }
             turn.lent[loan.node, default: []].append(LendableResourceID(address))
             if leaderState.firstGrantedAt[address] == nil { leaderState.firstGrantedAt[address] = conditions.now }
         }
+    }
+
+    /// One grant covers all addresses of a borrower, so a new loan waits until it may be as long as the others.
+    private func wouldShortenGrants(_ loan: VirtualIPLoan, _ conditions: Conditions) -> Bool {
+        guard !loan.allowsLongGrants, case .slowdown = conditions.raft.longLeaseReason else { return false }
+        return conditions.raft.peer(loan.node).map { peer in peer.hasLongGrant && !peer.granted.isEmpty } ?? false
     }
 
     private func proposeEndedLoans(_ conditions: Conditions, _ leaderState: inout LeaderState, _ turn: inout Decision) {
@@ -262,7 +269,9 @@ package struct VirtualIPSpreader: Sendable {
                 propose(address, from: loan, to: .short, conditions, &leaderState, &turn)
             }
         }
-        for (node, rights) in turn.lent where conditions.needsLongGrants(node) {
+        // Even the empty grant that recalls a last address must be long, or it would expire on its way.
+        for node in raft.peers.map(\.id) where conditions.needsLongGrants(node) {
+            let rights = turn.lent[node] ?? []
             let loans = rights.map { (address: IPAddress($0), loan: conditions.loans[IPAddress($0)]) }
             if loans.allSatisfy({ $0.loan?.allowsLongGrants == true && leaderState.shortened[$0.address] == nil }) {
                 turn.longGrantees.insert(node)

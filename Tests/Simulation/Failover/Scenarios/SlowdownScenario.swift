@@ -40,7 +40,10 @@ package final class SlowdownScenario {
         cluster.run(for: .seconds(1))
         if !cluster.isLeaseShort { cluster.fail("a steady cluster has a long lease") }
         checkServiceInTrouble()
-        if case .delay = trouble { checkFailover(within: .milliseconds(2200) + roundTrip * 5) }
+        if case .delay = trouble {
+            checkReturnOfLoan()
+            checkFailover(within: .milliseconds(2200) + roundTrip * 5)
+        }
         endTrouble()
         cluster.expect("the lease is short again", within: .seconds(60)) { cluster.isLeaseShort }
         for _ in 0..<2 {
@@ -70,6 +73,19 @@ package final class SlowdownScenario {
         let mostMoves = moves.values.max() ?? 0
         cluster.count("troubles with \(mostMoves) moves")
         if mostMoves > 2 { cluster.fail("an address has changed nodes \(mostMoves) times") }
+    }
+
+    private func checkReturnOfLoan() {
+        guard let leader = cluster.leader?.machine,
+            let address = cluster.addresses.first(where: { !leader.gate.answers(for: $0) }),
+            let borrower = cluster.holders(of: address).first
+        else { return }
+        borrower.isStale = true
+        cluster.expect("a returned address is held again", within: roundTrip * 2 + .milliseconds(50)) {
+            leader.gate.answers(for: address)
+        }
+        cluster.run(for: .seconds(1))
+        borrower.isStale = false
     }
 
     private func checkFailover(within limit: Nanoseconds) {

@@ -119,7 +119,7 @@ extension Raft {
         if deposedLeadership != nil { requestVotes() }
         let granted =
             request.term >= term && request.last >= log.last && !mayHaveLiveLeader(given: request)
-            && votePolicy.allows(sender)
+            && votePolicy.allows(sender) && !awaitsSuccessor(otherThan: sender)
         let isContested = contests(request, from: sender)
         let reply = VoteReply(
             term: term, attempt: request.attempt, granted: granted && !isContested, contact: contactAge)

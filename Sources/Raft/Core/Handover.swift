@@ -6,6 +6,13 @@ struct LeadershipHandover: Hashable, Sendable {
     var deadline: Instant
 }
 
+/// The target of a finished transfer, for which the former leader reserves its vote. A third voter with a faster link
+/// would otherwise win the election.
+struct AwaitedSuccessor: Hashable, Sendable {
+    var id: NodeID
+    var until: Instant
+}
+
 /// Leadership transfer (Raft thesis section 3.10). Stepping down is a transfer that does not wait for the target.
 ///
 /// 1. The leader rejects proposals until the target has the complete log.
@@ -30,8 +37,10 @@ extension Raft {
     }
 
     /// A slow cluster gets more time, but less than the second after which blocked clients repeat their SYN.
+    private var slowHandoverTimeout: Nanoseconds { timing.longLeaseDuration * 2 / 5 }
+
     private var handoverTimeout: Nanoseconds {
-        max(timing.maxElectionTimeout, hasRequestedLongLease ? timing.longLeaseDuration * 2 / 5 : .zero)
+        max(timing.maxElectionTimeout, hasRequestedLongLease ? slowHandoverTimeout : .zero)
     }
 
     /// Surrenders the lease and leadership immediately, for example on shutdown, a stalled disk or loss of the network
@@ -72,9 +81,21 @@ extension Raft {
         // may only do so after it has waited for those to expire.
         if now >= leadership.claimableFrom {
             announceRelease(of: term, to: leadership.peers.map(\.id))
-            if let target = leadership.handover?.target { send(.timeoutNow(TimeoutNow(term: term)), to: target) }
+            if let target = leadership.handover?.target.flatMap(leadership.progress(of:)) { appoint(target) }
         }
         yieldLeadership()
+    }
+
+    private mutating func appoint(_ target: ReplicationProgress) {
+        send(.timeoutNow(TimeoutNow(term: term)), to: target.id)
+        guard adaptsLease, target.acknowledged > .never else { return }
+        // Its first heartbeat needs two round trips and two writes.
+        let roundTrip = target.lastContact - target.acknowledged.sentAt
+        awaitedSuccessor = AwaitedSuccessor(id: target.id, until: now + min(roundTrip * 3, slowHandoverTimeout))
+    }
+
+    func awaitsSuccessor(otherThan candidate: NodeID) -> Bool {
+        awaitedSuccessor.map { successor in now < successor.until && successor.id != candidate } ?? false
     }
 
     private mutating func announceRelease(of term: Term, to nodes: [NodeID]) {

@@ -58,7 +58,7 @@ extension Raft {
     mutating func recordContact(with leader: NodeID) {
         recordDelayOfLeader()
         contact = LeaderContact(leader: leader, term: term, at: now)
-        campaignsWithoutLeader = 0
+        (campaignsWithoutLeader, awaitedSuccessor) = (0, nil)
         if !following.yieldedTo.isEmpty { following.yieldedTo = [] }
         clearExpiredPromise()
         newestLeaderTerm = max(newestLeaderTerm, term)

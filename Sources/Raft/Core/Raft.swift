@@ -36,6 +36,7 @@ package struct Raft: Hashable, Sendable {
     /// The election in progress. It is never set together with `leadership`. A candidate or leader has always voted for
     /// itself.
     var campaign: ElectionCampaign?
+    var awaitedSuccessor: AwaitedSuccessor?
     var campaignsWithoutLeader: Int = 0
     var leadership: LeaderState?
     /// The leadership of the current term, while this node may still be reinstated.

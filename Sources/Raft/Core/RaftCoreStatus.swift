@@ -89,6 +89,8 @@ package struct PeerReplicationStatus: Sendable {
     package var matched: LogIndex
     package var lastContact: Instant
     package var isReceivingSnapshot: Bool
+    /// Whether the peer responds more than a short lease later than the majority.
+    package var isSlow: Bool
     /// Whether the peer has reported in this term that it is willing to borrow virtual addresses from the leader.
     package var acceptsLoans: Bool
     /// The lent resources (virtual addresses) that the peer wants to give back to the leader.
@@ -110,8 +112,9 @@ package struct PeerReplicationStatus: Sendable {
         id: NodeID, matched: LogIndex, lastContact: Instant, isReceivingSnapshot: Bool, acceptsLoans: Bool = false,
         returned: [LendableResourceID] = [], claims: [LendableResourceID] = [], granted: [LendableResourceID] = [],
         wantsLongGrant: Bool = false,
-        hasLongGrant: Bool = false, longGrantsEnd: Instant = .zero
+        hasLongGrant: Bool = false, longGrantsEnd: Instant = .zero, isSlow: Bool = false
     ) {
+        self.isSlow = isSlow
         self.wantsLongGrant = wantsLongGrant
         self.hasLongGrant = hasLongGrant
         self.longGrantsEnd = longGrantsEnd
@@ -123,6 +126,14 @@ package struct PeerReplicationStatus: Sendable {
         self.returned = returned
         self.claims = claims
         self.granted = granted
+    }
+}
+
+extension [PeerReplicationStatus] {
+    /// The peer that can take over soonest.
+    package var bestSuccessor: NodeID? {
+        let prompt = filter { !$0.isSlow }
+        return (prompt.isEmpty ? self : prompt).max { ($0.matched, $1.id) < ($1.matched, $0.id) }?.id
     }
 }
 
@@ -206,8 +217,8 @@ extension Raft {
     /// Returns the log entry at `index`, or nil if it is beyond the log or has been compacted.
     package func entry(at index: LogIndex) -> LogEntry? { log.entry(at: index) }
 
-    package var status: RaftCoreStatus {
-        let peers = leadership?.peers.filter { $0.removal == nil || $0.loans.isActive }.map { peer in
+    var peerStatuses: [PeerReplicationStatus] {
+        (leadership?.peers ?? []).filter { $0.removal == nil || $0.loans.isActive }.map { peer in
             var isReceivingSnapshot = false
             if case .snapshot = peer.mode { isReceivingSnapshot = true }
             return PeerReplicationStatus(
@@ -217,8 +228,12 @@ extension Raft {
                 claims: peer.loans.claims, granted: peer.loans.inUse.map(\.resource),
                 wantsLongGrant: peer.loans.report?.wantsLongGrant == true,
                 hasLongGrant: peer.loans.holdsLongGrant(asOf: peer.acknowledged.round),
-                longGrantsEnd: peer.loans.longGrantsEnd)
+                longGrantsEnd: peer.loans.longGrantsEnd, isSlow: isSlowerThanMajority(peer))
         }
+    }
+
+    package var status: RaftCoreStatus {
+        let peers = peerStatuses
         return RaftCoreStatus(
             id: id, role: role, term: term, leader: leader, commit: commit, applied: applied, last: log.last,
             durable: writes.durable, snapshot: snapshotIndex, recordedCommit: recordedCommit, isReplaying: isReplaying,
@@ -226,8 +241,8 @@ extension Raft {
             committedMembership: log.membership(at: commit), lease: lease,
             longLeaseEnd: longLeaseEnd, longLeaseReason: longLeaseReason, roundTrip: leadership?.roundTrip ?? .zero,
             promisedUntil: activePromise?.until, longestLease: longestLease,
-            hasQuorum: leadership != nil ? hasActiveQuorum : leader != nil, peers: peers ?? [], borrowed: borrowed,
-            lending: lendingStatus, nextLeader: mostUpToDateVoter, holdsAlone: loneHold != nil,
+            hasQuorum: leadership != nil ? hasActiveQuorum : leader != nil, peers: peers, borrowed: borrowed,
+            lending: lendingStatus, nextLeader: mostUpToDateVoter(among: peers), holdsAlone: loneHold != nil,
             isVoteWithheld: isVoteWithheld)
     }
 

@@ -14,7 +14,7 @@ extension Raft {
     /// (section 5.2).
     mutating func randomElectionDeadline() -> Instant {
         let range = timing.maxElectionTimeout - timing.minElectionTimeout
-        let start = activePromise?.until ?? now
+        let start = max(activePromise?.until ?? now, awaitedSuccessor?.until ?? now)
         let earliest = start + timing.minElectionTimeout + extraElectionDelay(after: contact.leader)
         guard let leader = contact.leader, let order = candidateOrder(after: leader) else {
             return earliest + Nanoseconds(random.next() % (range.count + 1))
@@ -55,11 +55,17 @@ extension Raft {
     }
 
     /// The default target of a leadership transfer: the voter with the highest match index, preferring those that are
-    /// not deprioritized.
-    var mostUpToDateVoter: NodeID? {
-        let others = leadership?.peers.filter { membership.voters.contains($0.id) } ?? []
+    /// not deprioritized, and then those that are not slow.
+    var mostUpToDateVoter: NodeID? { mostUpToDateVoter(among: peerStatuses) }
+
+    func mostUpToDateVoter(among peers: [PeerReplicationStatus]) -> NodeID? {
+        let others = peers.filter { membership.voters.contains($0.id) }
         let preferred = others.filter { !deprioritized.contains($0.id) }
-        return (preferred.isEmpty ? others : preferred).max { ($0.matched, $1.id) < ($1.matched, $0.id) }?.id
+        return (preferred.isEmpty ? others : preferred).bestSuccessor
+    }
+
+    func isSlowerThanMajority(_ peer: ReplicationProgress) -> Bool {
+        acknowledgedByMajority.sentAt - peer.acknowledged.sentAt > timing.leaseDuration
     }
 
     /// Returns whether the next leader, and enough voters to elect it without this node, have `index` on their disks.

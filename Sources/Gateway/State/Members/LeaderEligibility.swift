@@ -56,7 +56,7 @@ package struct LeaderEligibility: Equatable, Sendable {
             return nodes[peer.id]?.canHoldAddresses != nil || !state.drained.contains(peer.id)
         }
         let undrained = candidates.filter { !state.drained.contains($0.id) }
-        return (undrained.isEmpty ? candidates : undrained).max { ($0.matched, $1.id) < ($1.matched, $0.id) }?.id
+        return (undrained.isEmpty ? candidates : undrained).bestSuccessor
     }
 
     /// If the leader's software or state is too old for the cluster's feature level, returns the node that should

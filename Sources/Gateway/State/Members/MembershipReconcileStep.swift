@@ -51,11 +51,7 @@ package enum MembershipReconcileStep: Equatable, Sendable {
             reachable.contains(peer.id) && raft.membership.voters.contains(peer.id) && !state.drained.contains(peer.id)
                 && state.desiredRoles[peer.id] != .removed
         }
-        return mostUpToDate(candidates).map { .handOver(to: $0.id) }
-    }
-
-    private static func mostUpToDate(_ peers: [PeerReplicationStatus]) -> PeerReplicationStatus? {
-        peers.max { ($0.matched, $1.id) < ($1.matched, $0.id) }
+        return candidates.bestSuccessor.map { .handOver(to: $0) }
     }
 
     /// A voter stays while the others that respond are no majority without it. Its removal or demotion could then
@@ -78,7 +74,7 @@ package enum MembershipReconcileStep: Equatable, Sendable {
         let candidates = raft.peers.filter { membership.voters.contains($0.id) && !leaving.contains($0.id) }
         let lastResorts = eligibility.lastResorts(avoiding: state.drained, successors: candidates.map(\.id))
         let preferred = candidates.filter { !lastResorts.contains($0.id) }
-        return mostUpToDate(preferred.isEmpty ? candidates : preferred).map { .handOver(to: $0.id) }
+        return (preferred.isEmpty ? candidates : preferred).bestSuccessor.map { .handOver(to: $0) }
     }
 }
 

@@ -77,6 +77,23 @@ import Testing
         #expect(cluster.leader == NodeID(2) && cluster[2].status.longLeaseReason == nil)
     }
 
+    @Test func theOnlySlowNodeLeadsOnlyIfItIsNamed() throws {
+        var cluster = steadyCluster()
+        func runWithSlowNode(steps: Int) {
+            for _ in 0..<steps {
+                cluster.isolate(2)
+                cluster.run(.milliseconds(30))
+                cluster.releaseHeld(thenHolding: cluster.shouldHold)
+            }
+        }
+        runWithSlowNode(steps: 4)
+        cluster.run(.milliseconds(20))
+        #expect(cluster[1].status.nextLeader == NodeID(3))
+        try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)
+        runWithSlowNode(steps: 8)
+        #expect(cluster.leader == NodeID(2))
+    }
+
     @Test func aDeposedLeaderThatResignsIsNotReinstated() {
         var cluster = steadyCluster()
         let term = cluster[1].term

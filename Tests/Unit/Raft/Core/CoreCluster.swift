@@ -127,11 +127,11 @@ struct CoreCluster {
         nodes[NodeID(receiver)]!.core.step(message, from: NodeID(sender), at: now)
     }
 
-    /// Delivers the held messages and stops holding new ones.
-    mutating func releaseHeld() {
+    /// Delivers the held messages and, by default, stops holding new ones.
+    mutating func releaseHeld(thenHolding next: @escaping (SentMessage) -> Bool = { _ in false }) {
         let messages = held
         held = []
-        shouldHold = { _ in false }
+        shouldHold = next
         for sent in messages { nodes[sent.to]?.core.step(sent.message, from: sent.from, at: now) }
         settle()
     }

@@ -93,6 +93,7 @@ package final class GatewayNode: Sendable {
         workers.tokenKeys.joinCluster { message, node in raft.send(peerMessage: message, to: node) }
         let addressProblems = VirtualIPProblemReporter(node: configuration.node.name, dataPlane.reportExtension)
         let noticeKey = ReleaseNoticeSigningKey.random()
+        let datagrams = try StartupError.wrap { () throws(SystemError) in try ReleaseNoticeSocket() }
         let loopbackLink = try VirtualAddressSetup.makeLoopbackLink(configuration, key: noticeKey, view, raft)
         let network = try NetworkMonitor(configuration, view, dataPlane) {
             raft.status?.peers.compactMap(\.resolved) ?? []
@@ -173,7 +174,7 @@ package final class GatewayNode: Sendable {
                 makeHost: {
                     GatewayRaftApplication(
                         on: $0, ownership: ownership, virtualIP: virtualIP, loneHolder: loneHolder,
-                        addressHook: addressHook, noticeKey: noticeKey, view: view,
+                        addressHook: addressHook, noticeKey: noticeKey, datagrams: datagrams, view: view,
                         reportExtension: dataPlane.reportExtension, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: context.encryptionKeys, workers: workers,
                         joins: JoinServer(services), requests: requests, confirmations: context.confirmations,

@@ -26,6 +26,7 @@ final class GatewayRaftApplication: RaftApplication {
     let loneHolder: LoneHolderDriver
     private let addressHook: AddressHookRunner?
     private let noticeKey: ReleaseNoticeSigningKey
+    private let datagrams: ReleaseNoticeSocket
     private let view: SharedClusterStateView
     private var lastReports: [NodeID: ClusterStatusInputs.LastReport] = [:]
     /// The latest additional status, such as problems and capabilities, received from each other node.
@@ -59,7 +60,7 @@ final class GatewayRaftApplication: RaftApplication {
         on node: RaftNode<GatewayRaftApplication>, ownership: AddressOwnershipDriver,
         virtualIP: any VirtualIPController,
         loneHolder: LoneHolderDriver, addressHook: AddressHookRunner?, noticeKey: ReleaseNoticeSigningKey,
-        view: SharedClusterStateView,
+        datagrams: ReleaseNoticeSocket, view: SharedClusterStateView,
         reportExtension: LocalNodeReportExtension, mover: VirtualIPMover, migration: ConnectionMigration?,
         limits: RateLimitController,
         encryptionKeys: EncryptionKeyInbox, workers: WorkerPool, joins: JoinServer, requests: RequestQueryController,
@@ -82,6 +83,7 @@ final class GatewayRaftApplication: RaftApplication {
         self.loneHolder = loneHolder
         self.addressHook = addressHook
         self.noticeKey = noticeKey
+        self.datagrams = datagrams
         self.view = view
         self.reportExtension = reportExtension
         reportExtension.update { $0.canHoldAddresses = virtualIP.canHoldAddresses }
@@ -333,6 +335,10 @@ final class GatewayRaftApplication: RaftApplication {
         } catch {
             Log.debug("cannot decode a message from node \(node): \(error)")
         }
+    }
+
+    func sendDatagram(_ message: RaftMessage, from node: NodeID, to address: SocketAddress) {
+        datagrams.send(RaftDatagram(sender: node, message).encoded(key: noticeKey), to: address)
     }
 
     func didReceive(hostConnection: Int32, _ word: UInt64) {

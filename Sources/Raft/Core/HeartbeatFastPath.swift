@@ -53,7 +53,8 @@ extension Raft {
     ) -> Bool {
         advanceClock(to: now)
         guard leadership?.canSendFastRound(at: now, last: log.last.index, commit: commit) == true,
-            membership.joining.isEmpty, !membership.isJoint, borrowed == nil, !hasExpiredPromise, !isLongLeaseDue
+            membership.joining.isEmpty, !membership.isJoint, borrowed == nil, !hasExpiredPromise, !isLongLeaseDue,
+            let lastRound = leadership?.stamp.round, !needsDatagramCopy(ofRound: lastRound + 1)
         else { return false }
         // A valid leader lease makes the check-quorum test unnecessary, because the lease requires acknowledgements
         // from a majority within an even shorter time.
@@ -73,7 +74,7 @@ extension Raft {
         advanceClock(to: now)
         guard heartbeat.term == term, leader == sender, heartbeat.stamp > following.lastHeartbeat,
             heartbeat.index <= commit, borrowerRequest == nil, borrowed == nil, !hasExpiredPromise,
-            plausibility.claims.isEmpty, loneHold == nil
+            plausibility.claims.isEmpty, loneHold == nil, !needsDatagramCopy(ofRound: heartbeat.stamp.round)
         else { return nil }
         recordContact(with: sender)
         following.lastHeartbeat = heartbeat.stamp

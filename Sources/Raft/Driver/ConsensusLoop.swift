@@ -279,6 +279,8 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .deprioritize(let nodes): raft.deprioritize(nodes)
         case .requestLongLease: raft.requestLongLease(at: now)
         case .recordLapse: raft.recordLapse(at: now)
+        case .datagram(let message, let sender):
+            if transport.datagramAddress(of: sender, at: now) != nil { raft.step(message, from: sender, at: now) }
         case .suspend: isSuspending = true
         case .transfer(let target, let completion):
             do throws(LeadershipTransferError) {
@@ -402,6 +404,11 @@ final class ConsensusLoop<Host: RaftApplication> {
     }
 
     private func send(_ outgoing: OutgoingMessage) {
+        if raft.needsDatagramCopy(of: outgoing.message),
+            let address = transport.datagramAddress(of: outgoing.to, at: now)
+        {
+            host.sendDatagram(outgoing.message, from: options.id, to: address)
+        }
         if transport.send(outgoing.message, to: outgoing.to) { return }
         // The transport dropped the message. Raft resends everything except forwarded proposals, which could be
         // appended twice. This one was never sent, so fail it in a way that allows a retry.

@@ -36,6 +36,9 @@ package protocol RaftApplication: AnyObject, SendableMetatype {
     /// Delivers a message that another node sent with `RaftNode.send(peerMessage:to:)`. An idle application gets no
     /// `turn` for it, unless it calls `RaftNode.perform`.
     func didReceive(peerMessage: [UInt8], from node: NodeID)
+    /// Sends a copy of a message without retransmissions. The peer's application authenticates it, and passes it to
+    /// `RaftNode.receiveDatagram`.
+    func sendDatagram(_ message: RaftMessage, from node: NodeID, to address: SocketAddress)
     /// Passes the application an unauthenticated connection to the Raft port that is not meant for consensus, such as a
     /// peer cache fetch (see `NonRaftConnectionPreface`). The application takes ownership of the descriptor.
     func didReceive(hostConnection: Int32, _ tag: UInt64)

@@ -32,6 +32,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         case change(MembershipChange, @Sendable (MembershipChangeError?) -> Void)
         case requestLongLease
         case recordLapse
+        case datagram(RaftMessage, from: NodeID)
         case suspend
         case stop(graceful: Bool)
     }
@@ -134,6 +135,8 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
     package func send(peerMessage: [UInt8], to peer: NodeID, requiresTLS: Bool = false) {
         post(.peerMessage(peerMessage, peer, requiresTLS: requiresTLS))
     }
+
+    package func receiveDatagram(_ message: RaftMessage, from sender: NodeID) { post(.datagram(message, from: sender)) }
 
     /// Replaces the list of peer addresses. A node in `removed` that reconnects is notified of its removal and stops.
     package func connect(to peers: [PeerAddress], removed: Set<NodeID> = []) {
@@ -255,7 +258,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
                 .leaderReleased,
                 .handleBorrowerDeath,
                 .stepDown,
-                .deprioritize, .requestLongLease, .recordLapse, .suspend, .stop:
+                .deprioritize, .requestLongLease, .recordLapse, .datagram, .suspend, .stop:
                 break
             }
         }

@@ -56,6 +56,7 @@ package final class PeerTransport {
     static let handshakeTimeout = Nanoseconds.seconds(1)
     static let acceptBackoff = Nanoseconds.milliseconds(100)
     static let userTimeout = Nanoseconds.seconds(2)
+    private static let maxBridgedStall: Nanoseconds = .seconds(5)
     /// A peer message that only makes a silent connection time out. Older versions ignore it.
     static let keepAlive: [UInt8] = [0xC6]
     private static let keepAliveInterval = Nanoseconds.seconds(1)
@@ -150,6 +151,15 @@ package final class PeerTransport {
     @discardableResult
     package func send(_ message: RaftMessage, to peer: NodeID) -> Bool {
         send(.message(message), to: peer, on: message.lane)
+    }
+
+    /// Returns nil unless datagrams may be exchanged with the peer. They only bridge stalls, because a leader that cannot
+    /// connect replicates nothing, and must not stay in office. That also limits the effect of a replayed datagram.
+    func datagramAddress(of peer: NodeID, at now: Instant) -> SocketAddress? {
+        guard let link = links[peer], link.inboundRefusal == nil, link.outboundRefusal == nil,
+            let heardAt = link.packetLoss.lastActivity, now - heardAt < Self.maxBridgedStall
+        else { return nil }
+        return link.control.lastAddress
     }
 
     /// Queues a message for the application (`RaftApplication`) of `peer` on the bulk connection. Returns false if it

@@ -10,6 +10,7 @@ package final class ReleaseNoticeListener: Sendable {
         case notice(VirtualIPReleaseNotice, from: ReplyAddress)
         case orphanMessage(OrphanConnectionMessage)
         case forwardedPacket(ForwardedPacket)
+        case raft(RaftDatagram)
     }
 
     /// The UDP address of another node's guard process, with the socket on which its datagram arrived and from which
@@ -74,6 +75,8 @@ package final class ReleaseNoticeListener: Sendable {
                         deliver(.orphanMessage(message))
                     } else if let packet = ForwardedPacket(bytes, key: key) {
                         deliver(.forwardedPacket(packet))
+                    } else if let datagram = RaftDatagram(bytes, key: key) {
+                        deliver(.raft(datagram))
                     }
                 }
             }

@@ -9,6 +9,7 @@ func fuzzGuardMessages(_ input: [UInt8]) {
     checkRoundTrip(input, decode: MessageFromVirtualIPGuard.init(decoding:)) { $0.encoded() }
     checkSigned(input, decode: VirtualIPReleaseNotice.init(_:key:)) { $0.encoded(key: key) }
     checkSigned(input, decode: ForwardedPacket.init(_:key:)) { $0.encoded(key: key) }
+    checkSigned(input, decode: RaftDatagram.init(_:key:)) { $0.encoded(key: key) }
     let message = checkSigned(input, decode: OrphanConnectionMessage.init(_:key:)) { $0.encoded(key: key) }
     // Allocating the longest lists would dominate the run time.
     guard case .chunk(let offset, let total, let bytes) = message?.content,

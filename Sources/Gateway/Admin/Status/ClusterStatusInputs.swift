@@ -139,8 +139,11 @@ package struct ClusterStatusInputs: Sendable {
 
     private func aliveReport(of id: NodeID) -> NodeReport? {
         if id == node { return localReport }
+        let isSlowdown = longLease?.reason.isSlowdown == true
+        // Its heartbeats still arrive as datagrams while its connections stall.
+        if isSlowdown, id == leader { return lastReports[id]?.report }
         guard connected.contains(id), let lastReport = lastReports[id] else { return nil }
-        let timeout = longLease?.reason.isSlowdown == true ? Self.slowReportTimeout : Self.reportTimeout
+        let timeout = isSlowdown ? Self.slowReportTimeout : Self.reportTimeout
         guard now - lastReport.at < timeout else { return nil }
         return lastReport.report
     }

@@ -153,6 +153,9 @@ enum VirtualAddressSetup {
                     if notice.cause != .probe { raft.perform { $0.didReceiveReleaseNotice(from: notice.node) } }
                 case .orphanMessage(let message): migration?.handleOrphanMessage(message)
                 case .forwardedPacket(let packet): forwarder?.receive(packet)
+                case .raft(let datagram):
+                    network?.didReceiveProbe(from: datagram.sender)
+                    raft.receiveDatagram(datagram.message, from: datagram.sender)
                 }
             }
             if forwarder != nil {

@@ -264,6 +264,9 @@ final class SimulatedGateway {
             for outgoing in ready.messages {
                 cluster.observers.willSend?(outgoing.message, self)
                 cluster.network.send(outgoing, from: machine)
+                if core.needsDatagramCopy(of: outgoing.message) {
+                    cluster.network.sendDatagram(outgoing, from: machine)
+                }
             }
             if let ticket = ready.write { write(ticket) }
             for entry in ready.committed { apply(entry) }

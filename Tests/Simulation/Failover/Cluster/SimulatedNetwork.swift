@@ -86,10 +86,16 @@ final class SimulatedNetwork {
         }
     }
 
+    func sendDatagram(_ outgoing: OutgoingMessage, from sender: SimulatedMachine) {
+        let (receiver, sentAt) = (cluster.machine(outgoing.to), cluster.now)
+        guard !isCut(from: sender, to: receiver), !cluster.chance(lossRate + retransmissionRate) else { return }
+        cluster.schedule(in: delay) { receiver.gateway?.receive(outgoing.message, from: sender, sentAt: sentAt) }
+    }
+
     /// Later segments reveal a loss quickly, but a lost retransmission waits for a timeout.
     private func retransmissionDelay() -> Nanoseconds {
         var delay = Nanoseconds.zero
-        for wait in [20, 200, 400] as [UInt64] {
+        for wait in [20, 200, 400, 800, 1600] as [UInt64] {
             guard retransmissionRate > 0, cluster.chance(retransmissionRate) else { break }
             delay = delay + .milliseconds(wait)
         }

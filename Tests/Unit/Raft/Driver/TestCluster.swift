@@ -83,6 +83,8 @@ final class JournalHost: RaftApplication {
         }
     }
 
+    func sendDatagram(_ message: RaftMessage, from node: NodeID, to address: SocketAddress) {}
+
     func turn(_ view: RaftApplicationTurnContext) -> RaftApplicationTurnResult {
         journal.problems.withLock { $0 = view.problems }
         waiter.notify()

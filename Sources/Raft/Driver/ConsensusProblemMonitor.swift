@@ -119,7 +119,7 @@ struct ConsensusProblemMonitor {
             subject: "\(ConsensusProblem.subjectPrefix)packets to node \(peer.id)",
             summary:
                 "node \(peer.id) receives small packets but not large ones; check the MTU of the interfaces between this node "
-                + "and that one",
+                + "and that one, and look for packet loss",
             effect: "it receives no changes",
             command: "ping -M do -s 1472 \(peer.resolved.map { "\($0.ip)" } ?? peer.address)")
     }

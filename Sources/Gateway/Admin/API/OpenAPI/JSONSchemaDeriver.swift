@@ -170,5 +170,6 @@ private final class SchemaRecordingDecoder: Decoder {
 extension BackendAdminMode: EnumSchemaProviding {}
 extension MemberDirectory.VotingRole: EnumSchemaProviding {}
 extension MemberDirectory.Transition: EnumSchemaProviding {}
+extension LongLeaseStatus.Reason: EnumSchemaProviding {}
 extension NodeRole: EnumSchemaProviding {}
 extension ClusterHealth.Condition: EnumSchemaProviding {}

@@ -5,19 +5,35 @@ import Posix
 extension Raft {
     private static let heartbeatsPerDatagram: UInt64 = 4
 
+    package mutating func stepDatagram(_ message: RaftMessage, from sender: NodeID, at now: Instant) {
+        // Only a leader, deposed or not, starts an exchange, or two followers could keep each other answering.
+        if sender == contact.leader { answersByDatagramUntil = now + overdueTime }
+        step(message, from: sender, at: now)
+    }
+
     package func needsDatagramCopy(of message: RaftMessage) -> Bool {
         switch message {
         case .heartbeat(let heartbeat): needsDatagramCopy(ofRound: heartbeat.stamp.round)
         case .heartbeatReply(let reply): needsDatagramCopy(ofRound: reply.stamp.round)
-        default: message.mayBeDatagram && sendsDatagrams
+        default: message.mayBeDatagram && (suspectsStall || isSlowOrBound)
         }
     }
 
     func needsDatagramCopy(ofRound round: UInt64) -> Bool {
-        round.isMultiple(of: Self.heartbeatsPerDatagram) && sendsDatagrams
+        suspectsStall || round.isMultiple(of: Self.heartbeatsPerDatagram) && isSlowOrBound
     }
 
-    private var sendsDatagrams: Bool { activePromise != nil || slowdowns.slowdown(at: now) != nil }
+    private var overdueTime: Nanoseconds { timing.heartbeatInterval * 3 / 2 }
+
+    /// The first stall must not move the addresses, because their connections would then cross the lossy link too.
+    private var suspectsStall: Bool {
+        guard let heardAt = leadership?.majorityHeardAt else {
+            return deposedLeadership != nil || now < answersByDatagramUntil
+        }
+        return now - heardAt > overdueTime && adaptsLease
+    }
+
+    private var isSlowOrBound: Bool { activePromise != nil || slowdowns.slowdown(at: now) != nil }
 }
 
 extension RaftMessage {

@@ -49,6 +49,7 @@ package struct Raft: Hashable, Sendable {
     var releasedThrough = Term.zero
     var promise: LongLeasePromise?
     var slowdowns: SlowdownDetector
+    var answersByDatagramUntil: Instant = .zero
     /// Set while this node may be holding virtual addresses without a quorum.
     var loneHold: LoneHoldState?
     var votePolicy = VotePolicy.unrestricted

@@ -280,7 +280,9 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .requestLongLease: raft.requestLongLease(at: now)
         case .recordLapse: raft.recordLapse(at: now)
         case .datagram(let message, let sender):
-            if transport.datagramAddress(of: sender, at: now) != nil { raft.step(message, from: sender, at: now) }
+            if transport.datagramAddress(of: sender, at: now) != nil {
+                raft.stepDatagram(message, from: sender, at: now)
+            }
         case .suspend: isSuspending = true
         case .transfer(let target, let completion):
             do throws(LeadershipTransferError) {

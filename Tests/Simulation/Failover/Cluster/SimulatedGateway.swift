@@ -131,9 +131,13 @@ final class SimulatedGateway {
 
     // MARK: Input
 
-    func receive(_ message: RaftMessage, from sender: SimulatedMachine, sentAt: Instant) {
+    func receive(_ message: RaftMessage, from sender: SimulatedMachine, sentAt: Instant, isDatagram: Bool = false) {
         consensus.run { [self] in
-            core.step(message, from: sender.id, at: machine.now)
+            if isDatagram {
+                core.stepDatagram(message, from: sender.id, at: machine.now)
+            } else {
+                core.step(message, from: sender.id, at: machine.now)
+            }
             cluster.observers.didReceive?(message, sender, self, sentAt)
             turn(mayBeSkipped: message.isHeartbeatOrReply)
         }

@@ -89,7 +89,9 @@ final class SimulatedNetwork {
     func sendDatagram(_ outgoing: OutgoingMessage, from sender: SimulatedMachine) {
         let (receiver, sentAt) = (cluster.machine(outgoing.to), cluster.now)
         guard !isCut(from: sender, to: receiver), !cluster.chance(lossRate + retransmissionRate) else { return }
-        cluster.schedule(in: delay) { receiver.gateway?.receive(outgoing.message, from: sender, sentAt: sentAt) }
+        cluster.schedule(in: delay) {
+            receiver.gateway?.receive(outgoing.message, from: sender, sentAt: sentAt, isDatagram: true)
+        }
     }
 
     /// Later segments reveal a loss quickly, but a lost retransmission waits for a timeout.

@@ -70,6 +70,18 @@ import Testing
         #expect(cluster.leader == NodeID(2) && symptom(cluster[2]) == (isNeedless ? .needlessElection : nil))
     }
 
+    @Test func datagramsStartWithTheFirstMissedRound() {
+        var cluster = steadyCluster()
+        let stamp = HeartbeatStamp(round: 1001, sentAt: cluster.now)
+        let heartbeat = RaftMessage.heartbeat(Heartbeat(term: cluster[1].term, stamp: stamp, commit: .zero))
+        let reply = RaftMessage.heartbeatReply(HeartbeatReply(term: cluster[1].term, stamp: stamp, matched: .zero))
+        #expect(!cluster[1].needsDatagramCopy(of: heartbeat) && !cluster[2].needsDatagramCopy(of: reply))
+        cluster.isolate(1)
+        cluster.run(.milliseconds(20))
+        cluster[2].stepDatagram(heartbeat, from: NodeID(1), at: cluster.now)
+        #expect(cluster[1].needsDatagramCopy(of: heartbeat) && cluster[2].needsDatagramCopy(of: reply))
+    }
+
     @Test func aTransferIsNoSlowdown() throws {
         var cluster = steadyCluster()
         try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)

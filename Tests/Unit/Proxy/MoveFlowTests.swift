@@ -158,7 +158,7 @@ import VirtualIP
             if backend.requests.count == 1 { try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n") }
             _ = try socket.readToEnd()
         }
-        let gateway = try gateway(backend)
+        let gateway = try gateway(backend, isSecure: false)
         let (started, waiting) = (try gateway.connect(), try gateway.connect())
         try started.send(TestSocket.get)
         #expect(try started.readMessage(hasBody: false).status == 200)

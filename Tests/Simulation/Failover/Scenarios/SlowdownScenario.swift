@@ -56,8 +56,10 @@ package final class SlowdownScenario {
     private func checkServiceInTrouble() {
         startTrouble()
         moves = [:]
-        // A mild trouble may take a while to show.
-        cluster.run(for: .seconds(10)) { !cluster.isLeaseShort || !cluster.areAllAddressesHeld }
+        // A mild trouble may take long to affect the cluster, and may still cause its one gap then.
+        guard cluster.run(for: .seconds(10), until: { !cluster.isLeaseShort || !cluster.areAllAddressesHeld }) else {
+            return cluster.count("troubles without effect")
+        }
         cluster.run(for: .seconds(3))
         var lastServed = cluster.now
         cluster.run(for: .seconds(5)) {

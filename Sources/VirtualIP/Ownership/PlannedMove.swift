@@ -432,6 +432,14 @@ package struct PlannedMove: Sendable {
     }
 
     private mutating func endAttempt(hasFailed: Bool, _ conditions: Conditions) -> [Action] {
+        let mayStillLead = conditions.cluster.raft.role == .leader || conditions.cluster.raft.role == .preCandidate
+        if case .leadership = purpose, !hasFailed, mayStillLead, !conditions.cluster.holds(addresses),
+            repeatedAnnouncements + 1 < Self.maxAnnouncements
+        {
+            // The lease has only lapsed, and nobody repeats the request. The addresses will soon be back.
+            repeatedAnnouncements += 1
+            return enter(.starting, until: conditions.now + Self.handoverTimeout, .blockIngress(.nothing, []))
+        }
         let isStillBorrowing = handover == .returnToLeader && !conditions.cluster.heldAddresses.isEmpty
         guard hasFailed || isStillBorrowing else { return finish(conditions) }
         // A drain starts with a long wait, during which new clients must be served.

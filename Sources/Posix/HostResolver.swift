@@ -8,15 +8,12 @@ public enum HostResolver {
     /// block for many seconds.
     public typealias LookUp = @Sendable (_ host: String) -> (found: [IPAddress], problem: String)
 
-    /// A bare closure in a `Lock` gains a reabstraction thunk with each access, until calling it overflows the stack.
-    private struct Installed: Sendable { let lookUp: LookUp }
-
-    private static let installed = Lock(Installed(lookUp: system))
+    private static let installed = Lock(Callback(system))
 
     /// The lookup function for everything that this process connects to. It is `system` until `install` is called.
-    public static let shared: LookUp = { host in installed.withLock { $0 }.lookUp(host) }
+    public static let shared: LookUp = { host in installed.withLock { $0 }.call(host) }
 
-    public static func install(_ lookUp: @escaping LookUp) { installed.withLock { $0 = Installed(lookUp: lookUp) } }
+    public static func install(_ lookUp: @escaping LookUp) { installed.withLock { $0 = Callback(lookUp) } }
 
     /// The lookup function that uses getaddrinfo(3) and therefore the machine's configured name sources.
     public static let system: LookUp = { host in

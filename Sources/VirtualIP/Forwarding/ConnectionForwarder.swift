@@ -40,7 +40,7 @@ package final class ConnectionForwarder: Sendable {
     let snapshot = Lock(Snapshot())
     let ports = Lock<ServedPorts>([])
     let networks = Lock<[IPAddress: AddressNetwork]>([:])
-    let onMoveReport = Lock<@Sendable (UInt64, _ isReady: Bool) -> Void>({ _, _ in })
+    let onMoveReport = Lock<Callback<@Sendable (UInt64, _ isReady: Bool) -> Void>?>(nil)
     private let thread = Lock<Posix.Thread?>(nil)
     /// Nil once the first addresses are configured.
     private let startupFilter = Lock<OutgoingTCPResetFilter?>(nil)
@@ -122,7 +122,7 @@ package final class ConnectionForwarder: Sendable {
 
     /// Sets the function that gets each `ConnectionForwarding.Action.reportMove`.
     package func setMoveHandler(_ handler: @escaping @Sendable (UInt64, _ isReady: Bool) -> Void) {
-        onMoveReport.withLock { $0 = handler }
+        onMoveReport.withLock { $0 = Callback(handler) }
     }
 
     var takeoverPlans: [IPAddress: ConnectionForwarding.TakeoverPlan] { snapshot.withLock { $0.plans } }

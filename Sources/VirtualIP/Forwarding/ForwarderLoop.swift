@@ -247,7 +247,7 @@ final class ForwarderLoop {
 
     private func reportMove(_ move: UInt64, obstacle: ConnectionForwarding.MoveObstacle?) {
         lastFallback = obstacle?.description ?? kernelObstacle
-        forwarder.onMoveReport.withLock { $0 }(move, lastFallback == nil)
+        forwarder.onMoveReport.withLock { $0 }?.call(move, lastFallback == nil)
         if let lastFallback {
             Log.warning("vip: connections cannot stay on this node in this move, because \(lastFallback)")
         }

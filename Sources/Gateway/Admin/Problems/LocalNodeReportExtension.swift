@@ -7,7 +7,7 @@ import VirtualIP
 /// status report. Any thread can update it.
 package final class LocalNodeReportExtension: Sendable {
     private let storage: Lock<NodeReportExtension>
-    private let wakeSender = Lock<SenderWakeup?>(nil)
+    private let wakeSender = Lock<Callback<@Sendable () -> Void>?>(nil)
 
     package init(pid: Int32) { storage = Lock(NodeReportExtension(pid: pid)) }
 
@@ -19,12 +19,12 @@ package final class LocalNodeReportExtension: Sendable {
             body(&report)
             return report.ownsForwardedConnections != hadConnections
         }
-        if isUrgent { wakeSender.withLock { $0 }?.wake() }
+        if isUrgent { wakeSender.withLock { $0 }?.call() }
     }
 
     /// Sets what is called when the node begins or ceases to own forwarded connections, which peers must learn at once.
     package func onUrgentChange(_ wake: @escaping @Sendable () -> Void) {
-        wakeSender.withLock { $0 = SenderWakeup(wake: wake) }
+        wakeSender.withLock { $0 = Callback(wake) }
     }
 
     /// Records a problem for the cluster status, starting now. `subject` identifies the problem; if one with that
@@ -54,6 +54,3 @@ package final class LocalNodeReportExtension: Sendable {
 
     package func resolveProblem(_ subject: String) { storage.withLock { $0.problems.resolve(subject) } }
 }
-
-/// A bare closure in a `Lock` would need more stack after each access.
-private struct SenderWakeup: Sendable { let wake: @Sendable () -> Void }

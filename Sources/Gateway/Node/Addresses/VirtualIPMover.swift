@@ -38,7 +38,7 @@ final class VirtualIPMover: Sendable {
     private let connections: ConnectionForwarder?
     private let mailbox: Mailbox<Message>
     private let viewChanged: WakeEvent
-    private let completion = Lock<(@Sendable () -> Void)?>(nil)
+    private let completion = Lock<Callback<@Sendable () -> Void>?>(nil)
 
     init(
         _ node: NodeConfiguration, _ ownership: AddressOwnershipDriver, raft: RaftNode<GatewayRaftApplication>,
@@ -79,7 +79,7 @@ final class VirtualIPMover: Sendable {
     func handOver(to target: NodeID, done: @escaping @Sendable () -> Void = {}) {
         let hasStarted = completion.withLock { completion in
             guard request({ $0.startTransfer(to: target) }) else { return false }
-            completion = done
+            completion = Callback(done)
             return true
         }
         if hasStarted { return }
@@ -207,7 +207,7 @@ final class VirtualIPMover: Sendable {
         case .report(let progress):
             let done = progress == .ended ? completion.withLock { $0.take() } : nil
             request { $0.record(progress) }
-            done?()
+            done?.call()
         case .countLost(let count): workers.moves.addLost(count)
         case .reportCutRequests(let includesOpenConnections):
             let open = SocketDiagnostics.knownFlows(

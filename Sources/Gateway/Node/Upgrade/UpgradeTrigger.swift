@@ -7,10 +7,10 @@ import Synchronization
 package final class UpgradeTrigger: Sendable {
     package typealias Completion = AdminCompletion<UpgradeDocument>
 
-    private let handler = Lock<(@Sendable (@escaping Completion) -> Void)?>(nil)
+    private let handler = Lock<Callback<@Sendable (@escaping Completion) -> Void>?>(nil)
 
     func setHandler(_ handler: @escaping @Sendable (@escaping Completion) -> Void) {
-        self.handler.withLock { $0 = handler }
+        self.handler.withLock { $0 = Callback(handler) }
     }
 
     /// Requests an upgrade. May be called from any thread; the completion runs when the upgrade has succeeded or
@@ -19,6 +19,6 @@ package final class UpgradeTrigger: Sendable {
         guard let handler = handler.withLock({ $0 }) else {
             return completion(.failure(.unavailable("this node is starting")))
         }
-        handler(completion)
+        handler.call(completion)
     }
 }

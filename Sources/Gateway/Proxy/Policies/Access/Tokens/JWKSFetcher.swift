@@ -25,7 +25,7 @@ package final class JWKSFetcher: Sendable {
     private let events: Mailbox<Event>
     private let thread = Lock<Posix.Thread?>(nil)
     /// Sends an encoded `JWKSMessage` to another node. It is nil until this node joins a cluster.
-    private let sender = Lock<JWKSSender?>(nil)
+    private let sender = Lock<Callback<@Sendable (_ message: [UInt8], _ node: NodeID) -> Void>?>(nil)
     private let ownFetches = Lock(OwnFetches())
     private let currentFailures = Lock<[JWKSFailure]>([])
 
@@ -61,7 +61,7 @@ package final class JWKSFetcher: Sendable {
     /// Lets this node exchange JWT key sets with other nodes, and delays the first JWKS fetch so that it can learn
     /// which node fetches for the cluster.
     package func joinCluster(_ send: @escaping @Sendable (_ message: [UInt8], _ node: NodeID) -> Void) {
-        sender.withLock { $0 = JWKSSender(send: send) }
+        sender.withLock { $0 = Callback(send) }
         setRole(.fetcher(from: .now() + JWKSFetchSchedule.minInterval))
     }
 
@@ -120,7 +120,7 @@ package final class JWKSFetcher: Sendable {
                 case .fetch(let source): fetch(source, authority: cache.authority(of: source))
                 case .store(let source, let entry, let isFresh):
                     cache.store(entry, from: source, isFresh: isFresh, at: .now())
-                case .send(let message, let node): sender.withLock { $0 }?.send(message.encoded(), node)
+                case .send(let message, let node): sender.withLock { $0 }?.call(message.encoded(), node)
                 case .resume(let request, let verdict): resume(request, verdict)
                 }
             }
@@ -157,6 +157,3 @@ package final class JWKSFetcher: Sendable {
         } catch { events.post(.fetched(source, .failure(IssuerError("\(error)")))) }
     }
 }
-
-/// A bare closure in a `Lock` would need more stack after each access.
-private struct JWKSSender: Sendable { let send: @Sendable (_ message: [UInt8], _ node: NodeID) -> Void }

@@ -49,7 +49,7 @@ struct AdmissionRules {
             head, of: source, fields, listener: admission.listener, client: admission.client, headers: &headers)
         guard let decision else { return [] }
         let indices: [Int32] = [decision.planIndex, decision.conflict?.planIndex].compactMap(\.self)
-        let plans: [RoutePlan] = indices.map { index in table.routes.plans[Int(index)] }
+        let plans: [RoutePlan] = indices.map { index in table.routes.plans[Int(index)].pointee }
         return plans.contains(where: \.matchesBeyondPath) ? nil : plans
     }
 

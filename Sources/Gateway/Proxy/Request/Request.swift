@@ -97,6 +97,8 @@ struct Request {
     var receivedBytes: UInt64 = 0
     var sentBytes: UInt64 = 0
 
+    /// The index of `plan` in the table that matched the request, or -1 if no route matched.
+    var planIndex: Int32 = -1
     /// The compiled policies of the matched route, or nil if no route matched. The memory is owned by `planTable` if
     /// that is set, and otherwise by `table`.
     var plan: UnsafePointer<RoutePlan>?

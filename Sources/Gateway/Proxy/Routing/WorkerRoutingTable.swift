@@ -5,7 +5,7 @@ import Posix
 struct WorkerRoutingTable {
     let table: Unmanaged<RoutingTable>
     let targets: UnsafeBufferPointer<CompiledUpstream>
-    let plans: UnsafeBufferPointer<RoutePlan>
+    let plans: UnsafeBufferPointer<UnsafePointer<RoutePlan>>
     let unmatchedPlan: UnsafePointer<RoutePlan>?
     let tcpListeners: UnsafeBufferPointer<CompiledTCPListener>
     let clients: CompiledClientPolicy

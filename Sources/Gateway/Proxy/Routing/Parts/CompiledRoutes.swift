@@ -22,7 +22,8 @@ package final class CompiledRoutes {
     /// The compiled routes of the main file or of one part.
     package final class File {
         let matching: RouteFileMatchers
-        fileprivate let plans: [RoutePlan]
+        fileprivate let plans: [UnsafePointer<RoutePlan>]
+        fileprivate let peerPlans: [UnsafePointer<RoutePlan>]
         /// An index in `plans` for the hash of each route's label.
         fileprivate let planIndices: [UInt64: Int]
         fileprivate let counters: [String: RouteCountersOwner]
@@ -51,7 +52,8 @@ package final class CompiledRoutes {
                             issuers: environment.issuers, in: arena))
                 }
             }
-            self.plans = plans
+            self.plans = plans.map { [arena] plan in arena.copy(plan) }
+            peerPlans = plans.map { [arena] plan in arena.copy(plan.forPeers) }
             let labelHashes: [UInt64] = plans.map { plan in StableHash.hash(plan.label) }
             planIndices = Dictionary(zip(labelHashes, plans.indices)) { first, _ in first }
             self.counters = counters
@@ -70,10 +72,11 @@ package final class CompiledRoutes {
     }
 
     let router: Router
-    /// The compiled policies for each path of each route, in configuration order.
-    let plans: UnsafeBufferPointer<RoutePlan>
+    /// The compiled policies for each path of each route, in configuration order. They are too large to copy for
+    /// every change, so they stay in their files.
+    let plans: UnsafeBufferPointer<UnsafePointer<RoutePlan>>
     /// The plans for the worker that serves other nodes' cache fetches.
-    let peerPlans: UnsafeBufferPointer<RoutePlan>
+    let peerPlans: UnsafeBufferPointer<UnsafePointer<RoutePlan>>
     let usesCache: Bool
     /// The files by `PartName`.
     package let files: [String: File]
@@ -81,7 +84,6 @@ package final class CompiledRoutes {
     private let environment: Environment
     private let overrides: Set<RouteUpstreamIndexMap.Target>
     private let arena = MemoryArena()
-    private let storage: UnsafeMutableBufferPointer<RoutePlan>
 
     /// Compiles what has changed since `previous`, and updates `targets` for the result.
     static func compile(
@@ -111,22 +113,14 @@ package final class CompiledRoutes {
         self.environment = environment
         self.files = Dictionary(zip(routes.map(\.name), files)) { first, _ in first }
         router = Router(files.map(\.matching), grants: environment.grants, in: arena)
-        // Plans are large, and every change copies those of all files, so no intermediate array is made.
-        let count = files.reduce(0) { $0 + $1.plans.count }
-        let storage = UnsafeMutableBufferPointer<RoutePlan>.allocate(capacity: 2 * count)
-        _ = files.reduce(0) { storage[$0...].initialize(fromContentsOf: $1.plans) }
-        for index in 0..<count { storage.initializeElement(at: count + index, to: storage[index].forPeers) }
-        self.storage = storage
-        plans = UnsafeBufferPointer(rebasing: storage[..<count])
-        peerPlans = UnsafeBufferPointer(rebasing: storage[count...])
+        plans = arena.copy(files.flatMap(\.plans))
+        peerPlans = arena.copy(files.flatMap(\.peerPlans))
         usesCache = routes.contains(where: \.usesCache)
         overrides = Set(files.flatMap(\.overrides))
     }
 
-    deinit { storage.deallocate() }
-
     func plan(labelHash: UInt64) -> RoutePlan? {
-        for file in files.values { if let index = file.planIndices[labelHash] { return file.plans[index] } }
+        for file in files.values { if let index = file.planIndices[labelHash] { return file.plans[index].pointee } }
         return nil
     }
 

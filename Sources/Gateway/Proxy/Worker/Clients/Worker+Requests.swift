@@ -223,9 +223,10 @@ extension Worker where E: ~Copyable {
         let listener = clients[request.pointee.client].pointee.listenerNameHash
         let decision = table.pointee.route(
             head, of: bytes, fields, listener: listener, client: request.pointee.clientAddress, headers: headers)
-        let plan = decision.map { table.pointee.plans.baseAddress! + Int($0.planIndex) } ?? table.pointee.unmatchedPlan
+        let plan = decision.map { table.pointee.plans[Int($0.planIndex)] } ?? table.pointee.unmatchedPlan
         request.pointee.attempts.table = table
         request.pointee.plan = plan
+        request.pointee.planIndex = decision?.planIndex ?? -1
         request.pointee.attempts.upstreamIndex = plan?.pointee.target ?? -1
         return decision?.conflict == nil ? nil : .respondedLocally(.ambiguousRequest)
     }

@@ -36,7 +36,7 @@ extension Worker where E: ~Copyable {
     ) -> UnsafeRawBufferPointer? {
         guard let table = request.pointee.table, let plan = request.pointee.plan else { return nil }
         return table.pointee.router.protectedPath(
-            ofFile: name, after: source.skippedSegments(of: plan), on: Int32(plan - table.pointee.plans.baseAddress!),
+            ofFile: name, after: source.skippedSegments(of: plan), on: request.pointee.planIndex,
             parsed.head, of: parsed.bytes, fields, listener: clients[request.pointee.client].pointee.listenerNameHash,
             headers: forwarded(parsed, request).uneditedHeaders(parsed, scratch))
     }

@@ -21,8 +21,6 @@ final class AutomaticProposalController {
         case backendSelection, kubernetes
     }
 
-    private static let reportExtensionInterval = Nanoseconds.seconds(2)
-
     private let context: NodeContext
     private let status: NodeStatusReporter
     private let proposer: AutomaticProposalSubmitter
@@ -35,8 +33,7 @@ final class AutomaticProposalController {
     /// the replicated state again.
     private var applied: LogIndex?
     private var reportSchedule = NodeReportScheduler()
-    private var lastSentExtension: (report: NodeReportExtension, openedConnections: UInt64)?
-    private var nextExtensionSend = Instant.zero
+    private var extensionSchedule: ReportExtensionSchedule = ReportExtensionSchedule()
     private var handover = DrainHandoverTimer()
     private var ticketKeySchedule = TicketKeyRotationSchedule()
     private var absences = AbsentNodeTracker()
@@ -103,8 +100,6 @@ final class AutomaticProposalController {
         if reportSchedule.recordIfWorthSending(report, at: now) { context.raft.publish(info: report.encoded()) }
     }
 
-    /// Sends this node's additional status to all connected peers: immediately if it has changed or a peer has
-    /// reconnected, and periodically because messages can be lost.
     private func publishReportExtension(_ view: ClusterStateView, at now: Instant) {
         let hasHandedOver = handover.update(
             isDrained: view.state.drained.contains(node.node.id), holdsAddresses: !view.heldAddresses.isEmpty, at: now)
@@ -112,11 +107,7 @@ final class AutomaticProposalController {
             ($0.hasHandedOver, $0.sessionKey) = (hasHandedOver, sessionKey)
         }
         let report = dataPlane.reportExtension.current
-        let opened = view.openedConnections
-        let hasChanged = lastSentExtension.map { $0.report != report || $0.openedConnections != opened } ?? true
-        guard hasChanged || now >= nextExtensionSend else { return }
-        lastSentExtension = (report, opened)
-        nextExtensionSend = now + AutomaticProposalController.reportExtensionInterval
+        guard extensionSchedule.recordIfDue(report, openedConnections: view.openedConnections, at: now) else { return }
         let message = report.encoded(wallTime: .now())
         for peer in view.connected { context.raft.send(peerMessage: message, to: peer) }
     }

@@ -25,6 +25,7 @@ extension Schema where Value == GatewayConfiguration {
         }
         guard let contents = contents.read(node, &reader) else { return nil }
         let part = configuration(of: contents, in: scope, requiring: RequiredAccess.lists(in: scope, reader))
+        RequiredAccess.warnOfLockOuts(in: part.routes, of: node, &reader)
         PartGrantCheck(scope, file: node)?.report(part, to: &reader)
         return part
     }.withRoutingRules.confinedToGrant

@@ -52,6 +52,26 @@ struct RequiredAccess {
         }.filter { !$0.isEmpty }
     }
 
+    /// Warns of routes whose lists have no client in common with the required ones.
+    static func warnOfLockOuts(in routes: [Route], of file: JSON5Value, _ reader: inout SchemaReadingContext) {
+        var verdicts: [[AccessLists]: Bool] = [:]
+        for (index, (route, node)) in zip(routes, file["routes"]?.listElements ?? []).enumerated()
+        where !route.behavior.requiredLists.isEmpty {
+            let lists: [AccessLists] = route.behavior.accessLists
+            let isLockedOut: Bool = verdicts[lists] ?? lists.contains { one in lists.contains(where: one.isShutOut) }
+            verdicts[lists] = isLockedOut
+            guard isLockedOut else { continue }
+            reader.inside(key: "routes") { reader in
+                reader.inside(index: index) { reader in
+                    reader.warn(
+                        at: node.offset,
+                        "\(ConfigurationProblem.admitsNobody), because no client passes both the route and each required policy",
+                        "set allow: [] or consumers: [] on the route, so that the policies alone decide")
+                }
+            }
+        }
+    }
+
     func enforce(on members: [JSON5Member], of route: JSON5Value, _ reader: inout SchemaReadingContext) -> [JSON5Member]
     {
         func own(_ key: String) -> JSON5Value? { members.first { $0.key == key }?.value }

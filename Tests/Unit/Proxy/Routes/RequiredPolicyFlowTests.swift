@@ -76,4 +76,20 @@ import Testing
         #expect(
             behavior.requestHeaders.set.map(\.value) == [Template("external")] && behavior.requestHeaders.add.isEmpty)
     }
+
+    @Test(arguments: [
+        ("allow: ['10.1.0.0/16']", "allow: ['10.2.0.0/16']", true),
+        ("allow: ['10.1.0.0/16']", "allow: ['10.0.0.0/8']", false),
+        ("allow: ['10.1.0.0/16']", "deny: ['10.0.0.0/8']", true),
+        ("allow: ['10.0.0.0/8']", "deny: ['10.0.0.0/16']", false),
+        ("auth: ['key'], consumers: ['anna']", "auth: ['key'], consumers: ['ben']", true),
+        ("auth: ['key'], consumers: ['anna']", "auth: ['key'], consumers: ['group:ops']", false),
+    ])
+    func listsWithoutACommonClientAreReported(one: String, other: String, isLockedOut: Bool) throws {
+        for files in [
+            try assemble(route: one, other), try assemble(route: other, one), try assemble(route: "", one, other),
+        ] {
+            #expect(files.parts["wiki"]?.loaded.warnings.contains(where: \.isLockOut) == isLockedOut)
+        }
+    }
 }

@@ -1,3 +1,5 @@
+import Posix
+
 /// The lists of one route or policy that say who is admitted. An empty list restricts nobody.
 package struct AccessLists: Hashable, Sendable {
     package let allow: NetworkList
@@ -12,6 +14,28 @@ package struct AccessLists: Hashable, Sendable {
 
     package var restrictsAddresses: Bool { !allow.isEmpty || !deny.isEmpty }
     package var isEmpty: Bool { !restrictsAddresses && consumers.isEmpty && clientSubjects.isEmpty }
+
+    /// Returns whether `other` certainly refuses every client that these lists admit.
+    package func isShutOut(by other: AccessLists) -> Bool {
+        let namesGroups: Bool = (consumers + other.consumers).contains { name in name.contains(where: ":/*".contains) }
+        if !consumers.isEmpty, !other.consumers.isEmpty, !namesGroups, Set(consumers).isDisjoint(with: other.consumers)
+        {
+            return true
+        }
+        if allow.isEmpty { return false }
+        if other.allow.isEmpty { return allow.allSatisfy(other.deny.encloses) }
+        return !allow.containsStart(ofAnyIn: other.allow) && !other.allow.containsStart(ofAnyIn: allow)
+    }
+}
+
+extension NetworkList {
+    fileprivate func encloses(_ network: IPNetwork) -> Bool {
+        prefixes.longestMatch(network.address).map { length in length <= network.prefixLength } ?? false
+    }
+
+    fileprivate func containsStart(ofAnyIn other: NetworkList) -> Bool {
+        other.contains { network in prefixes.longestMatch(network.address) != nil }
+    }
 }
 
 extension RouteBehavior {

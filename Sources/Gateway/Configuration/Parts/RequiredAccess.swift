@@ -117,8 +117,13 @@ struct RequiredAccess {
         }
         let result = RouteInheritance.merged(identityLists.filter { ownList($0.key) == nil }, over: members)
         guard var auth = authLists.first else {
-            // Such a route is then refused for its lack of `auth`.
-            return identityLists.contains { $0.key == "consumers" } ? result.filter { $0.key != "auth" } : result
+            if identityLists.contains(where: { $0.key == "consumers" }) {
+                reader.report(
+                    at: route.offset,
+                    "a required policy has consumers but no auth, so a part could choose who counts as one",
+                    "have auth added to that policy or to routeDefaults in the main file")
+            }
+            return result
         }
         let others = authLists.dropFirst() + [ownList("auth")].compactMap(\.self)
         let common = auth.listElements.filter { method in

@@ -8,6 +8,12 @@ import Testing
 
 @Suite struct RequiredPolicyFlowTests {
     private func assemble(route: String, _ first: String, _ second: String = "") throws -> AssembledConfiguration {
+        let assembled = try files(route: route, first, second)
+        try #require(assembled.failures.isEmpty)
+        return assembled
+    }
+
+    private func files(route: String, _ first: String, _ second: String = "") throws -> AssembledConfiguration {
         let main = """
             { listeners: [{ name: "web", port: 80 }], routes: [],
               policies: [{ name: "first", \(first) }, { name: "second", \(second) }],
@@ -15,9 +21,7 @@ import Testing
             """
         let action = route.contains("upstream") ? "name: 'proxy'" : "respond: {}"
         let part = "{ routes: [{ path: '/', \(action), \(route) }] }"
-        let assembled = try AssembledConfiguration(ConfigurationFile.stored([PartName.main: main, "wiki": part]))
-        try #require(assembled.failures.isEmpty)
-        return assembled
+        return try AssembledConfiguration(ConfigurationFile.stored([PartName.main: main, "wiki": part]))
     }
 
     private func status(_ assembled: AssembledConfiguration) throws -> Int {
@@ -91,5 +95,10 @@ import Testing
         ] {
             #expect(files.parts["wiki"]?.loaded.warnings.contains(where: \.isLockOut) == isLockedOut)
         }
+    }
+
+    @Test func requiredConsumersNeedTheOperatorsAuth() throws {
+        let problems = try files(route: "auth: ['key']", "consumers: ['anna']").failures["wiki"]?.problems
+        #expect(problems?.map { $0.description.contains("have auth added to that policy") } == [true])
     }
 }

@@ -44,7 +44,7 @@ struct RequiredPolicies {
         let applicable: [JSON5Member] = settings.filter { RouteInheritance.applies($0.key, to: route) }.map { setting in
             guard let own = members.first(where: { $0.key == setting.key })?.value else { return setting }
             var combined: JSON5Member = setting
-            combined.value = Self.keepingProtections(of: own, in: setting)
+            combined.value = Self.keepingProtections(of: own, in: setting, &reader)
             return combined
         }
         let result = Self.merged(applicable, over: allowed)
@@ -60,10 +60,13 @@ struct RequiredPolicies {
     }
 
     /// Returns the value of a required setting, with those of the route's protections that it would otherwise drop.
-    private static func keepingProtections(of own: JSON5Value, in setting: JSON5Member) -> JSON5Value {
+    private static func keepingProtections(
+        of own: JSON5Value, in setting: JSON5Member, _ reader: inout SchemaReadingContext
+    ) -> JSON5Value {
         let value: JSON5Value = setting.value
         switch setting.key {
         case "cache": return own.content == .boolean(false) ? own : value
+        case "cors": return RequiredCORS(required: value).narrowed(by: own, &reader)
         case "accessLog":
             guard let hidden = own["hideQuery"], let joined = value["hideQuery"]?.joined(with: hidden) else {
                 return value

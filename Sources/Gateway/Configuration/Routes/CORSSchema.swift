@@ -103,7 +103,7 @@ extension Schema where Value == String {
     }
 
     /// The schema of an origin, which it normalizes to the form that browsers send.
-    private static var corsOrigin: Schema {
+    static var corsOrigin: Schema {
         let expected =
             "an origin such as \"https://example.org\", \"https://*.example.org\" or \"http://localhost:3000\", or \"*\""
         return text(expected) { text throws(SchemaValueError) in

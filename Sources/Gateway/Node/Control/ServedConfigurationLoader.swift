@@ -119,7 +119,7 @@ package final class ServedConfigurationLoader {
     private static func problem(of part: String, lockOut: ConfigurationProblem) -> ClusterProblem {
         ClusterProblem(
             "\(subjectPrefix)\(part) access", .degraded, summary: "part \(part): \(lockOut.descriptionWithinFile)",
-            effect: "all clients of the route get 403", command: "gwnode config edit --part \(part)", since: .now())
+            effect: "the route refuses these clients", command: "gwnode config edit --part \(part)", since: .now())
     }
 
     private static func problem(of part: String, _ violations: [GrantViolation]) -> ClusterProblem? {

@@ -101,4 +101,22 @@ import Testing
         let problems = try files(route: "auth: ['key']", "consumers: ['anna']").failures["wiki"]?.problems
         #expect(problems?.map { $0.description.contains("have auth added to that policy") } == [true])
     }
+
+    @Test(arguments: [
+        ("origins: 'https://a.corp.test'", "origins: 'https://*.corp.test'", "origins: 'https://a.corp.test'"),
+        ("origins: 'https://*.a.corp.test'", "origins: 'https://*.corp.test'", "origins: 'https://*.a.corp.test'"),
+        ("origins: 'https://a-b.c.corp.test'", "origins: 'https://a-*.corp.test'", "origins: 'https://none.invalid'"),
+        ("origins: 'http://a.test'", "origins: 'http://a.test:*'", "origins: 'http://a.test'"),
+        ("methods: ['GET', 'PUT']", "methods: ['GET', 'POST'], headers: ['A']", "methods: ['GET'], headers: ['A']"),
+        ("origins: 'https://A.test:443'", "origins: 'https://a.test'", "origins: 'https://a.test'"),
+        ("credentials: false", "origins: 'https://a.test', credentials: true", "origins: 'https://a.test'"),
+    ])
+    func corsAllowsWhatBothAllow(one: String, other: String, common: String) throws {
+        let expected = try assemble(route: "cors: { \(common) }", "").merged.routes[0].behavior.cors
+        for (route, policy) in [(one, other), (other, one)] {
+            #expect(
+                try assemble(route: "cors: { \(route) }", "cors: { \(policy) }").merged.routes[0].behavior.cors
+                    == expected)
+        }
+    }
 }

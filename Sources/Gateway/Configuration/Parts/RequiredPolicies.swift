@@ -8,6 +8,13 @@ struct RequiredPolicies {
     private let access: RequiredAccess
     /// The lowercase names of the headers that a route cannot edit, by the key of its edits. A name may end with `*`.
     private let lockedHeaders: [String: [String]]
+    private let locksSecurityHeaders: Bool
+
+    /// The lowercase values that protect at least as well as those of `securityHeaders`, by the header's name.
+    private static let strictValues: [String: Set<String>] = [
+        "x-content-type-options": ["nosniff"], "x-frame-options": ["sameorigin", "deny"],
+        "referrer-policy": ["strict-origin-when-cross-origin", "strict-origin", "same-origin", "no-referrer"],
+    ]
 
     /// Returns nil if the part has no required policies.
     init?(_ scope: PartScope) {
@@ -19,9 +26,7 @@ struct RequiredPolicies {
         }
         func value(_ key: String) -> JSON5Value? { settings.first { $0.key == key }?.value }
         var responseHeaders = value("responseHeaders").map(Self.headerNames) ?? []
-        if value("securityHeaders") != nil {
-            responseHeaders += RouteBehavior.securityHeaderLines.map { $0.name.lowercased() }
-        }
+        locksSecurityHeaders = value("securityHeaders") != nil
         if value("cors") != nil { responseHeaders.append("access-control-*") }
         (self.settings, access) = (settings, RequiredAccess(scope))
         lockedHeaders = [
@@ -38,6 +43,10 @@ struct RequiredPolicies {
             // A route's `remove: ["X-Admin-*"]` stops forged headers that the policy does not mention.
             let removals = member.key == "requestHeaders" ? member.value["remove"] : nil
             member.value = Self.removing(names, from: member.value)
+            if member.key == "responseHeaders", locksSecurityHeaders {
+                let names: [String] = RouteBehavior.securityHeaderLines.map { $0.name.lowercased() }
+                member.value = Self.removing(names, except: Self.strictValues, from: member.value)
+            }
             if let removals { member.value = member.value.setting("remove", to: removals.content) }
             return member
         }
@@ -66,6 +75,7 @@ struct RequiredPolicies {
         let value: JSON5Value = setting.value
         switch setting.key {
         case "cache": return own.content == .boolean(false) ? own : value
+        case "securityHeaders": return own.content == .boolean(true) && !own.isInherited ? own : value
         case "cors": return RequiredCORS(required: value).narrowed(by: own, &reader)
         case "accessLog":
             guard let hidden = own["hideQuery"], let joined = value["hideQuery"]?.joined(with: hidden) else {
@@ -100,16 +110,21 @@ struct RequiredPolicies {
         }
     }
 
-    private static func removing(_ locked: [String], from edits: JSON5Value) -> JSON5Value {
+    private static func removing(_ locked: [String], except values: [String: Set<String>] = [:], from edits: JSON5Value)
+        -> JSON5Value
+    {
         func isFree(_ name: String) -> Bool {
             let name = name.lowercased()
             return !locked.contains { covers($0, name) || covers(name, $0) }
         }
+        func isExempt(_ line: JSON5Member) -> Bool {
+            values[line.key.lowercased()]?.contains(line.value.string?.lowercased() ?? "") == true
+        }
         return edits.mappingMembers { key, value in
-            if key == "statuses" { return value.mappingMembers { removing(locked, from: $1) } }
+            if key == "statuses" { return value.mappingMembers { removing(locked, except: values, from: $1) } }
             var value = value
             switch value.content {
-            case .object(let lines): value.content = .object(lines.filter { isFree($0.key) })
+            case .object(let lines): value.content = .object(lines.filter { isFree($0.key) || isExempt($0) })
             case .array, .string: value.content = .array(value.listElements.filter { isFree($0.string ?? "") })
             case .null, .boolean, .number: break
             }

@@ -119,4 +119,12 @@ import Testing
                     == expected)
         }
     }
+
+    @Test func aRouteMayOnlyTightenSecurityHeaders() throws {
+        let route = "responseHeaders: { set: { 'X-Frame-Options': 'DENY', 'Referrer-Policy': 'unsafe-url' } }"
+        let gateway = try TestGateway(try assemble(route: route, "securityHeaders: true").merged)
+        let response = try withExtendedLifetime(gateway) { try gateway.connect().get() }
+        #expect(response["X-Frame-Options"] == "DENY")
+        #expect(response["Referrer-Policy"] == "strict-origin-when-cross-origin")
+    }
 }

@@ -127,4 +127,10 @@ import Testing
         #expect(response["X-Frame-Options"] == "DENY")
         #expect(response["Referrer-Policy"] == "strict-origin-when-cross-origin")
     }
+
+    @Test(arguments: [("", "2GB", 1), ("", "1MB", 0), ("limits: { bodyBytes: '2GB' }", "2GB", 0)])
+    func aRaisedBodyLimitIsPointedOut(route: String, size: String, warnings: Int) throws {
+        let files = try assemble(route: "upstream: '10.0.0.1:80', \(route)", "limits: { bodyBytes: '\(size)' }")
+        #expect(files.parts["wiki"]?.loaded.warnings.count { $0.message.contains("raises the body limit") } == warnings)
+    }
 }

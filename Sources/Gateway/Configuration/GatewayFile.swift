@@ -135,10 +135,11 @@ extension Schema where Value == GatewayConfiguration {
             at: "routes", \.neverEditsRequestIDHeader, message: "a route changes the request ID header",
             hint: "configure the header in tracing instead"
         ).rule(
-            at: "routes", \.hasAtMostOneConcurrencyLimitPerRequest,
-            message: "a route has several rate limits that set concurrent",
-            hint: "keep only one of them, or list the consumers of one in exceptConsumers of the other"
-        ).rule(
+            at: "routes", { !$0.hasConcurrencyLimits(moreThan: GatewayLimits.concurrencyLimitsPerRequest) },
+            message:
+                "a route has more than \(GatewayLimits.concurrencyLimitsPerRequest) rate limits that set concurrent",
+            hint: "remove some, or list the consumers of one in exceptConsumers of another"
+        ).requiringLevelForConcurrencyLimits.rule(
             at: "routes", \.hasAtMostOneSignInProviderPerRoute,
             message: "a route has several auth providers of the type \"forward\" or \"oidc\"",
             hint: "keep only one of them"

@@ -117,16 +117,43 @@ extension Schema where Value == RateLimit.KeySource {
     }
 }
 
-extension GatewayConfiguration {
-    /// Whether no request can be subject to more than one limit on concurrent requests. A request has room to record
-    /// only one such limit to release when it ends.
-    var hasAtMostOneConcurrencyLimitPerRequest: Bool {
-        let limits = rateLimits.filter { $0.concurrent != nil }
-        return limits.count < 2
-            || routes.allSatisfy { route in
-                let used = limits.filter { route.behavior.rateLimits.contains($0.name) }
-                return used.allSatisfy { one in used.allSatisfy { $0.name == one.name || $0.excludes(one) } }
+extension Schema where Value == GatewayConfiguration {
+    /// Released versions accept one limit with `concurrent` for a request, and drop a part's namesake of a required one.
+    var requiringLevelForConcurrencyLimits: Schema {
+        Schema(shape, write: write) { node, reader in
+            let file: GatewayConfiguration? = read(node, &reader)
+            if file?.hasConcurrencyLimits(moreThan: 1, countsNamesakes: false) == true {
+                reader.inside(key: "rateLimits") { reader in
+                    reader.inside(key: "concurrent") { $0.requireLevel(.fifth) }
+                }
             }
+            return file
+        }
+    }
+}
+
+extension GatewayConfiguration {
+    /// Returns whether some request may be subject to more than `count` limits on concurrent requests.
+    ///
+    /// - Parameter countsNamesakes: Whether a part's limit counts beside the main file's of the same name.
+    func hasConcurrencyLimits(moreThan count: Int, countsNamesakes: Bool = true) -> Bool {
+        let limits: [RateLimit] = rateLimits.filter { $0.concurrent != nil }
+        guard limits.count > count else { return false }
+        return routes.contains { route in
+            let names: [String] = route.behavior.rateLimits
+            let ignored: [String] = countsNamesakes ? [] : names.map { PartName.qualified($0, in: route.part ?? "") }
+            let used: [RateLimit] = limits.filter { names.contains($0.name) && !ignored.contains($0.name) }
+            // At most one limit of each group applies to a request.
+            var groups: [[RateLimit]] = []
+            for limit in used {
+                if let index = groups.firstIndex(where: { group in group.allSatisfy(limit.excludes) }) {
+                    groups[index].append(limit)
+                } else {
+                    groups.append([limit])
+                }
+            }
+            return groups.count > count
+        }
     }
 
     /// False if a limit for certain consumers is only on routes that do not know the consumer.

@@ -18,6 +18,8 @@ package enum GatewayLimits {
     package static let rateLimitsPerRoute = 64
     /// The same limit below feature level 5.
     package static let legacyRateLimitsPerRoute = 8
+    /// The number of limits with `concurrent` that can apply to one request. It is 1 below feature level 5.
+    package static let concurrencyLimitsPerRequest: Int = 3
     /// The maximum length of the name of an upstream, a consumer (API client) or a cluster member.
     package static let nameBytes = 256
     /// The maximum length of the text that explains a backend's health status.

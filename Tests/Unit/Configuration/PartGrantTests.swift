@@ -1,5 +1,6 @@
 import Configuration
 import Model
+import Posix
 import Testing
 
 @Suite struct PartGrantTests {
@@ -188,6 +189,20 @@ import Testing
         #expect(behaviors.allSatisfy { $0.requiredLists.map(\.deny.count) == [1] })
         #expect(behaviors.map(\.deny.count) == [0, 0, 1] && behaviors[2].rateLimits == ["global", "wiki/global"])
         #expect(loaded.warnings.count { "\($0)".contains("requires overrides") } == 3)
+    }
+
+    @Test(arguments: [("open", false), ("own", true)])
+    func aRequiredConcurrencyLimitAddsToThePartsOwn(name: String, needsLevel: Bool) throws {
+        let main = """
+            { listeners: [{ name: "web", port: 80 }], routes: [], rateLimits: [{ name: "open", concurrent: 50 }],
+              policies: [{ name: "p", rateLimits: ["open"] }], parts: [{ name: "wiki", paths: ["/"], requiredPolicies: ["p"] }] }
+            """
+        let part = """
+            { routes: [{ path: "/", respond: {}, rateLimits: ["\(name)"] }], rateLimits: [{ name: "\(name)", concurrent: 1 }] }
+            """
+        let loaded = try #require(try submit(["wiki": part], main: main).parts["wiki"]?.loaded)
+        #expect(loaded.value.routes[0].behavior.rateLimits == ["open", "wiki/\(name)"])
+        #expect((loaded.levelRequirement?.level == .fifth) == needsLevel)
     }
 
     @Test func requiredPoliciesLoosenNothing() throws {

@@ -11,7 +11,6 @@ struct RequiredAccess {
     /// A route without lists of its own takes these, so that the rules for valid routes see that it is restricted.
     private let identityLists: [JSON5Member]
     private let rateLimits: JSON5Value?
-    private let concurrencyLimits: [String]
     private let pathReadings: JSON5Value?
     /// The `limits` objects that set `bodyBytes`.
     private let bodyLimits: [JSON5Value]
@@ -25,7 +24,6 @@ struct RequiredAccess {
         }
         authLists = scope.requiredPolicies.compactMap { policy in Self.auth(of: policy, scope.shared) }
         (rateLimits, pathReadings) = (union("rateLimits"), union("pathReadings"))
-        concurrencyLimits = scope.shared.base.rateLimits.filter { $0.concurrent != nil }.map(\.name)
         bodyLimits = scope.requiredPolicies.compactMap { $0["limits"] }.filter { $0["bodyBytes"] != nil }
         identityLists = ["consumers", "clientSubjects"].compactMap { key in
             lists(key).first.map { JSON5Member(implied: key, $0) }
@@ -88,8 +86,8 @@ struct RequiredAccess {
     private func rateLimits(with own: JSON5Value?, _ reader: SchemaReadingContext) -> JSON5Value? {
         guard let own, var joined = rateLimits?.joined(with: own) else { return rateLimits }
         let listed = joined.listElements
-        // The part's limits differ from the main file's of the same name, but a route can have only one concurrency limit.
-        let ownNames = (reader.part?.ownNames["rateLimits[].name"] ?? []).subtracting(concurrencyLimits)
+        // The part's limits differ from the main file's of the same name.
+        let ownNames = reader.part?.ownNames["rateLimits[].name"] ?? []
         let namesakes = own.listElements.filter { name in
             !name.isInherited && ownNames.contains(name.string ?? "") && !listed.contains(name)
         }

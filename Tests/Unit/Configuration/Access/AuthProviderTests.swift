@@ -150,10 +150,11 @@ import Testing
     }
 
     @Test(arguments: [("exceptConsumers: ['group:paid']", true), ("consumers: ['group:free']", false)])
-    func plansMayEachLimitConcurrencyIfTheyAreDisjoint(free: String, isValid: Bool) {
+    func disjointPlansCountAsOneConcurrencyLimit(free: String, isValid: Bool) {
         let limits =
-            "{ name: 'free', concurrent: 1, \(free) }, { name: 'paid', concurrent: 9, consumers: ['group:paid'] }"
-        let route = "{ path: '/', respond: {}, auth: ['key'], rateLimits: ['free', 'paid'] }"
+            "{ name: 'free', concurrent: 1, \(free) }, { name: 'paid', concurrent: 9, consumers: ['group:paid'] }, "
+            + "{ name: 'a', concurrent: 9 }, { name: 'b', concurrent: 9 }"
+        let route = "{ path: '/', respond: {}, auth: ['key'], rateLimits: ['free', 'paid', 'a', 'b'] }"
         #expect(((try? RouteFile.read(route, "rateLimits: [\(limits)]")) != nil) == isValid)
     }
 }

@@ -173,7 +173,8 @@ import Waiting
         #expect(gateway.registry.refusals(limit: "hourly") == 3 && backend.requests.count == 5)
     }
 
-    @Test func limitsConcurrentRequests() throws {
+    @Test(arguments: 0..<GatewayLimits.concurrencyLimitsPerRequest)
+    func limitsConcurrentRequests(lowest: Int) throws {
         let backend = try TestBackend { socket, backend in
             while true {
                 backend.record(try socket.readMessage())
@@ -182,8 +183,10 @@ import Waiting
             }
         }
         var configuration = TestGateway.configuration([backend.address])
-        configuration.routes = [route("/", ["few"])]
-        configuration.rateLimits = [RateLimit(name: "few", rate: nil, concurrent: 2)]
+        configuration.rateLimits = (0..<GatewayLimits.concurrencyLimitsPerRequest).map { index in
+            RateLimit(name: "limit\(index)", rate: nil, concurrent: index == lowest ? 2 : 3)
+        }
+        configuration.routes = [route("/", configuration.rateLimits.map(\.name))]
         let gateway = try TestGateway(configuration)
         let clients = try (0..<2).map { _ in try gateway.connect() }
         for client in clients { try client.send(TestSocket.get) }

@@ -16,8 +16,9 @@ struct RateLimitProgress {
     fileprivate var passed: UInt8 = 0
     /// The decision of the next rate limit, if the request was suspended to wait for it.
     fileprivate var decision = RateLimitDecision.unknown
-    /// The key under which a concurrency limit counts this request until it ends, or 0 for none.
-    fileprivate var concurrencyKey: UInt64 = 0
+    /// The keys under which concurrency limits count this request until it ends, followed by zeros. There is room for
+    /// `GatewayLimits.concurrencyLimitsPerRequest`.
+    fileprivate var concurrencyKeys: (UInt64, UInt64, UInt64) = (0, 0, 0)
     fileprivate var remainder: Remainder?
 
     func hasUndecidedLimit(below end: Int) -> Bool { Int(passed) < end }
@@ -91,8 +92,11 @@ struct RequestRateLimiter: ~Copyable {
 
     @inline(__always)
     func end(_ request: UnsafeMutablePointer<Request>) {
-        let key = request.pointee.steps.rateLimits.concurrencyKey
-        if key != 0 { store.releaseConcurrent(key) }
+        var keys: (UInt64, UInt64, UInt64) = request.pointee.steps.rateLimits.concurrencyKeys
+        while keys.0 != 0 {
+            store.releaseConcurrent(keys.0)
+            keys = (keys.1, keys.2, 0)
+        }
     }
 
     @inline(__always)
@@ -104,7 +108,7 @@ struct RequestRateLimiter: ~Copyable {
             guard store.acquireConcurrent(bucket.key, limit: rule.maxConcurrent, at: now) else {
                 return .refused(.zero)
             }
-            progress.concurrencyKey = bucket.key
+            progress.concurrencyKeys = (bucket.key, progress.concurrencyKeys.0, progress.concurrencyKeys.1)
         }
         guard let settings = bucket.settings else { return .admitted }
         var hasChanged = false

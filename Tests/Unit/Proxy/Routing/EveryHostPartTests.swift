@@ -61,4 +61,18 @@ import Testing
         let files = try assemble("path: '/', match: { path: { regex: '.*[.]sql' } }")
         #expect(try ["/a.sql", "/a"].map { try match($0, in: files)?.route } == [0, 1])
     }
+
+    @Test(arguments: [
+        ("/Metrics", true), ("/metrics;x/y", true), ("/metrics%2Fx", true), ("/Own", false), ("/a%2Fb", false),
+    ])
+    func aPartTurnsReadingsOffOnlyForItsOwnRules(path: String, isRefused: Bool) throws {
+        let main = """
+            { listeners: [{ name: 'web', port: 80 }], routes: [{ everyHost: true, path: '/metrics', respond: { status: 403 } }],
+              parts: [{ name: 'shop', hosts: ['shop.test'], backends: ['10.0.0.1'] }] }
+            """
+        let common = "host: 'shop.test', upstream: '10.0.0.1:80'"
+        let part = "{ routes: [{ \(common), pathReadings: [] }, { \(common), path: '/own', auth: ['key'] }] }"
+        let files = try AssembledConfiguration(ConfigurationFile.stored(["main": main, "shop": part]))
+        #expect(try match(path, in: files)?.conflict?.route == (isRefused ? 0 : nil))
+    }
 }

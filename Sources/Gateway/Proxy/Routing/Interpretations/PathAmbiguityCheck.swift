@@ -20,11 +20,14 @@ struct PathAmbiguityCheck {
         var requirements: UnsafePointer<RouteAccessRequirements>
         /// The path transformations that the route's backends may apply, according to its `pathReadings`.
         var transformations: BackendPathInterpretation
+        /// The `pathReadings` of a route with `everyHost`, which a part with a grant cannot turn off.
+        var imposedTransformations: BackendPathInterpretation
         var scripts: UnsafePointer<FrontControllerNames>
         /// Equal for routes that pass a path unchanged to the same application, and nil for all others.
         var application: Int?
         /// See `Route.isConfined`.
         var isConfined: Bool
+        var proxiesForPart: Bool
         var proxiesForEveryHost: Bool
     }
 
@@ -34,6 +37,8 @@ struct PathAmbiguityCheck {
     /// The backend path transformations, such as ignoring case, that change the configured path of a route with access
     /// rules. Under these, even an ordinary request path can match that route.
     private let protectedTransformations: BackendPathInterpretation
+    /// The `imposedTransformations` of all routes with access rules.
+    private let imposedTransformations: BackendPathInterpretation
     /// A route matcher for each combination of the path transformations in `routeTransformations`, indexed by the
     /// combination's raw value.
     private let matchers: UnsafeBufferPointer<CombinedRouteMatcher>
@@ -53,6 +58,7 @@ struct PathAmbiguityCheck {
         let interpretations = files.map(\.interpretations)
         routeTransformations = BackendPathInterpretation(interpretations.map(\.routeTransformations))
         protectedTransformations = BackendPathInterpretation(interpretations.map(\.protectedTransformations))
+        imposedTransformations = BackendPathInterpretation(interpretations.map(\.imposedTransformations))
         accessByPlan = arena.copy(interpretations.flatMap(\.accessByPlan))
         var matchers = [CombinedRouteMatcher](repeating: matcher, count: Int(routeTransformations.rawValue) + 1)
         for interpretation in routeTransformations.combinations {
@@ -139,7 +145,9 @@ struct PathAmbiguityCheck {
             return other != matched.requirements && !matched.requirements.pointee.implies(other.pointee)
         }
         var request = request
-        for interpretation in transformations.intersection(matched.transformations).combinations {
+        let checked = matched.transformations.union(matched.proxiesForPart ? imposedTransformations : [])
+        for interpretation in transformations.intersection(checked).combinations {
+            let turnedOff: BackendPathInterpretation = interpretation.subtracting(matched.transformations)
             request.interpretation = interpretation
             let matcher = matchers[Int(interpretation.intersection(routeTransformations).rawValue)]
             let scripts = interpretation.contains(.script) ? matched.scripts.pointee : nil
@@ -157,8 +165,9 @@ struct PathAmbiguityCheck {
                 }
                 guard
                     let planIndex = matcher.planIndex(
-                        of: request, fields, isServedByPart: matched.isConfined, preferring: isStricter),
-                    isStricter(planIndex)
+                        of: request, fields, isServedByPart: matched.isConfined && turnedOff.isEmpty,
+                        preferring: isStricter),
+                    isStricter(planIndex), turnedOff.isSubset(of: accessByPlan[Int(planIndex)].imposedTransformations)
                 else { continue }
                 if let name, reading == 0,
                     isAboutFiles(planIndex, request, scriptStart: name.lowerBound, matched, fields)

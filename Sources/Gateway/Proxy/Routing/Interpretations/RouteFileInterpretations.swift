@@ -24,21 +24,25 @@ struct RouteFileInterpretations {
     private(set) var routeTransformations: BackendPathInterpretation = []
     /// The transformations that change the configured path of a route with access rules.
     private(set) var protectedTransformations: BackendPathInterpretation = []
+    private(set) var imposedTransformations: BackendPathInterpretation = []
 
     init(_ routes: [Route], _ fileAccess: RouteFileAccess, in arena: MemoryArena) {
         var compiler = RouteAccessRequirements.Compiler(in: arena)
         for (route, settings) in zip(routes, fileAccess.settings) {
-            let kinds = route.upstreams.isEmpty && route.files == nil ? [] : route.behavior.pathReadings
+            let readings = BackendPathInterpretation(route.behavior.pathReadings.map { BackendPathInterpretation($0) })
             let access = PathAmbiguityCheck.RouteAccess(
                 requirements: compiler.compile(settings),
-                transformations: BackendPathInterpretation(kinds.map { BackendPathInterpretation($0) }),
+                transformations: route.upstreams.isEmpty && route.files == nil ? [] : readings,
+                imposedTransformations: route.everyHost ? readings : [],
                 scripts: FrontControllerNames.compile(route, in: arena), application: route.applicationID,
-                isConfined: route.isConfined, proxiesForEveryHost: route.everyHost && !route.upstreams.isEmpty)
+                isConfined: route.isConfined, proxiesForPart: route.isConfined && !route.upstreams.isEmpty,
+                proxiesForEveryHost: route.everyHost && !route.upstreams.isEmpty)
             accessByPlan += repeatElement(access, count: route.paths.count)
             let transformations = BackendPathInterpretation(affectingPathsOf: route)
             routeTransformations.formUnion(transformations)
             if access.scripts.pointee.hasDirectory { protectedTransformations.insert(.script) }
             if settings.isUnrestricted { continue }
+            imposedTransformations.formUnion(access.imposedTransformations)
             protectedTransformations.formUnion(transformations)
             let regexes = route.paths.flatMap { PathPattern($0).segments.map(\.regex) } + [route.match.path]
             if regexes.contains(where: { $0.flatMap { try? LinearRegex($0) }?.requiresUppercase == true }) {

@@ -1,3 +1,4 @@
+import Configuration
 import HTTP
 import Model
 import Posix
@@ -21,6 +22,7 @@ extension ChangeReview {
         judgeListeners(difference, networks, at: now)
         judgeUpstreams(difference, forecast)
         judgeRoutes(difference, forecast, networks)
+        harms += difference.displacedRoutes.map(\.description)
         judgeRedirects(difference)
         for provider in difference.authProviders { judge(provider) }
         judgeRateLimits(configurations.map(\.rateLimits))

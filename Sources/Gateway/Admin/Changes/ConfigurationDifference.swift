@@ -1,3 +1,4 @@
+import Configuration
 import Model
 import Posix
 import State
@@ -10,6 +11,8 @@ package struct ConfigurationDifference: Sendable {
     package let states: Versions<ClusterState>
     /// The certificates of the listeners whose list of them changes, by the new name of the listener.
     package var certificates: [String: Versions<[CertificateSummary]>] = [:]
+    /// The routes that serve now, and that a route with `everyHost` will displace.
+    var displacedRoutes: [DisplacedRoute] = []
     let routes: [RouteChange]
     let upstreams: Versions<[String: Upstream]>
     /// The upstreams that are new or edited.

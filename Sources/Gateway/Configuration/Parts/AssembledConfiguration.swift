@@ -38,6 +38,8 @@ package struct AssembledConfiguration: Sendable {
         /// A hash of each host, path and set of conditions that a route matches.
         fileprivate let matches: Set<Int>
         fileprivate let everyHostAreas: [(area: RouteArea, isExact: Bool)]
+        /// The paths of a part with a grant, each with the label of its route.
+        fileprivate let confinedPaths: [(area: RouteArea, path: String, label: String)]
 
         fileprivate init(_ source: String, _ loaded: LoadedConfiguration<GatewayConfiguration>, _ scope: PartScope?) {
             self.source = source
@@ -45,6 +47,9 @@ package struct AssembledConfiguration: Sendable {
             self.scope = scope
             matches = Set(loaded.value.routes.flatMap(\.matchHashes))
             everyHostAreas = loaded.value.routes.flatMap(\.everyHostAreas)
+            confinedPaths = loaded.value.routes.filter(\.isConfined).flatMap { route in
+                route.paths.map { path in (RouteArea(.any, path), path, route.label) }
+            }
         }
 
         fileprivate func isParsed(from file: ConfigurationFile) -> Bool {
@@ -145,28 +150,25 @@ package struct AssembledConfiguration: Sendable {
         let others = parts.keys.sorted().flatMap {
             [reservedHostWarning(of: name, by: $0), reservedHostWarning(of: $0, by: name)]
         }
-        let outranked: [String?] = ([PartName.main] + parts.keys.sorted()).flatMap { other in
-            [everyHostWarning(of: name, by: other), everyHostWarning(of: other, by: name)]
-        }
-        return duplicateRouteWarnings(of: name) + (others + outranked).compactMap(\.self)
+        let displaced: [DisplacedRoute] = displacedRoutes.filter { name == $0.part || name == $0.owner }
+        return duplicateRouteWarnings(of: name) + others.compactMap(\.self)
+            + displaced.prefix(SchemaReadingContext.maximumProblems).map { "\($0); \(DisplacedRoute.hint)" }
     }
 
-    private func everyHostWarning(of name: String, by owner: String) -> String? {
-        guard let reserved = self[owner]?.everyHostAreas, !reserved.isEmpty, let part = parts[name],
-            part.scope?.grant != nil
-        else { return nil }
-        for route in part.loaded.value.routes {
-            for path in route.paths {
-                let own = RouteArea(.any, path)
-                guard reserved.contains(where: { area, isExact in isExact ? area == own : area.contains(own) }) else {
-                    continue
-                }
-                return
-                    "route \(route.label) loses \(path) to a route with everyHost in another file; use another path, "
-                    + "or have that route list its hosts"
+    package var displacedRoutes: [DisplacedRoute] {
+        let names: [String] = parts.keys.sorted()
+        let owners: [String] = ([PartName.main] + names).filter { self[$0]?.everyHostAreas.isEmpty == false }
+        return owners.flatMap { owner in names.flatMap { name in routes(of: name, displacedBy: owner) } }
+    }
+
+    private func routes(of name: String, displacedBy owner: String) -> [DisplacedRoute] {
+        guard let reserved = self[owner]?.everyHostAreas, let part = parts[name] else { return [] }
+        return part.confinedPaths.compactMap { own, path, label in
+            guard reserved.contains(where: { area, isExact in isExact ? area == own : area.contains(own) }) else {
+                return nil
             }
+            return DisplacedRoute(part: name, label: label, path: path, owner: owner)
         }
-        return nil
     }
 
     /// A route for a host of the main file is an error. For a host of a part without a grant it is only a warning,

@@ -108,12 +108,21 @@ package final class ServedConfigurationLoader {
         let lockOuts: [ClusterProblem] = ([PartName.main] + files.parts.keys.sorted()).compactMap { name in
             files[name]?.loaded.warnings.first(where: \.isLockOut).map { Self.problem(of: name, lockOut: $0) }
         }
+        let displaced: [ClusterProblem] = Dictionary(grouping: files.displacedRoutes, by: \.part).values
+            .map { routes in Self.problem(of: routes[0]) }.sorted { $0.subject < $1.subject }
         dataPlane.reportExtension.update {
-            $0.problems.replace(Self.subjectPrefix, with: problems + violations + lockOuts)
+            $0.problems.replace(Self.subjectPrefix, with: problems + violations + lockOuts + displaced)
         }
         dataPlane.withState { $0.files = files }
         hasUngrantedChecks = files.merged.upstreams.contains { $0.ungrantedCheck != nil }
         return files.merged.restoringUngrantedChecks(at: seenLevel)
+    }
+
+    private static func problem(of route: DisplacedRoute) -> ClusterProblem {
+        ClusterProblem(
+            "\(subjectPrefix)\(route.part) everyHost", .warning, summary: route.description,
+            effect: "it gets none of these requests; \(DisplacedRoute.hint)",
+            command: "gwnode config edit --part \(route.part)", since: .now())
     }
 
     private static func problem(of part: String, lockOut: ConfigurationProblem) -> ClusterProblem {

@@ -114,7 +114,12 @@ package struct ConfigurationProposal: Sendable {
         _ = next.apply(command(at: time).command)
         let files = ConfigurationFile.stored(state.sources)
         let current = files.isEmpty ? nil : (try? AssembledConfiguration(files, reusing: served)) ?? served
-        return ConfigurationDifference(Versions(current?.merged ?? .empty, assembled.merged), Versions(state, next))
+        var difference = ConfigurationDifference(
+            Versions(current?.merged ?? .empty, assembled.merged), Versions(state, next))
+        let displaced: [DisplacedRoute] = Versions(current?.displacedRoutes ?? [], assembled.displacedRoutes).added
+        let labels: Set<String> = displaced.isEmpty ? [] : Set(difference.configurations.old.routes.map(\.label))
+        difference.displacedRoutes = displaced.filter { route in labels.contains(route.label) }
+        return difference
     }
 
     /// Returns the command for the log, and the feature levels that it needs.

@@ -28,6 +28,7 @@ extension ChangeReview {
         judgeRateLimits(configurations.map(\.rateLimits))
         judge(configurations.map(\.clients))
         judgeEmptyAllowLists(difference.states.map(\.sources))
+        judgeUngrantedChecks(difference)
         judgeNewParts(difference.states.map(\.sources.keys).added, configurations.new.partGrants)
         describeChanges(
             of: "the gateway",

@@ -111,7 +111,8 @@ package struct ConfigurationProposal: Sendable {
         -> ConfigurationDifference
     {
         var next = state
-        _ = next.apply(command(at: time).command)
+        let (change, needs) = command(at: time)
+        _ = next.apply(change)
         let files = ConfigurationFile.stored(state.sources)
         let current = files.isEmpty ? nil : (try? AssembledConfiguration(files, reusing: served)) ?? served
         var difference = ConfigurationDifference(
@@ -119,6 +120,7 @@ package struct ConfigurationProposal: Sendable {
         let displaced: [DisplacedRoute] = Versions(current?.displacedRoutes ?? [], assembled.displacedRoutes).added
         let labels: Set<String> = displaced.isEmpty ? [] : Set(difference.configurations.old.routes.map(\.label))
         difference.displacedRoutes = displaced.filter { route in labels.contains(route.label) }
+        difference.raisedLevel = needs.compactMap(\.self).filter { $0.level > state.level }.max { $0.level < $1.level }
         return difference
     }
 

@@ -24,6 +24,7 @@ extension Admission {
             writer.write(bytes: keepsHead ? head : [])
             credential.write(to: &writer, keepsGroups: keepsGroups)
             writer.write(optional: handshake)
+            if let area { writer.write(area) }
             if writer.count <= limit { return writer.bytes }
         }
         return []
@@ -38,6 +39,7 @@ extension Admission {
         head = try reader.readBytes("head", limit: Self.maxBytes)
         credential = try Credential(from: &reader)
         handshake = try reader.readOptional("handshake")
+        if !reader.isAtEnd { area = try reader.read(UInt64.self) }
     }
 }
 

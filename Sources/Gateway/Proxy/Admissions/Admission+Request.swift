@@ -17,6 +17,7 @@ extension Admission {
         self = Admission(listener: connection.pointee.listenerNameHash, client: request.pointee.clientAddress)
         guard let plan = request.pointee.plan else { return }
         route = StableHash.hash(plan.pointee.label)
+        area = plan.pointee.areaHash
         if !plan.pointee.matchesBeyondPath { head = request.pointee.history.minimalHead ?? [] }
         credential = request.pointee.steps.authentication.credential
     }

@@ -41,6 +41,8 @@ package struct Admission: Equatable, Sendable {
     var client: IPAddress
     /// The hash of the route's label, or nil on a listener that forwards TCP.
     var route: UInt64?
+    /// See `RoutePlan.areaHash`.
+    var area: UInt64?
     /// A request head with only the method, path and host. It is empty if these do not suffice to find the route.
     var head: [UInt8] = []
     var credential: Credential = .anonymous

@@ -7,6 +7,16 @@ import TLS
 /// Decides whether an earlier admission still holds. What cannot be decided is kept, so a change that only removes a
 /// route, or leaves a node without a secret, ends nothing.
 struct AdmissionRules {
+    private enum Routing {
+        /// The route that the request would get now, and a stricter one for which a backend could take its path.
+        case routes([RoutePlan])
+        /// The request's route now matches only other clients or listeners.
+        case onlyForOthers
+        case noRoute
+        /// The choice depends on what an admission lacks.
+        case unknown
+    }
+
     let table: RoutingTable
     let signIn: SignInService
 
@@ -16,30 +26,28 @@ struct AdmissionRules {
             let listener: CompiledTCPListener? = table.tcpListeners.first { $0.nameHash == admission.listener }
             return listener?.access.allows(admission.client) ?? true
         }
-        let routed: [RoutePlan]? = routedPlans(of: admission, fields)
         let namesake: RoutePlan? = table.routes.plan(labelHash: route)
-        // The route is still there, but has stopped matching this client or listener.
-        if routed?.isEmpty == true, namesake?.matchesBeyondPath == false { return false }
-        guard let plans = routed?.isEmpty == false ? routed : namesake.map({ [$0] }) else {
-            return isValid(admission.credential)
+        switch routing(of: admission, fields) {
+        case .routes(let plans): return plans.allSatisfy { plan in admits(admission, to: plan) }
+        case .onlyForOthers: return false
+        case .noRoute where namesake?.matchesBeyondPath == false: return false
+        case .noRoute, .unknown:
+            return namesake.map { plan in admits(admission, to: plan) } ?? isValid(admission.credential)
         }
-        return plans.allSatisfy { plan in admits(admission, to: plan) }
     }
 
-    /// Returns the route that the request would get now, and a stricter one for which a backend could take its path.
-    /// Returns nil if the choice depends on what an admission lacks.
-    private func routedPlans(of admission: Admission, _ fields: borrowing HeaderFieldTable) -> [RoutePlan]? {
+    private func routing(of admission: Admission, _ fields: borrowing HeaderFieldTable) -> Routing {
         // The table and the connections learn of a listener's new name at different times.
         let isListenerKnown: Bool =
             admission.listener == 0 || table.listeners.contains { StableHash.hash($0.name) == admission.listener }
-        guard isListenerKnown, !admission.head.isEmpty else { return nil }
+        guard isListenerKnown, !admission.head.isEmpty else { return .unknown }
         let arena: MemoryArena = MemoryArena(blockSize: 4096)
         defer { withExtendedLifetime(arena) {} }
         let source: UnsafeRawBufferPointer = UnsafeRawBufferPointer(arena.copy(admission.head))
         var progress: HeadParseProgress = HeadParseProgress()
         let result = RequestParser.parse(
             UnsafeMutableRawBufferPointer(mutating: source), fields: fields, progress: &progress)
-        guard case .complete(let head) = result else { return nil }
+        guard case .complete(let head) = result else { return .unknown }
         let buffer: UnsafeRawBufferPointer = UnsafeRawBufferPointer(
             arena.copy([UInt8](repeating: 0, count: source.count + 512)))
         var headers: BackendRequestHeaders = BackendRequestHeaders(
@@ -47,10 +55,20 @@ struct AdmissionRules {
             headBuffer: UnsafeMutableRawBufferPointer(mutating: buffer))
         let decision: Router.Decision? = table.router.route(
             head, of: source, fields, listener: admission.listener, client: admission.client, headers: &headers)
-        guard let decision else { return [] }
+        guard let decision else {
+            return withUnsafeMutablePointer(to: &headers) { headers in
+                let request: RouteMatchInput = RouteMatchInput(
+                    head: head, source: source, listener: admission.listener, client: admission.client,
+                    headers: headers,
+                    path: head.normalizedPath(of: source, fields), mayHaveUppercase: true,
+                    ignoresClientAndListener: true)
+                guard let index = table.router.matcher.planIndex(of: request, fields) else { return .noRoute }
+                return table.routes.plans[Int(index)].pointee.areaHash == admission.area ? .onlyForOthers : .noRoute
+            }
+        }
         let indices: [Int32] = [decision.planIndex, decision.conflict?.planIndex].compactMap(\.self)
         let plans: [RoutePlan] = indices.map { index in table.routes.plans[Int(index)].pointee }
-        return plans.contains(where: \.matchesBeyondPath) ? nil : plans
+        return plans.contains(where: \.matchesBeyondPath) ? .unknown : .routes(plans)
     }
 
     private func admits(_ admission: Admission, to plan: RoutePlan) -> Bool {

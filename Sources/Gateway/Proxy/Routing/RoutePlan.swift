@@ -91,6 +91,8 @@ struct RoutePlan {
     let buffersForSlowClients: Bool
     /// Whether the route has conditions on headers, cookies or the query.
     let matchesBeyondPath: Bool
+    /// A hash of the path and of whether the route has hosts. Unlike the label, it survives edits of `name` and `match`.
+    let areaHash: UInt64
     /// The bytes of `Route.label`.
     let label: UnsafeRawBufferPointer
 
@@ -231,6 +233,7 @@ struct RoutePlan {
         target = targets.upstreams.first ?? -1
         maxBodyBytes = behavior.bodyBytes ?? clients.maxBodyBytes
         counters = runtime.counters
+        areaHash = StableHash.hash(route.hosts == [.any] ? "*" + path : path)
         matchesBeyondPath = !(route.match.headers.isEmpty && route.match.cookies.isEmpty && route.match.query.isEmpty)
         label = arena.copy(route.label)
         segmentCount = pattern.prefixSegments.count
@@ -243,6 +246,7 @@ struct RoutePlan {
         maxBodyBytes = plan.maxBodyBytes
         maxBufferedBodyBytes = plan.maxBufferedBodyBytes
         buffersForSlowClients = plan.buffersForSlowClients
+        areaHash = plan.areaHash
         matchesBeyondPath = plan.matchesBeyondPath
         counters = plan.counters
         segmentCount = plan.segmentCount

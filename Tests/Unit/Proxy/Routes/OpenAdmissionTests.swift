@@ -46,6 +46,8 @@ import VirtualIP
         Change(
             field: key, from: "auth: ['key']", addedRoute: "path: '/app/live', respond: { status: 503 }",
             consumer: .remove),
+        Change(from: "match: { clients: ['127.0.0.0/8'] }", to: "match: { clients: ['10.0.0.0/8'] }"),
+        Change(to: "name: 'new', match: { clients: ['10.0.0.0/8'] }"),
         Change(to: "deny: ['127.0.0.0/8']"),
         Change(from: "match: { headers: { A: 'b' } }", to: "match: { headers: { A: 'b' } }, allow: ['10.0.0.0/8']"),
         Change(addedRoute: "path: '/app/live', upstream: 'main', auth: ['key']"),
@@ -60,6 +62,9 @@ import VirtualIP
         Change(field: bearer, from: "auth: ['tokens']", to: "auth: ['tokens'], consumers: ['group:staff']"),
         Change(to: "deny: ['10.0.0.0/8']"),
         Change(to: "host: 'elsewhere'"),
+        Change(to: "pathType: 'exact'"),
+        Change(to: "host: 'elsewhere'", addedRoute: "path: '/', upstream: 'main', match: { clients: ['10.0.0.0/8'] }"),
+        Change(to: "match: { clients: ['127.0.0.0/8'] }"),
         Change(to: "auth: ['key']", addedRoute: "path: '/app/live', upstream: 'main'"),
         Change(from: "match: { headers: { A: 'b' } }", addedRoute: "path: '/', upstream: 'main', auth: ['key']"),
         Change(addedRoute: "path: '/app/live', respond: { status: 503 }"),

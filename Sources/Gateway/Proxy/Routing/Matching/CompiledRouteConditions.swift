@@ -19,6 +19,7 @@ struct RouteMatchInput {
     /// A preflight's `Access-Control-Request-Method`. If it is set, the preflight is matched as the actual request that
     /// will follow it.
     var preflightMethod: HeadByteRange?
+    var ignoresClientAndListener: Bool = false
 
     var method: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: source[(preflightMethod ?? head.methodName).range])
@@ -104,8 +105,9 @@ struct CompiledRouteConditions {
     }
 
     func matches(for request: RouteMatchInput, _ fields: borrowing HeaderFieldTable) -> Bool {
-        guard listeners.isEmpty || listeners.contains(request.listener),
-            clients.isEmpty || clients.contains(where: { $0.contains(request.client) }),
+        guard listeners.isEmpty || listeners.contains(request.listener) || request.ignoresClientAndListener,
+            clients.isEmpty || clients.contains(where: { $0.contains(request.client) })
+                || request.ignoresClientAndListener,
             path?.matches(request.path, ignoringCase: !isCaseSensitive || request.interpretation.contains(.pathCase))
                 ?? true
         else { return false }

@@ -66,6 +66,16 @@ extension ClusterStateView {
         return reports
     }
 
+    /// Returns the feature level for messages that no node stores. They do not prevent a downgrade, so they may be newer than
+    /// the cluster's level once no member is known to be older.
+    func levelOfMessages() -> FeatureLevel {
+        let hasOlderMember: Bool = raft.membership.allMembers.contains { member in
+            guard let last = lastReports[member] else { return connected.contains(member) }
+            return last.reportExtension.newestLevel < FeatureLevel.newest.rawValue
+        }
+        return hasOlderMember ? state.level : .newest
+    }
+
     /// Returns the peers that are connected and have sent a status report recently.
     func reachable(at now: Instant) -> [NodeID] {
         connected.filter { id in lastReports[id].map { now - $0.at < ClusterStatusInputs.reportTimeout } ?? false }

@@ -137,7 +137,7 @@ package final class DataPlaneController {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
         workers.adopt(served.signOuts)
-        workers.admissions.adopt(served.level)
+        workers.admissions.adopt(view.levelOfMessages())
         encryption.update(view, derivesKeys: secrets.derivesKeys)
         if view.raft.hasQuorum { quorumDeadline = .zero }
         if Instant.now() < quorumDeadline { return }

@@ -18,6 +18,7 @@ final class UpgradeDriver {
     private static let fastTransferInterval = Nanoseconds.milliseconds(2)
     private static let slowTransferInterval = Nanoseconds.milliseconds(20)
     private static let fastTransferPeriod = Nanoseconds.seconds(5)
+    private static let versionsWithoutAdmissions: Set<String> = ["0.1.0", "0.2.0", "0.3.0"]
 
     private let node: GatewayNode
     private let program: String
@@ -33,6 +34,7 @@ final class UpgradeDriver {
     private var pendingTunnels: [MigratedTunnel] = []
     private var candidate = UpgradeStateMachine.Candidate.new
     private var newProcessAdoptsTLS = false
+    private var newProcessReadsAdmissions: Bool = true
     private var cutoffs: TunnelCutoffReceiver
     /// The channels on which still older processes hand over connections. A rollback needs them again.
     private var olderChannels: [DescriptorChannel] = []
@@ -133,7 +135,9 @@ final class UpgradeDriver {
                 node.configuration, workers: node.workers.count,
                 guardVersion: node.hasGuard ? MessageToVirtualIPGuard.version : 0)
             return newProcess.send(.offer(offer)) ? nil : .exited
-        case .prepared(let version): return .prepared(version: version)
+        case .prepared(let version):
+            newProcessReadsAdmissions = !Self.versionsWithoutAdmissions.contains(version)
+            return .prepared(version: version)
         case .refused(let reason): return .refused(reason)
         case .consensusStarted: return .consensusStarted
         case .serving:
@@ -273,7 +277,8 @@ final class UpgradeDriver {
     private func transferTunnels(_ departing: DepartingConnections) {
         pendingTunnels += departing.takeTunnels()
         while !pendingTunnels.isEmpty {
-            let batch = pendingTunnels.prefix(MigratedTunnel.batchSize)
+            var batch = pendingTunnels.prefix(MigratedTunnel.batchSize)
+            for index in batch.indices where !newProcessReadsAdmissions { batch[index].origin.admission = [] }
             if handOver(.tunnels, MigratedTunnel.encodeToFile(batch), batch.flatMap(\.descriptors)) {
                 connectionsHandedOver += batch.count
             } else {

@@ -48,6 +48,10 @@ public final class ClientCABundle: @unchecked Sendable {
         digest = SHA256.digest(of: contents + order)
     }
 
+    public func isSmaller(than other: ClientCABundle) -> Bool {
+        certificates.count < other.certificates.count || lists.count < other.lists.count
+    }
+
     public func outdatedListWarning(at now: Int) -> String? {
         guard let nextUpdate, nextUpdate.seconds <= now else { return nil }
         let day = WallTime(secondsSince1970: nextUpdate.seconds).day

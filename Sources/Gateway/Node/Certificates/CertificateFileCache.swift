@@ -16,7 +16,11 @@ package struct CertificateFileCache<Source: Hashable & Sendable, Value> {
         package fileprivate(set) var value: Value?
         /// The error from the last load of the certificate and key files, or nil if they are usable.
         package fileprivate(set) var problem: TLSError?
+        /// The time at which files that looked incomplete are used anyway. Further changes do not postpone it.
+        fileprivate var settlesAt: Instant = .distantFuture
     }
+
+    private static var settlingTime: Nanoseconds { .seconds(5) }
 
     /// Each file takes several system calls, so hundreds of them are checked less often.
     private var refreshInterval: Nanoseconds { max(.seconds(1), .milliseconds(5 * UInt64(entries.count))) }
@@ -27,6 +31,7 @@ package struct CertificateFileCache<Source: Hashable & Sendable, Value> {
     private let paths: @Sendable (Source) -> [String]
     private let read: (Source) throws(TLSError) -> Value
     private let salvage: (Source, Value) -> Value?
+    private let mayBeIncomplete: (Value, Value) -> Bool
 
     /// Creates an empty cache of certificate and key files. A source is a setting that names such files.
     ///
@@ -34,13 +39,16 @@ package struct CertificateFileCache<Source: Hashable & Sendable, Value> {
     ///   - paths: Returns the paths of the files that a source names.
     ///   - read: Loads and validates the files of a source.
     ///   - salvage: Updates the last good value from those of the files that are usable, after `read` has failed.
+    ///   - mayBeIncomplete: Returns whether a value could come from a file that is still being written.
     package init(
         paths: @escaping @Sendable (Source) -> [String], read: @escaping (Source) throws(TLSError) -> Value,
-        salvage: @escaping (Source, Value) -> Value? = { _, _ in nil }
+        salvage: @escaping (Source, Value) -> Value? = { _, _ in nil },
+        mayBeIncomplete: @escaping (Value, _ previous: Value) -> Bool = { _, _ in false }
     ) {
         self.paths = paths
         self.read = read
         self.salvage = salvage
+        self.mayBeIncomplete = mayBeIncomplete
     }
 
     /// Sets which certificate and key files are cached: loads those of new `sources`, and evicts the entries of all
@@ -60,11 +68,22 @@ package struct CertificateFileCache<Source: Hashable & Sendable, Value> {
         }
         var hasChanged = false
         for (source, found) in checked ?? [] {
-            guard let entry = entries[source], entry.fingerprints != found else { continue }
-            load(source)
-            hasChanged = true
+            if update(source, found: found, at: .now()) { hasChanged = true }
         }
         return hasChanged
+    }
+
+    /// Returns whether the source's entry has changed.
+    package mutating func update(_ source: Source, found: [FileFingerprint]?, at now: Instant) -> Bool {
+        guard let previous = entries[source] else { return false }
+        let isSettled: Bool = now >= previous.settlesAt
+        guard previous.fingerprints != found || isSettled else { return false }
+        load(source)
+        if !isSettled, let old = previous.value, let new = entries[source]?.value, mayBeIncomplete(new, old) {
+            entries[source]?.value = old
+            entries[source]?.settlesAt = min(previous.settlesAt, now + Self.settlingTime)
+        }
+        return true
     }
 
     /// Reloads all cached certificate and key files, whether or not they have changed.

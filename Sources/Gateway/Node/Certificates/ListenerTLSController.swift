@@ -30,7 +30,8 @@ final class ListenerTLSController {
     private var authorities = CertificateFileCache<[String], ClientCABundle>(
         paths: { $0 },
         read: { paths throws(TLSError) in try ClientCABundle(paths[0], revocationLists: paths.dropFirst().first) },
-        salvage: { paths, bundle in bundle.rereadingAuthorities(from: paths[0]) })
+        salvage: { paths, bundle in bundle.rereadingAuthorities(from: paths[0]) },
+        mayBeIncomplete: { bundle, previous in bundle.isSmaller(than: previous) })
     /// The names that each listener orders by ACME.
     private var acmeNames: [String: Set<String>] = [:]
     private var routesUseClientCertificates = false

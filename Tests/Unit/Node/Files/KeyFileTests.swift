@@ -97,4 +97,22 @@ import Testing
         cache.reload()
         #expect(cache.entries[second]?.value == [2] && cache.entries[second]?.problem == nil)
     }
+
+    @Test func aShorterFileHasTimeToBeCompleted() throws {
+        let node = try TestNode()
+        let path = "\(node.directory)/bundle"
+        var cache = CertificateFileCache<String, Int>(
+            paths: { [$0] }, read: { path in (try? readFile(path, limit: 16))?.count ?? 0 },
+            mayBeIncomplete: { $0 < $1 })
+        cache.setSources([path])
+        let steps: [(second: UInt64, written: Int?, used: Int)] = [
+            (0, 2, 2), (1, 1, 2), (4, 3, 3), (9, 2, 3), (13, 1, 3), (14, nil, 1),
+        ]
+        for (second, written, used) in steps {
+            if let written { try replaceFile(path, with: Array(repeating: 0, count: written)) }
+            _ = cache.update(path, found: FileFingerprint.all(of: [path]), at: Instant.zero + .seconds(second))
+            #expect(cache.entries[path]?.value == used)
+        }
+        withExtendedLifetime(node) {}
+    }
 }

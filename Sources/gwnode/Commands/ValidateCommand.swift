@@ -92,6 +92,10 @@ package struct ValidateCommand: Command {
             try part.checkReferences(confinements[name])
             files.append(try ConfigurationFileArguments.file(part.bytes, at: part.path, name: name))
         }
+        if name == nil {
+            try TeamDirectoryCheck(files, granted: Set(confinements.keys)).refuseStrayFiles(
+                known: Set(files.map(\.name)))
+        }
         let notice = "checked without the main file; name it too, or use `gwnode config apply --dry-run`"
         if main == nil { Terminal.writeNotice(notice) }
         let proposal = try proposal(of: files)

@@ -1,0 +1,73 @@
+import Configuration
+import Model
+import Node
+import Posix
+
+/// Finds files that a pattern such as `teams/*/*.json5` has picked up from a team's directory. Under another name than
+/// the part's, they would escape its grant.
+package struct TeamDirectoryCheck {
+    private let files: [(file: ConfigurationFile, directory: [Substring])]
+    private let granted: Set<String>
+    private let exists: (String) -> Bool
+
+    package init(
+        _ files: [ConfigurationFile], granted: Set<String>,
+        exists: @escaping (String) -> Bool = { (try? fileStatus($0)) != nil }
+    ) {
+        self.files = files.map { file in
+            (file, file.displayName.split(separator: "/").dropLast().filter { $0 != "." })
+        }
+        self.granted = granted
+        self.exists = exists
+    }
+
+    /// - Parameter known: The parts that the operator has accepted before.
+    package func refuseStrayFiles(known: Set<String>) throws(CommandError) {
+        for (file, directory) in files {
+            guard let owner = otherOwner(of: file, in: directory, isKnown: known.contains(file.name)) else { continue }
+            throw CommandError(
+                .failure,
+                "\(file.displayName) lies in the directory of the part \(owner), but outside its grant; if you trust it, "
+                    + "move it, run the command in that directory, or use the file alone with --part \(file.name)")
+        }
+    }
+
+    private func otherOwner(of file: ConfigurationFile, in directory: [Substring], isKnown: Bool) -> String? {
+        guard let depth = teamDepth(of: file, in: directory) else {
+            return isKnown || granted.contains(file.name) || hasMainFile(directory) ? nil : soleTeam(in: directory)
+        }
+        let team: String = String(directory[depth])
+        guard granted.contains(file.name) else { return team }
+        // A team may have several parts, but none that has a directory of its own.
+        return file.name != team && hasDirectory(file.name, in: directory[..<depth], of: file) ? team : nil
+    }
+
+    private func hasDirectory(_ part: String, in parent: ArraySlice<Substring>, of file: ConfigurationFile) -> Bool {
+        let components: [String] = parent.map { String($0) } + [part]
+        return exists((file.displayName.hasPrefix("/") ? "/" : "") + components.joined(separator: "/"))
+    }
+
+    /// Returns the position of the outermost directory that is named after a part. A project may have such a name too, so
+    /// a directory above all files counts only beside that of another part.
+    private func teamDepth(of file: ConfigurationFile, in directory: [Substring]) -> Int? {
+        directory.indices.first { depth in
+            let name: String = String(directory[depth])
+            guard granted.contains(name) else { return false }
+            let isShared: Bool = files.allSatisfy { $0.directory.starts(with: directory[...depth]) }
+            return !isShared
+                || granted.contains { part in part != name && hasDirectory(part, in: directory[..<depth], of: file) }
+        }
+    }
+
+    private func hasMainFile(_ directory: [Substring]) -> Bool {
+        files.contains { $0.file.name == PartName.main && $0.directory == directory }
+    }
+
+    /// A directory that holds all parts belongs to no team.
+    private func soleTeam(in directory: [Substring]) -> String? {
+        let parts = files.filter { $0.file.name != PartName.main }
+        let neighbours: [String] = parts.filter { $0.directory == directory }.map(\.file.name)
+        let teams: [String] = neighbours.filter(granted.contains)
+        return teams.count == 1 && neighbours.count < parts.count ? teams[0] : nil
+    }
+}

@@ -95,6 +95,13 @@ JSON5 = [
     "\ufeff{\u00e9\u2028:\u00a0\u201cx\u201d}".encode(),
     b"[" * 64 + b"]" * 64,
 ]
+# Rules for certificates, an identity with a chain of one certificate, and an admission.
+IDENTITIES = [
+    b"CN = a\\, b,O=Example+OU=ops",
+    b"URI:spiffe://example.org/*,DNS:*.example.org,email:*@example.org,issuer:CN=Ops CA",
+    b"CN=a\n\n\nCN=Ops CA\nDNS:a.example.org \n" + bytes(40),
+    bytes(64),
+]
 # An expression, and then one text on each line.
 REGEXES = [
     b"^/api/v[0-9]+/(a|bc)*$\n/api/v12/abc\n/api/v/",
@@ -169,6 +176,7 @@ def main():
     made = {"proxy-header": INTRODUCTIONS, "dns": ANSWERS, "http2-frontend": STREAMS, "http2-backend": REPLIES,
             "probes": REPLIES + DATABASE_REPLIES, "json5": JSON5, "regex": REGEXES, "state-commands": state_commands(),
             "frames": released("frame"), "migration": released("note", "records", "legacy"),
+            "client-identity": IDENTITIES,
             "tunnel-handover": tunnel_handovers(), "guard-messages": guard_messages(),
             "convert": [path.read_bytes() for path in (pathlib.Path(__file__).parents[1] / "Corpus/convert").iterdir()],
             "configuration": [path.read_bytes() for path in (pathlib.Path(__file__).parents[2] / "cluster-configs").rglob("*.json5")],

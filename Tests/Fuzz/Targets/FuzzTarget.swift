@@ -5,6 +5,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     case request, response, chunked, fastcgi
     case proxyHeader = "proxy-header"
     case clientHello = "client-hello"
+    case clientIdentity = "client-identity"
     case http2Frontend = "http2-frontend"
     case http2Backend = "http2-backend"
     case records, probes, dns, jwt, json5, configuration, regex, convert
@@ -23,6 +24,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         case .fastcgi: input.withUnsafeBytes(fuzzFastCGI)
         case .proxyHeader: input.withUnsafeBytes(fuzzProxyHeader)
         case .clientHello: fuzzClientHello(input)
+        case .clientIdentity: fuzzClientIdentity(input)
         case .http2Frontend: input.withUnsafeBytes(fuzzHTTP2Frontend)
         case .http2Backend: input.withUnsafeBytes(fuzzHTTP2Backend)
         case .records: input.withUnsafeBytes(fuzzTLSRecords)

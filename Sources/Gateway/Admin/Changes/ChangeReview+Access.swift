@@ -1,3 +1,4 @@
+import HTTP
 import Model
 import Posix
 
@@ -48,6 +49,44 @@ extension ChangeReview {
                 else { continue }
                 harms.append(
                     "the access rules of \(listing(other.paths)) will not apply to the new host \(requests.host)")
+            }
+        }
+    }
+
+    /// Finds new routes such as `/admin` that take requests from a protected `/{tenant}/users`. Neither path encloses the
+    /// other, so `RouteChange` does not pair them.
+    mutating func judgeParameterOverlaps(_ difference: ConfigurationDifference) {
+        let takeovers: [RouteChange] = difference.routes.filter { !$0.wasNamed }
+        if takeovers.isEmpty { return }
+        var candidates: [(route: Route, pattern: PathPattern)] = []
+        for route in difference.configurations.old.routes {
+            for path in route.paths where path.utf8.contains(UInt8(ascii: "{")) {
+                candidates.append((route, PathPattern(path)))
+            }
+        }
+        if candidates.isEmpty { return }
+        let maxComparisons: Int = 200_000
+        for change in takeovers.prefix(maxComparisons / candidates.count) {
+            guard let new = change.new, !new.upstreams.isEmpty || new.files != nil else { continue }
+            let requests: RouteKey = change.requests
+            let path: PathPattern = PathPattern(requests.path)
+            for (other, pattern) in candidates {
+                let isExact: Versions<Bool> = Versions(other.pathType == .exact, requests.isExact)
+                guard path.takesRequests(from: pattern, isExact: isExact), !new.excludes(other),
+                    new.everyHost || other.hosts.contains(where: { $0 == .any || $0.covers(requests.host) }),
+                    new.part != other.part || new.priority >= other.priority
+                else { continue }
+                let formerPaths: [String] = change.old?.paths ?? []
+                if formerPaths.contains(where: { PathPattern($0).takesRequests(from: pattern, isExact: isExact) }) {
+                    continue
+                }
+                let losesRules: Bool = Versions(other.behavior, new.behavior).losesProtection
+                guard other.errorStatus == 403 || losesRules && difference.sharesBackends(Versions(other, new)) else {
+                    continue
+                }
+                harms.append(
+                    "the new route \(requests) lacks the access rules of \(pattern), and takes requests from it")
+                break
             }
         }
     }
@@ -160,5 +199,24 @@ extension ChangeReview {
             if matched == pattern.count { (count, matched) = (count + 1, 0) }
         }
         return count
+    }
+}
+
+extension PathPattern {
+    /// Whether some path matches both patterns, and this one wins it with a literal where `old` has a parameter.
+    fileprivate func takesRequests(from old: PathPattern, isExact: Versions<Bool>) -> Bool {
+        let (own, others) = (prefixSegments, old.prefixSegments)
+        if isExact.new && own.count < others.count || isExact.old && others.count < own.count { return false }
+        var wins: Bool?
+        for pair in zip(own, others) {
+            switch pair {
+            case (.literal(let text), .literal(let other)): if text != other { return false }
+            case (.literal(let text), .parameter(_, let regex)), (.parameter(_, let regex), .literal(let text)):
+                if let regex, (try? LinearRegex(regex))?.matches(text) == false { return false }
+                wins = wins ?? (pair.0 == .literal(text))
+            case (.parameter, .parameter): break
+            }
+        }
+        return wins == true
     }
 }

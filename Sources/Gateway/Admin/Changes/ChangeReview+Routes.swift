@@ -14,7 +14,7 @@ extension ChangeReview {
             guard let old = change.old else { continue }
             guard change.wasNamed else {
                 if let new = change.new {
-                    judgeTakeover(of: change.requests, Versions(old, new), forecast, configuration)
+                    judgeTakeover(of: change.requests, Versions(old, new), forecast, difference)
                 }
                 continue
             }
@@ -34,18 +34,19 @@ extension ChangeReview {
             if route.differ(in: \.behavior.mirror?.upstream) { judgeMirror(of: new, change.requests, difference) }
             if old.action == new.action { judgeReach(route, change.requests, configuration) }
         }
+        judgeParameterOverlaps(difference)
         judgeNewHosts(newRoutes, configuration)
     }
 
     /// Judges a new route for requests that a wider one has handled so far.
     private mutating func judgeTakeover(
         of requests: RouteKey, _ route: Versions<Route>, _ forecast: BackendForecast,
-        _ configuration: GatewayConfiguration
+        _ difference: ConfigurationDifference
     ) {
         let (old, new) = (route.old, route.new)
         // A default route does not really serve a host that is only being set up.
         let wasServed: Bool = (requests.host == .any || !old.hosts.contains(.any)) && old.errorStatus == nil
-        if route.sharesContent, route.map(\.behavior).losesProtection {
+        if route.map(\.behavior).losesProtection, difference.sharesBackends(route) {
             harms.append("the new route \(requests) lacks the access rules that protect its requests now")
         }
         guard wasServed else { return }
@@ -55,7 +56,7 @@ extension ChangeReview {
             harms.append("this sends \(requests) to \(new.target), which has no working backend")
         }
         if route.sharesContent {
-            judgeLimits(route, requests, configuration)
+            judgeLimits(route, requests, difference.configurations.new)
             if old.behavior.rewrite.changesRequests, !new.behavior.rewrite.changesRequests {
                 harms.append("the new route \(requests) lacks the rewrite that its requests get now: they may get 404")
             }
@@ -147,7 +148,7 @@ extension Versions<RouteBehavior> {
 }
 
 extension Route {
-    fileprivate var errorStatus: Int? {
+    var errorStatus: Int? {
         if case .respond(let response) = action, response.status >= 400 { response.status } else { nil }
     }
 

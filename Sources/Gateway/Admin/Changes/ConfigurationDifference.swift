@@ -30,6 +30,13 @@ package struct ConfigurationDifference: Sendable {
         changedUpstreams = configurations.new.upstreams.filter { upstreams.old[$0.name] != $0 }
     }
 
+    /// Whether two routes lead to the same files or backends, whatever their upstreams are called.
+    func sharesBackends(_ route: Versions<Route>) -> Bool {
+        let old: [String] = route.old.upstreams.flatMap { upstreams.old[$0]?.entries ?? [] }
+        let new: [String] = route.new.upstreams.flatMap { upstreams.new[$0]?.entries ?? [] }
+        return route.sharesContent || !Set(old).isDisjoint(with: new)
+    }
+
     /// The listeners whose port stays open.
     package var listeners: [Versions<Listener>] {
         configurations.old.listeners.compactMap { listener in

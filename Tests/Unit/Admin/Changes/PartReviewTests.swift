@@ -8,7 +8,7 @@ import Testing
 @Suite struct PartReviewTests {
     private func main(_ route: String = "") -> String {
         """
-        { listeners: [{ name: 'web', port: 80 }], routes: [\(route)],
+        { listeners: [{ name: 'web', port: 80 }], routes: [\(route)], upstreams: [{ name: 'app', backends: ['10.0.0.1:80'] }],
           parts: [{ name: 'shop', hosts: ['shop.test'], backends: ['10.0.0.1'] }] }
         """
     }
@@ -41,5 +41,27 @@ import Testing
             from: cluster.state, reusing: nil, at: .now())
         let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
         #expect(harms.contains { $0.contains("stops the check program of shop/db") } == isHarmful)
+    }
+
+    @Test(arguments: [
+        ("path: '/admin'", true), ("path: '/admin/users/new'", true), ("path: '/admin', auth: ['key']", false),
+        ("path: '/admin', pathType: 'exact'", false), ("path: '/admin/other'", false), ("path: '/123'", false),
+    ])
+    func takingRequestsFromAProtectedParameterIsHarmful(keys: String, isHarmful: Bool) throws {
+        let part =
+            "{ routes: [{ host: 'shop.test', path: '/{tenant:[a-z]+}/users', upstream: '10.0.0.1:80', auth: ['key'] }] }"
+        let cluster = try ChangedCluster(["main": main(), "shop": part])
+        let difference = try cluster.difference([
+            "main": main("{ everyHost: true, upstream: 'app', \(keys) }"), "shop": part,
+        ])
+        let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
+        #expect(harms.contains { $0.contains("lacks the access rules") } == isHarmful)
+    }
+
+    @Test func aPathThatIsPublicAlreadyLosesNoRules() throws {
+        let routes = "{ path: '/{x}', upstream: 'app', auth: ['key'] }, { path: '/static', upstream: 'app' }"
+        let difference = try ChangedCluster(["main": main(routes)])
+            .difference(["main": main(routes + ", { path: '/static/img', upstream: 'app' }")])
+        #expect(ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms == [])
     }
 }

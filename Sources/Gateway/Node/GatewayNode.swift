@@ -151,7 +151,7 @@ package final class GatewayNode: Sendable {
             configuration: configuration, configPath: path, seed: seed, isUpgrade: inherited != nil, events: events,
             view: view, dataPlane: dataPlane, workers: workers, prober: prober, names: names, raft: raft, mover: mover,
             exclusiveAddresses: exclusiveAddresses, limits: limits, hosts: hosts, requests: requests, probes: probes,
-            confirmations: ChangeConfirmationController(of: configuration.node.id) { events.post(.perform {}) },
+            confirmations: ChangeConfirmationController(of: configuration.node.id) { events.post(.confirmation) },
             descriptorStore: migrationSetup.descriptorStore,
             crashes: CrashFile(dataDirectory: configuration.dataDirectory), addressProblems: addressProblems
         ) { peers in

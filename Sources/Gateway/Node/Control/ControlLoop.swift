@@ -17,6 +17,8 @@ final class ControlLoop {
         case verdict(BackendKey, HealthVerdict)
         /// Runs work on the control thread because it would take too long on the thread that posted it.
         case perform(@Sendable () -> Void)
+        /// A command has begun to wait for a change, or a peer has asked about one or confirmed it.
+        case confirmation
         case reloadCertificates
         case stop
     }
@@ -28,6 +30,9 @@ final class ControlLoop {
     /// The sleep after a control loop iteration that handled events, which lets further events accumulate into one
     /// batch.
     private static let batchDelay = Nanoseconds.milliseconds(2)
+    /// A single change takes several iterations, so this many are not delayed after a quiet time.
+    private static let promptIterations: Int = 8
+    private static let quietTime: Nanoseconds = .milliseconds(50)
 
     private let context: NodeContext
     private let reporter: NodeStatusReporter
@@ -44,6 +49,7 @@ final class ControlLoop {
     private let trust: TrustController
     private let rollback: RollbackController
     private let access: AdminAccessController
+    private var burst: (iterations: Int, lastAt: Instant) = (0, .zero)
     private var lastTiming: LastTimingFile
     private var crashes: CrashMonitor
     private var hostNames: HostNameMonitor
@@ -106,10 +112,11 @@ final class ControlLoop {
     /// Runs the control loop until it receives `Event.stop`.
     func run() {
         if context.isUpgrade { dataPlane.continueAfterUpgrade() }
+        var deadline: Instant = nextDeadline
         while true {
-            let deadline = min(proposals.nextDeadline, dataPlane.nextDeadline, reporter.nextDeadline)
-            context.events.wait(until: min(deadline, .now() + Self.tickInterval))
+            context.events.wait(until: deadline)
             var hasChanges = false
+            var confirmations: Int = 0
             let events = context.events.drain()
             for event in events {
                 switch event {
@@ -119,6 +126,7 @@ final class ControlLoop {
                     dataPlane.record(verdict, on: backend)
                     proposals.observe(verdict, on: backend)
                 case .perform(let body): body()
+                case .confirmation: confirmations += 1
                 case .reloadCertificates: dataPlane.reloadCertificates()
                 case .stop:
                     scaling.stop()
@@ -129,25 +137,42 @@ final class ControlLoop {
             context.limits.update(context.view.current)
             dataPlane.update(isAwaited: context.confirmations.isAwaited)
             context.confirmations.update(inForceThrough: dataPlane.inForceThrough, context)
-            certificates.update()
-            addresses.update()
-            access.update()
-            fitness.update()
-            placement.update(ineligible: fitness.succession.eligibility.ineligible, unfit: fitness.unfit)
-            if reporter.updateLive(hasChanges: hasChanges) { hasChanges = true }
-            proposals.update()
-            proposer.update()
-            members.update(fitness.succession.eligibility)
-            trust.update(members.rosters.adopted)
-            rollback.update()
-            hostNames.update()
-            machineAddresses.update()
-            scaling.update()
-            crashes.update()
-            lastTiming.saveIfDue(context.configuration.timing, at: .now())
-            if hasChanges { admin.notifySubscribers() }
-            // Sleep briefly, so that thousands of changes per second are batched into a few hundred loop iterations.
-            if !events.isEmpty { sleep(for: Self.batchDelay) }
+            let hasOnlyConfirmations: Bool =
+                !events.isEmpty && confirmations == events.count && Instant.now() < deadline
+            if !hasOnlyConfirmations { updateControllers(hasChanges: hasChanges) }
+            deadline = hasOnlyConfirmations ? min(deadline, nextDeadline) : nextDeadline
+            if !events.isEmpty { pauseInBurst() }
         }
+    }
+
+    private var nextDeadline: Instant {
+        min(proposals.nextDeadline, dataPlane.nextDeadline, reporter.nextDeadline, .now() + Self.tickInterval)
+    }
+
+    private func updateControllers(hasChanges: Bool) {
+        certificates.update()
+        addresses.update()
+        access.update()
+        fitness.update()
+        placement.update(ineligible: fitness.succession.eligibility.ineligible, unfit: fitness.unfit)
+        let hasLiveChanges: Bool = reporter.updateLive(hasChanges: hasChanges)
+        proposals.update()
+        proposer.update()
+        members.update(fitness.succession.eligibility)
+        trust.update(members.rosters.adopted)
+        rollback.update()
+        hostNames.update()
+        machineAddresses.update()
+        scaling.update()
+        crashes.update()
+        lastTiming.saveIfDue(context.configuration.timing, at: .now())
+        if hasChanges || hasLiveChanges { admin.notifySubscribers() }
+    }
+
+    /// Sleeps briefly, so that thousands of changes per second are batched into a few hundred iterations.
+    private func pauseInBurst() {
+        let now: Instant = .now()
+        burst = (now < burst.lastAt + Self.quietTime ? burst.iterations + 1 : 1, now)
+        if burst.iterations > Self.promptIterations { sleep(for: Self.batchDelay) }
     }
 }

@@ -40,8 +40,7 @@ def gateway_file(network):
         "routes": [{"path": f"/{name}", "upstream": name, "auth": ["key"]} for name in ("moves", "stays")],
         "upstreams": [
             {"name": "moves", "backends": backends, "sourceAddress": "virtual"},
-            # This `keepAlive` raises the feature level to 5.
-            {"name": "stays", "backends": backends, "timeouts": {"keepAlive": "0s"}},
+            {"name": "stays", "backends": backends},
         ],
     }
 
@@ -119,6 +118,7 @@ def main():
         try:
             cluster.wait_until_well()
             kept_key = add_consumer(cluster, "stayer")
+            check("the cluster has a released feature level", holds=cluster.status(1)["featureLevel"] < 5)
             for event in EVENTS:
                 revoke_after(event, cluster, kept_key)
         except (OSError, CheckError) as failure:

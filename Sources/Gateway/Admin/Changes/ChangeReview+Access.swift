@@ -76,7 +76,9 @@ extension ChangeReview {
                     new.everyHost || other.hosts.contains(where: { $0 == .any || $0.covers(requests.host) }),
                     new.part != other.part || new.priority >= other.priority
                 else { continue }
-                let formerPaths: [String] = change.old?.paths ?? []
+                let wasFallback: Bool =
+                    change.old?.hosts == [.any] && change.old?.everyHost == false && other.hosts != [.any]
+                let formerPaths: [String] = wasFallback ? [] : change.old?.paths ?? []
                 if formerPaths.contains(where: { PathPattern($0).takesRequests(from: pattern, isExact: isExact) }) {
                     continue
                 }

@@ -143,6 +143,8 @@ extension Versions<RouteBehavior> {
         let rules: Versions<[Bool]> = map {
             [!$0.auth.isEmpty, !$0.allow.isEmpty, !$0.deny.isEmpty, !$0.consumers.isEmpty, !$0.clientSubjects.isEmpty]
         }
+        let admitsGroups: Versions<Bool> = map { behavior in behavior.consumers.contains { $0.contains("group:") } }
+        if !old.consumers.isEmpty, !admitsGroups.old, admitsGroups.new { return true }
         return zip(rules.old, rules.new).contains { had, has in had && !has }
     }
 }

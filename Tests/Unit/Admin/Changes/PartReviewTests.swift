@@ -64,4 +64,15 @@ import Testing
             .difference(["main": main(routes + ", { path: '/static/img', upstream: 'app' }")])
         #expect(ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms == [])
     }
+
+    @Test(arguments: ["auth: []", "auth: ['key'], consumers: ['group:staff']"])
+    func extendingALaxerRouteToEveryHostIsHarmful(rules: String) throws {
+        let named = "{ host: 'a.test', path: '/{x}/users', upstream: 'app', auth: ['key'], consumers: ['anna'] }"
+        let files = [false, true].map {
+            ["main": main("\(named), { path: '/admin', upstream: 'app', everyHost: \($0), \(rules) }")]
+        }
+        let difference = try ChangedCluster(files[0]).difference(files[1])
+        let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
+        #expect(harms.contains { $0.contains("lacks the access rules") })
+    }
 }

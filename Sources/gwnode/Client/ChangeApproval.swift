@@ -43,6 +43,12 @@ struct ChangeApproval {
         return !isDryRun
     }
 
+    /// Handles a harm that only the command can see.
+    func approve(despite harm: String, as action: String) throws(CommandError) {
+        Terminal.writeNotice("warning: \(printable(harm))")
+        if refusesHarm || asks { try confirm(action) }
+    }
+
     /// Sends a change after `approve`. In strict mode the node judges it again, in case another change came first.
     func sendApproved(_ request: AdminClientRequest, _ client: ClusterAdminClient) throws(CommandError) {
         let response = try client.send(request.adding(refusesHarm ? ["strict=true"] : []), returnsRefusedReview: true)

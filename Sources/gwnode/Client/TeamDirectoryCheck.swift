@@ -32,6 +32,14 @@ package struct TeamDirectoryCheck {
         }
     }
 
+    /// The part after which the only directory of all files is named. That may be a project's directory, or the team's.
+    package var possibleTeam: String? {
+        guard let directory = files.first?.directory, files.allSatisfy({ $0.directory == directory }) else {
+            return nil
+        }
+        return directory.suffix(files.count > 1 ? 2 : 1).map { String($0) }.first(where: granted.contains)
+    }
+
     private func otherOwner(of file: ConfigurationFile, in directory: [Substring], isKnown: Bool) -> String? {
         guard let depth = teamDepth(of: file, in: directory) else {
             return isKnown || granted.contains(file.name) || hasMainFile(directory) ? nil : soleTeam(in: directory)

@@ -126,16 +126,22 @@ struct ConfigApplyCommand: Command {
 
     /// A cluster may have no main file yet. Any other failure to read it recurs in the change itself, which reports it.
     private func checkMainFile(among files: [ConfigurationFile], _ client: ClusterAdminClient) throws(CommandError) {
-        guard let main = files.first(where: { $0.name == PartName.main }),
+        guard input.part == nil, let main = files.first(where: { $0.name == PartName.main }),
             let current = try? fetch(client, [], nil, .stale)
         else { return }
         let name = ConfigurationFileArguments.partName(of: main.displayName)
-        guard input.part != nil || ReferenceConfinement.byPart(inMainFile: current.body)[name] == nil else {
+        let granted: Set<String> = Set(ReferenceConfinement.byPart(inMainFile: current.body).keys)
+        guard !granted.contains(name) else {
             throw CommandError(
                 .failure,
                 "\(main.displayName) would replace the main file, but is named after the part \(name); "
                     + "use --part \(name), or rename it if it is the main file")
         }
+        guard let team = TeamDirectoryCheck(files, granted: granted).possibleTeam else { return }
+        try options.approval.approve(
+            despite: "\(main.displayName) replaces the main file, but its directory is named after the part \(team); "
+                + "if it is not that team's, run the command in it",
+            as: "Replace the main file")
     }
 }
 

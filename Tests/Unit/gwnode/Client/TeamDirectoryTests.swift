@@ -21,4 +21,10 @@ import gwnode
         let check = TeamDirectoryCheck(files, granted: ["shop", "blog"]) { path in ["t/shop", "t/blog"].contains(path) }
         #expect(((try? check.refuseStrayFiles(known: ["known"])) == nil) == isRefused)
     }
+
+    @Test(arguments: [("t/shop/x", "shop"), ("t/shop/d/x t/shop/d/y", "shop"), ("shop/x shop/t/y", ""), ("x shop", "")])
+    func aSoleDirectoryMayBeATeams(paths: String, team: String) {
+        let files = paths.split(separator: " ").map { ConfigurationFile(source: "", displayName: "\($0).json5") }
+        #expect(TeamDirectoryCheck(files, granted: ["shop"]).possibleTeam ?? "" == team)
+    }
 }

@@ -27,7 +27,7 @@ package struct TeamDirectoryCheck {
             guard let owner = otherOwner(of: file, in: directory, isKnown: known.contains(file.name)) else { continue }
             throw CommandError(
                 .failure,
-                "\(file.displayName) lies in the directory of the part \(owner), but outside its grant; if you trust it, "
+                "\(file.displayName) is in the directory of the part \(owner), but outside its grant; if you trust it, "
                     + "move it, run the command in that directory, or use the file alone with --part \(file.name)")
         }
     }

@@ -116,7 +116,7 @@ struct NginxFiles {
             let upstream = [line].converted({ try server.upstreams.upstream(for: $0.value, parameters, from: $0) })
                 .first
         else { return }
-        settings += ["upstream": .text(upstream)] + NginxLocation.backendSettings(in: runner, prefix: "fastcgi")
+        settings += ["upstream": .text(upstream)] + NginxProxy.backendSettings(in: runner, prefix: "fastcgi")
         handler = runner
     }
 

@@ -21,6 +21,7 @@ package struct Conversion {
         let proxies = (input.haproxy.isEmpty ? [] : ["haproxy"]) + (input.nginx.isEmpty ? [] : ["nginx"])
         KeepalivedConverter.convert(input.keepalived, replacing: proxies, into: draft)
 
+        draft.proxies.reportDifferences()
         let writer = GatewayFileWriter(draft)
         DirectiveTable.haproxy.account(for: input.haproxy)
         DirectiveTable.nginx.account(for: input.nginx)
@@ -30,7 +31,8 @@ package struct Conversion {
             throw SourceError(SourceLine(file: files.first?.path ?? "", number: 1), "there is nothing to convert")
         }
 
-        let heading = "Converted from \(files.map(\.path.baseName).joined(separator: ", "))."
+        let fileNames = files.map(\.path.baseName).joined(separator: ", ")
+        let heading = ["Converted from \(fileNames)."] + draft.explanationOfDefaults
         var unmarked = ""
         if draft.listeners.isEmpty, draft.addresses.isEmpty {
             first.fail("the files have no frontend, server or virtual address; name those that do too")

@@ -6,18 +6,35 @@ struct Entry {
     var value: Members
     /// The first is cited in a comment. The entry is also the place for what is unconverted in any of them.
     var sources: [Directive]
+
+    var name: String { value["name"]?.allTexts.first ?? "" }
 }
 
 /// The gateway file and the next steps, as the converters fill them in.
 final class Draft {
+    /// The number of entries that belong to the programs whose conversion is finished.
+    private struct Finished {
+        var listeners: Int = 0
+        var upstreams: Int = 0
+        var routes: Int = 0
+    }
+
     var settings = Members()
     var addresses: [Entry] = []
     var listeners: [Entry] = []
     var compiler: RuleCompiler
     let reader: SourceReader
     var setup = Setup()
+    /// The lowercase names of the request headers that any line has changed so far.
+    var editedRequestHeaders: Set<String> = []
+    var proxies: TrustedProxies = TrustedProxies()
     private(set) var upstreams: [Entry] = []
     private(set) var routes: [Route] = []
+    private(set) var rateLimits: [Entry] = []
+    private(set) var explanationOfDefaults: [String] = []
+    private var finished: Finished = Finished()
+    private var limits: [SharedLimit: Int] = [:]
+    private var rateLimitNames: Names = Names()
     private var clientTimeouts: [String: Milliseconds] = [:]
     private var (listenerNames, upstreamNames) = (Names(), Names())
 
@@ -44,11 +61,65 @@ final class Draft {
         if !match.listeners.isEmpty { routes += compiler.routes(for: rules, in: match) }
     }
 
-    /// The gateway has one set of these timeouts, so the longest wins.
+    /// Returns the same name for the same line and settings, so that its routes share one count.
+    func addRateLimit(_ name: String, _ more: Members, source: Directive) -> String {
+        for entry in rateLimits where entry.sources[0] === source {
+            if case .text(let known) = entry.value["name"], entry.value == ["name": .text(known)] + more {
+                return known
+            }
+        }
+        let name = rateLimitNames.unique(name)
+        rateLimits.append(Entry(value: ["name": .text(name)] + more, sources: [source.used()]))
+        return name
+    }
+
+    func trustProxies(_ networks: [IPNetwork], header: String, from source: Directive) {
+        proxies.add(networks, header: header, from: source)
+        settings += ["clients": proxies.members.unlessEmpty]
+    }
+
+    /// The gateway has one set of these timeouts, so the longest wins. A time of 0 stands for no timeout.
     func raiseClientTimeout(_ key: String, to time: Milliseconds?) {
-        clientTimeouts[key] = [clientTimeouts[key], time].compactMap(\.self).max()
-        settings["clients", "timeouts"] =
-            Members(clientTimeouts.sorted { $0.key < $1.key }.map { ($0, $1.timeout) }).unlessEmpty
+        guard let time else { return }
+        if let known = clientTimeouts[key], known.count == 0 || (time.count != 0 && time < known) { return }
+        clientTimeouts[key] = time
+        settings[path: "clients.timeouts.\(key)"] = time.timeout
+    }
+
+    /// Makes a limit at least as high as the line asks, and records the line's outcome.
+    func raise(_ limit: SharedLimit, to value: Int, from source: Directive) {
+        guard value > limit.range.lowerBound else { return source.drop("the gateway's own limit is at least as high") }
+        source.used()
+        if value > limit.range.upperBound {
+            source.report("`\(limit.key)` can be at most \(limit.setting(limit.range.upperBound).written())")
+        }
+        let highest = min(max(value, limits[limit] ?? 0), limit.range.upperBound)
+        limits[limit] = highest
+        switch limit.file {
+        case .gateway: settings[path: limit.key] = limit.setting(highest)
+        case .node: setup.nodeSettings[path: limit.key] = limit.setting(highest)
+        }
+    }
+
+    /// Finishes one program's conversion: what was added since the previous call gets its defaults.
+    func applyDefaults(_ table: DefaultsTable) {
+        var applied: Set<DefaultsTable.Row> = []
+        for index in listeners.indices.dropFirst(finished.listeners) {
+            let places = Set(listener: listeners[index].value)
+            applied.formUnion(table.apply(to: &listeners[index].value, in: places))
+            if places.contains(.httpListener) { applied.formUnion(table.apply(to: &settings, in: [.gateway])) }
+        }
+        let tcpTargets = Set(listeners.flatMap { $0.value["forwardTo"]?.allTexts ?? [] })
+        for index in upstreams.indices.dropFirst(finished.upstreams) {
+            let places = Set(upstream: upstreams[index].value, isTCP: tcpTargets.contains(upstreams[index].name))
+            applied.formUnion(table.apply(to: &upstreams[index].value, in: places))
+        }
+        for index in routes.indices.dropFirst(finished.routes) {
+            let places = Set(route: routes[index].action.settings)
+            applied.formUnion(table.apply(to: &routes[index].action.settings, in: places))
+        }
+        finished = Finished(listeners: listeners.count, upstreams: upstreams.count, routes: routes.count)
+        explanationOfDefaults += table.explanation(of: applied)
     }
 
     /// Returns `allow` and `deny` of a TCP listener, for rules that either refuse a connection or finish with no action.
@@ -59,45 +130,17 @@ final class Draft {
         }
         return routes[0].action.refuses ? AccessList(only: []).members : routes[0].action.access.members
     }
-
-    /// Returns how to change a request header, or nil if the gateway takes care of it.
-    ///
-    /// - Parameter value: A template, or nil if the original's value has no equivalent.
-    func requestHeaderEdit(_ change: HeaderChanges.Change, _ name: String, _ value: String?, from source: Directive)
-        -> ((inout Action) -> Void)?
-    {
-        let (key, isFixed) = (name.lowercased(), value?.contains("{") == false && change != .remove)
-        if key == "host", !isFixed, value?.hasPrefix("{host}") != true {
-            source.fail("Host can only be the client's or a fixed one")
-        }
-        if key == "host" && !isFixed
-            || key.isOne(
-                of:
-                    "x-forwarded-for x-forwarded-proto x-forwarded-host x-real-ip forwarded x-request-id upgrade connection"
-            )
-        {
-            // A scheme under a condition is taken to be the one that the client used.
-            let isStated =
-                isFixed && source.wordsBeforeCondition == source.arguments || value?.contains("{header}") == true
-            source.drop("the gateway sets these headers itself")
-            if key.hasPrefix("x-"), isStated {
-                source.report("the gateway sets this header from what it sees; see `clients.trustedProxies`")
-            }
-            return nil
-        }
-        guard let value else {
-            // Otherwise a client could supply the value that the backend trusts.
-            source.report("the value has no placeholder, so the header is removed; see docs/traffic/rewriting.md")
-            return { $0.requestHeaders.apply(.remove, name) }
-        }
-        let setting = setup.hidingSecret(value, named: name, from: source.used())
-        return key == "host"
-            ? { $0.settings["rewrite", "host"] = setting } : { $0.requestHeaders.apply(change, name, setting) }
-    }
 }
 
 extension Setting {
     static var largestBody: Setting { "1024TiB" }
+
+    static func size(_ bytes: Int) -> Setting {
+        for (unit, size) in [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)] where bytes.isMultiple(of: size) {
+            return .text("\(bytes / size)\(unit)")
+        }
+        return .number(bytes)
+    }
 
     static func backend(_ address: String, weight: Int, isBackup: Bool) -> Setting {
         let more: Members = ["weight": weight == 1 ? nil : .number(weight), "backup": isBackup ? true : nil]

@@ -21,21 +21,22 @@ struct GatewayFileWriter {
         settings["routeDefaults"] = Self.extractDefaults(from: &routes).unlessEmpty
         lists = [
             ("virtualAddresses", draft.addresses), ("listeners", draft.listeners),
-            ("routes", routes), ("upstreams", draft.upstreams),
+            ("rateLimits", draft.rateLimits), ("routes", routes), ("upstreams", draft.upstreams),
         ].filter { !$1.isEmpty }
     }
 
     /// Returns the text, and the source of the entry on each of its lines.
     ///
     /// - Parameter directives: Those of them that are unconverted are marked in the nearest entry.
-    func text(heading: String, marking directives: [Directive]) -> (text: String, sources: [Directive?]) {
+    func text(heading: [String], marking directives: [Directive]) -> (text: String, sources: [Directive?]) {
         var marks = marks(in: directives)
         var (lines, sources): ([String], [Directive?]) = ([], [])
         func append(_ text: String, from source: Directive? = nil) {
             lines.append(text)
             sources += repeatElement(source, count: text.utf8.count { $0 == .lineFeed } + 1)
         }
-        append("// \(Setting.comment(heading))\n{")
+        for line in heading { append("// \(Setting.comment(line))") }
+        append("{")
         var settings = settings
         settings[Self.marker] = .texts(marks[nil] ?? [])
         for (key, value) in settings.pairs {

@@ -7,6 +7,8 @@ indirect enum Setting: Hashable {
     case number(Int)
     case flag(Bool)
     case secret(name: String)
+    /// The text of a file, which `config apply` reads.
+    case file(path: String)
     case list([Setting])
     case object(Members)
     /// An element of a list, with a comment at the end of its line.
@@ -14,12 +16,23 @@ indirect enum Setting: Hashable {
 
     static func texts(_ texts: [String]) -> Setting? { texts.isEmpty ? nil : .list(texts.map(Setting.text)) }
 
+    /// The strings in the value, at any depth.
+    var allTexts: [String] {
+        switch self {
+        case .text(let text): [text]
+        case .number, .flag, .secret, .file: []
+        case .list(let elements): elements.flatMap(\.allTexts)
+        case .object(let members): members.pairs.flatMap(\.value.allTexts)
+        case .commented(let value, _): value.allTexts
+        }
+    }
+
     /// The value as JSON5 that starts in `column`, and whose further lines have `indent`.
     func written(column: Int = 0, indent: String = "") -> String {
         let (line, inner) = (oneLine, indent + "  ")
         if let line, column + line.utf8.count <= 118 { return line }
         switch self {
-        case .text, .number, .flag, .secret: return line ?? ""
+        case .text, .number, .flag, .secret, .file: return line ?? ""
         case .commented(let value, _): return value.written(column: column, indent: indent)
         case .list(let elements):
             let lines = elements.map { element in
@@ -52,6 +65,7 @@ indirect enum Setting: Hashable {
         case .number(let number): return "\(number)"
         case .flag(let flag): return "\(flag)"
         case .secret(let name): return "\"${secret:\(name)}\""
+        case .file(let path): return "\"${file:\(path)}\""
         case .commented: return nil
         case .list(let elements):
             let texts = elements.compactMap(\.oneLine)
@@ -135,6 +149,39 @@ struct Members: Hashable, ExpressibleByDictionaryLiteral {
             members[inner] = newValue
             self[outer] = members.unlessEmpty
         }
+    }
+
+    /// Accesses a member of nested objects, whose names are joined by dots.
+    subscript(path path: String) -> Setting? {
+        get {
+            guard let (outer, rest) = Self.split(path) else { return self[path] }
+            return object(outer)?[path: rest]
+        }
+        set {
+            guard let (outer, rest) = Self.split(path) else {
+                self[path] = newValue
+                return
+            }
+            var members = object(outer) ?? Members()
+            members[path: rest] = newValue
+            self[outer] = members.unlessEmpty
+        }
+    }
+
+    /// A short form, such as `buffering: false`, lacks none of the keys of its long form.
+    func lacks(path: String) -> Bool {
+        guard let (outer, rest) = Self.split(path) else { return self[path] == nil }
+        return self[outer] == nil || object(outer)?.lacks(path: rest) == true
+    }
+
+    func object(_ name: String) -> Members? {
+        guard case .object(let members) = self[name] else { return nil }
+        return members
+    }
+
+    private static func split(_ path: String) -> (outer: String, rest: String)? {
+        guard let dot = path.firstIndex(of: ".") else { return nil }
+        return (String(path[..<dot]), String(path[dot...].dropFirst()))
     }
 
     /// Objects with the same name are merged too.

@@ -42,6 +42,7 @@ enum Note {
     static let tls = "the gateway uses Mozilla's intermediate TLS profile"
     static let logging = "logs are set up with `accessLog` in the node file"
     static let connections = "the gateway handles connections, retries, DNS names and forwarding headers itself"
+    static let sentAnyway = "the gateway sends these headers by itself"
     static let statistics = "the dashboard and the admin API give statistics and metrics"
     static let unused = "it is overridden, or nothing that was converted uses it"
     static let clientTimeouts = "the gateway's timeouts for clients apply; see `clients.timeouts`"

@@ -20,9 +20,12 @@ struct Keywords {
     mutating func number(_ keyword: String) throws(Unsupported) -> Int? { try take(keyword).map(Int.init(word:)) }
 
     func requireNoOthers(than needless: [String] = []) throws(Unsupported) {
-        let others = values.keys.filter { !needless.contains($0) && !$0.hasPrefix("no-") && !$0.hasPrefix("force-") }
+        let others = values.keys.filter { !needless.contains($0) }
         guard let other = others.min() else { return }
-        let isKeyword = other.allSatisfy { $0.isLowercase || $0 == "-" } && other.count < 24
+        // Any other word might be a password.
+        let mayHaveDigits = ["no-", "force-", "send-"].contains(where: other.hasPrefix)
+        let isKeyword =
+            other.count < 24 && other.allSatisfy { $0.isLowercase || "-_".contains($0) || mayHaveDigits && $0.isNumber }
         throw isKeyword ? Unsupported("`\(other)` is not converted; see docs/start/coming-from.md") : .arguments
     }
 }

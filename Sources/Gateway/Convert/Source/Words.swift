@@ -30,6 +30,24 @@ extension Int {
         guard let number = UInt32(word) else { throw Unsupported("a whole number is missing") }
         self.init(number)
     }
+
+    /// Reads a number of bytes, which may end in k, m or g.
+    init(size text: String) throws(Unsupported) {
+        let factors: [String: Int] = ["": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30]
+        let digits = text.prefix(while: \.isNumber)
+        guard let number = Int(digits), let factor = factors[text[digits.endIndex...].lowercased()],
+            number <= (1 << 50) / factor
+        else { throw Unsupported("this is not a size") }
+        self = number * factor
+    }
+}
+
+extension Array where Element: Hashable {
+    /// The elements in their order, without repetitions.
+    var distinct: [Element] {
+        var seen: Set<Element> = []
+        return filter { seen.insert($0).inserted }
+    }
 }
 
 extension Array {

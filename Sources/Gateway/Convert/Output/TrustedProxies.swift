@@ -1,0 +1,42 @@
+import Posix
+
+/// The proxies in front of the original, and the lines whose effect depends on whether there are any.
+struct TrustedProxies {
+    /// The lines that pass on what an earlier proxy has said about the client.
+    var linesThatKeepTheChain: [Directive] = []
+    /// The lines that leave only the client's address in X-Forwarded-For.
+    var linesThatReplaceTheChain: [Directive] = []
+    private var networks: [IPNetwork] = []
+    private var header: String?
+
+    mutating func add(_ more: [IPNetwork], header: String, from source: Directive) {
+        if let known = self.header, known.lowercased() != header.lowercased() {
+            source.fail("other proxies use another header; give each listener its own `clients`")
+            return
+        }
+        source.used()
+        self.header = header
+        networks += more.flatMap(\.acceptedForm)
+    }
+
+    /// The keys for `clients`.
+    var members: Members {
+        ["trustedProxies": .texts(networks.map(\.description).distinct), "forwardedField": forwardedField]
+    }
+
+    private var forwardedField: Setting? {
+        guard let header, header.lowercased() != "x-forwarded-for" else { return nil }
+        return header.lowercased() == "forwarded" ? "forwarded" : .text("header:\(header)")
+    }
+
+    func reportDifferences() {
+        for line in linesThatKeepTheChain where networks.isEmpty {
+            line.report(
+                "if a CDN or another proxy is in front, list it in `clients.trustedProxies`; otherwise backends get "
+                    + "its address and scheme instead of the client's")
+        }
+        for line in linesThatReplaceTheChain where !networks.isEmpty && forwardedField == nil {
+            line.report("backends get the whole chain, whose start a client can choose; let them read X-Real-IP")
+        }
+    }
+}

@@ -1,3 +1,4 @@
+import Posix
 import TLS
 
 extension SchemaField where Value == TLSClientSettings? {
@@ -19,8 +20,9 @@ extension Schema where Value == TLSClientSettings {
             "Server name to send (SNI) and to expect in the backend's certificate. Default: the backend's DNS name. "
                 + "If it has none, no SNI is sent and the certificate must match its IP address."),
         .optional(
-            "verify", .boolean, default: true, parts: .allowed,
-            "Verify backend certificates. If false, traffic is encrypted but can be intercepted."),
+            "verify", verification, default: .chainAndName, parts: .allowed,
+            "Verify backend certificates. \"chain\" accepts any name in a certificate from `authority`. "
+                + "If false, traffic is encrypted but can be intercepted."),
         .optional(
             "certificate", Schema<TLSServerSettings.CertificateFiles>.keyPair, parts: .refused,
             "Client certificate for backends that require one (mutual TLS)."),
@@ -30,5 +32,13 @@ extension Schema where Value == TLSClientSettings {
         make: TLSClientSettings.init
     ).rule(
         at: "authority", { $0.verifiesCertificate || $0.authority == nil }, message: "has no effect without verify",
-        hint: "remove authority, or set verify: true")
+        hint: "remove authority, or set verify: true"
+    ).rule(
+        at: "verify", { $0.verification != .chain || $0.authority != nil },
+        message: "anybody can get a certificate from the system's CAs",
+        hint: "set authority to your own CA, or use verify: true with serverName")
+
+    private static var verification: Schema<TLSClientSettings.Verification> {
+        .boolean(true: .chainAndName, false: .off, or: "chain", meaning: .chain, since: .fifth)
+    }
 }

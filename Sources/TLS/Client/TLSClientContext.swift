@@ -4,6 +4,7 @@ import COpenSSL
 public final class TLSClientContext: @unchecked Sendable {
     private let raw: OpaquePointer
     private let name: String?
+    private var verifiesName: Bool = true
     /// The expiry times of the configured CA file and of the client certificate.
     public let expiries: [CertificateExpiry]
     private let secret: InstalledPreSharedKey?
@@ -16,6 +17,7 @@ public final class TLSClientContext: @unchecked Sendable {
         }
         self.raw = raw
         name = settings.serverName
+        verifiesName = settings.verification != .chain
         secret = nil
     }
 
@@ -59,7 +61,7 @@ public final class TLSClientContext: @unchecked Sendable {
         if let authorities {
             try self.init(trusting: authorities)
         } else {
-            try self.init(TLSClientSettings(verifiesCertificate: verifiesCertificate))
+            try self.init(TLSClientSettings(verification: verifiesCertificate ? .chainAndName : .off))
         }
         if let identity { try CertifiedKey(chain: identity.chain, key: identity.key).install(in: raw) }
     }
@@ -70,6 +72,7 @@ public final class TLSClientContext: @unchecked Sendable {
         raw = client.raw
         expiries = client.expiries
         self.name = name
+        verifiesName = client.verifiesName
         secret = nil
     }
 
@@ -109,9 +112,9 @@ public final class TLSClientContext: @unchecked Sendable {
         SSL_set_connect_state(ssl)
         let isNamed =
             if let name {
-                gw_set_server_name(ssl, name) == 1 && SSL_set1_host(ssl, name) == 1
+                gw_set_server_name(ssl, name) == 1 && (!verifiesName || SSL_set1_host(ssl, name) == 1)
             } else {
-                X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), address) == 1
+                !verifiesName || X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), address) == 1
             }
         if isNamed { return ssl }
         SSL_free(ssl)

@@ -217,9 +217,24 @@ import Testing
         let pki = try TestPKI([Self.name])
         try pki.issueSelfSigned("server", for: "other.test")
         let backend = try TestBackend(named: "any", tls: try pki.server())
-        let setup = try TLSSetup(TLSClientSettings(verifiesCertificate: false))
+        let setup = try TLSSetup(TLSClientSettings(verification: .off))
         let gateway = try setup.gateway([backend.address], .epoll)
         #expect(try gateway.connect().get().text == "any")
+    }
+
+    @Test(arguments: [nil, "other.test"]) func chainVerificationAcceptsAnyNameButNoOtherCA(name: String?) throws {
+        let (pki, foreign) = (try TestPKI([Self.name]), try TestPKI([Self.name]))
+        try pki.issue("server", for: [Self.name], hasAddress: false)
+        let setup = try TLSSetup(pki) { settings in
+            settings.serverName = name
+            settings.verification = .chain
+        }
+        for (issuer, isServed) in [(pki, true), (foreign, false)] {
+            let backend = try TestBackend(named: "one", tls: try issuer.server())
+            let gateway = try setup.gateway([backend.address], .epoll)
+            #expect((try gateway.connect().get().status == 200) == isServed)
+            #expect(backend.requests.isEmpty != isServed)
+        }
     }
 
     /// Without a server name, the certificate must contain the backend's IP address.

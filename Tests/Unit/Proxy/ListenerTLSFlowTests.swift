@@ -142,7 +142,7 @@ import Testing
         var settingsMap = ListenerSettingsMap()
         settingsMap.set(ListenerSettings(tlsServer: server), port: 0)
         gateway.pool.setSettings(settingsMap)
-        let client = try TLSClientContext(TLSClientSettings(serverName: "test", verifiesCertificate: false))
+        let client = try TLSClientContext(TLSClientSettings(serverName: "test", verification: .off))
         func connectForChallenge() throws -> TestSocket {
             let connection = try TestSocket(to: gateway.address)
             try connection.startTLS(TLSTestPeer(client, offering: .acmeChallenge))

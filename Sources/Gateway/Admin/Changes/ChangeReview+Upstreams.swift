@@ -134,6 +134,9 @@ extension ChangeReview {
     }
 
     private mutating func judgeEncryption(_ upstream: Versions<Upstream>) {
+        if upstream.old.tls?.verification == .chainAndName, upstream.new.tls?.verification == .chain {
+            harms.append("this turns off the verification of names in certificates for \(upstream.new.name)")
+        }
         guard upstream.turnsOff({ $0.tls?.verifiesCertificate == true }) else { return }
         let lost: String = upstream.new.tls == nil ? "TLS" : "the verification of certificates"
         harms.append("this turns off \(lost) for \(upstream.new.name)")

@@ -83,7 +83,7 @@ struct DrillListener: Sendable {
         addresses = listener.addresses
         self.host = host
         // The clients send no credentials and ignore the content, so any certificate will do.
-        let settings = TLSClientSettings(serverName: host, verifiesCertificate: false)
+        let settings = TLSClientSettings(serverName: host, verification: .off)
         tls = listener.tls == nil ? nil : try TLSClientContext(settings)
     }
 

@@ -96,7 +96,7 @@ import Waiting
 
     /// Gives a check one of `outcomes` each second. Returns the seconds of the full handshakes, and the reported failures.
     private func handshakes(_ outcomes: [HealthProbeResult]) throws -> (full: [Int], failures: Int) {
-        let client = try TLSClientContext(TLSClientSettings(verifiesCertificate: false))
+        let client = try TLSClientContext(TLSClientSettings(verification: .off))
         let secrets = try TestPKI([Self.name])
         let session = try #require(try InMemoryHandshake(client, secrets.server()).session)
         let backend = BackendKey(upstream: "a", address: SocketAddress(ip: IPAddress(v4: 0x0a00_0001), port: 443))

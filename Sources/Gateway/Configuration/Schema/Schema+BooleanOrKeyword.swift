@@ -1,0 +1,19 @@
+import HTTP
+import Posix
+
+extension Schema where Value: Equatable {
+    /// Returns the schema of a key that takes true, false or, from feature level `level`, one keyword.
+    static func boolean(
+        true on: Value, false off: Value, or keyword: String, meaning other: Value, since level: FeatureLevel
+    ) -> Schema {
+        let boolean: Schema<Bool> = .boolean
+        let shape: SchemaShape = .shorthand(boolean.shape, full: .scalar(quoted(keyword), .keywords([keyword])))
+        return Schema(shape, write: { $0 == other ? quoted(keyword) : "\($0 == on)" }) { node, reader in
+            if node.string == keyword {
+                reader.requireLevel(level)
+                return other
+            }
+            return boolean.read(node, &reader).map { isOn in isOn ? on : off }
+        }
+    }
+}

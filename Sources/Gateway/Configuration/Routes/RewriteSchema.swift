@@ -17,9 +17,9 @@ extension Schema where Value == RouteRewrite {
             "Host header to send to backends. Default: the one that the client sent."
         ).example("\"shop.internal\""),
         .optional(
-            "locations", Schema<Bool>.boolean, parts: .allowed,
+            "locations", locations, parts: .allowed,
             "Translate the backend's URLs in Location, Content-Location and Refresh to public ones, "
-                + "and WebDAV's Destination the other way. "
+                + "and WebDAV's Destination the other way. \"backend\" translates only URLs that name the backend. "
                 + "Default: true if the path or host is rewritten."
         ).since(.third).example("false"),
         .optional(
@@ -31,6 +31,10 @@ extension Schema where Value == RouteRewrite {
         at: "path", { $0.prefix == nil || $0.path == nil }, message: "the route also has replacePrefix",
         hint: "use only one of them, also in policies and routeDefaults"
     ).orShorthand(Schema<String>.routePath.shape) { [JSON5Member(implied: "replacePrefix", $0)] }
+
+    private static var locations: Schema<RouteRewrite.Locations> {
+        .boolean(true: .all, false: .off, or: "backend", meaning: .backend, since: .fifth)
+    }
 }
 
 extension Schema where Value == RouteRewrite.Cookies {

@@ -26,7 +26,7 @@ import Testing
             ("/davx/b", "/davx/b"), ("https://other/dav/b", "https://other/dav/b"),
         ], [true, false])
     func destinationIsTranslated(url: (given: String, translated: String), isEnabled: Bool) throws {
-        let rewrite = RouteRewrite(prefix: Template("/store"), host: "inner", locations: isEnabled ? nil : false)
+        let rewrite = RouteRewrite(prefix: Template("/store"), host: "inner", locations: isEnabled ? nil : .off)
         let harness = try RouteHarness(path: "/dav", RouteBehavior(rewrite: rewrite))
         let client = try harness.gateway.connect()
         try client.send("MOVE /dav/a HTTP/1.1\r\nHost: test\r\nDestination: \(url.given)\r\n\r\n")
@@ -166,6 +166,9 @@ import Testing
         ("'/v2/'", "Location: /v2/cart", "/app/cart"), ("'/app/v2'", "Location: /app/v2/x", "/app/x"),
         ("{ path: '/v2{rest}' }", "Location: /v2/x", "/app/x"), ("{ path: '/fixed' }", "Location: /fixed", "/fixed"),
         ("{ replacePrefix: '/', locations: false }", "Location: /x", "/x"),
+        ("{ replacePrefix: '/', locations: 'backend' }", "Location: /x", "/x"),
+        ("{ replacePrefix: '/', locations: 'backend' }", "Location: http://shop.test/x", "http://shop.test/x"),
+        ("{ replacePrefix: '/', locations: 'backend' }", "Location: http://BACKEND/x", "/app/x"),
         ("{ locations: true }", "Location: http://BACKEND/app/x", "/app/x"),
         ("'/'", "Set-Cookie: __Host-id=1; Path=/; Secure", "__Host-id=1; Path=/; Secure"),
         ("{ replacePrefix: '/', cookies: false }", "Set-Cookie: a=1; Path=/", "a=1; Path=/"),

@@ -14,6 +14,14 @@ package struct RouteRewrite: Hashable, Sendable {
         }
     }
 
+    /// The URLs in response headers that are translated back.
+    package enum Locations: Sendable {
+        case off
+        /// Only absolute URLs that name the backend.
+        case backend
+        case all
+    }
+
     /// The replacement for the route's path prefix, in whole segments. With the route `/api` and the prefix `/`,
     /// `/api/users` becomes `/users` and `/api` becomes `/`.
     package var prefix: Template?
@@ -21,12 +29,12 @@ package struct RouteRewrite: Hashable, Sendable {
     package var path: Template?
     /// The `Host` header to send to backends, optionally with a port.
     package var host: String?
-    /// Whether URLs in response headers are translated back. If nil, they are if the path or host is rewritten.
-    package var locations: Bool?
+    /// If nil, all are translated if the path or host is rewritten.
+    package var locations: Locations?
     package var cookies: Cookies
 
     package init(
-        prefix: Template? = nil, path: Template? = nil, host: String? = nil, locations: Bool? = nil,
+        prefix: Template? = nil, path: Template? = nil, host: String? = nil, locations: Locations? = nil,
         cookies: Cookies = Cookies()
     ) {
         self.prefix = prefix

@@ -23,7 +23,7 @@ struct ReverseRewrite {
     private let backendPrefix: CompiledTemplate?
     /// The `Host` that the backend receives, or empty if it is the client's.
     private let host: UnsafeRawBufferPointer
-    private let translatesURLs: Bool
+    private let locations: RouteRewrite.Locations
     private let translatesCookies: Bool
     private let cookies: RouteRewrite.Cookies
 
@@ -33,7 +33,7 @@ struct ReverseRewrite {
         self.publicPrefix = CompiledTemplate(publicPrefix, in: arena)
         self.backendPrefix = backendPrefix.map { CompiledTemplate($0, in: arena) }
         host = arena.copy(rewrite.host ?? "")
-        translatesURLs = rewrite.locations ?? rewrite.changesRequests
+        locations = rewrite.locations ?? (rewrite.changesRequests ? .all : .off)
         translatesCookies = rewrite.cookies.areTranslated && rewrite.changesRequests
         cookies = rewrite.cookies
     }
@@ -47,7 +47,7 @@ struct ReverseRewrite {
             let (name, value) = (
                 fields[index].name, UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
             )
-            let url = translatesURLs ? Self.urlRange(in: fields[index], of: source) : nil
+            let url = locations != .off ? Self.urlRange(in: fields[index], of: source) : nil
             let isCookie = source.equalsIgnoringCase(name, "set-cookie")
             let lacksSecure = isCookie && cookies.addsSecure && !Self.hasAttribute("secure", value)
             let lacksHTTPOnly = isCookie && cookies.addsHTTPOnly && !Self.hasAttribute("httponly", value)
@@ -137,8 +137,10 @@ struct ReverseRewrite {
     ) {
         guard let url = LocationHeaderURL(text) else { return output.write(text) }
         let variables = context.variables
+        let isPublic: Bool = !url.authority.isEmpty && host.isEmpty && url.hasAuthority(of: variables)
+        if locations == .backend, url.authority.isEmpty || isPublic { return output.write(text) }
         if url.authority.isEmpty { return write(path: url.path, prefixes, &output) }
-        if host.isEmpty, url.hasAuthority(of: variables) {
+        if isPublic {
             // Without a backend prefix, nothing marks a path as the backend's own, so another route may have it.
             let path = UnsafeRawBufferPointer(
                 rebasing: url.path.prefix { $0 != .questionMark && $0 != UInt8(ascii: "#") })
@@ -195,7 +197,7 @@ struct ReverseRewrite {
         of parsed: ParsedRequest, _ fields: borrowing HeaderFieldTable, _ variables: RequestVariables, isSecure: Bool,
         into output: inout HeadWriter
     ) {
-        guard translatesURLs else { return }
+        guard locations == .all else { return }
         for index in 0..<parsed.head.fieldCount where fields[index].known == .unknown {
             guard parsed.bytes.equalsIgnoringCase(fields[index].name, "destination"),
                 let url = LocationHeaderURL(parsed.bytes.bytes(in: fields[index].value)),

@@ -8,7 +8,7 @@ extension Schema where Value == HeaderEdits {
         SchemaFieldGroup(keep, make: { $0 })
     ) { changes, keep in
         HeaderEdits(set: changes.set, add: changes.add, remove: changes.remove, keep: keep)
-    }.checkingNames
+    }.checkingNames.checkingForwardingFields
 
     static let responseHeaders = object(of: responseChanges, SchemaFieldGroup(statuses, make: { $0 })) {
         changes, byStatus in
@@ -55,14 +55,12 @@ extension Schema where Value == HeaderEdits {
         -> SchemaFieldGroup<HeaderEdits>
     {
         let name = Schema<String>.headerName(isAllowed: isAllowed)
-        let lines = Schema<[SchemaDictionaryEntry<Template>]>.entries(
-            of: value, maximumCount: maximumNames,
-            key: { text throws(SchemaValueError) in try checkHeaderName(text, isAllowed: isAllowed) }
-        ).map(write: { _ in "{}" }) { $0.map { HeaderLine(name: $0.key, value: $0.value) } }
+        let set = lines(of: value) { isAllowed($0) || !ReplacedForwardingFields(named: $0).isEmpty }
+        let add = lines(of: value, isAllowed: isAllowed)
         return SchemaFieldGroup(
-            .optional("set", lines, default: [], parts: .allowed, "Headers to set, replacing any with the same name.")
+            .optional("set", set, default: [], parts: .allowed, "Headers to set, replacing any with the same name.")
                 .example("{ \"X-Env\": \"prod\" }"),
-            .optional("add", lines, default: [], parts: .allowed, "Headers to add, keeping any with the same name.")
+            .optional("add", add, default: [], parts: .allowed, "Headers to add, keeping any with the same name.")
                 .example("{ Vary: \"X-Beta\" }"),
             .optional(
                 "remove", .array(of: name, count: 0...maximumNames), default: [], parts: .allowed,
@@ -70,6 +68,31 @@ extension Schema where Value == HeaderEdits {
             )
             .example("[\"X-Debug\"]"),
             make: { HeaderEdits(set: $0, add: $1, remove: $2) })
+    }
+
+    private static func lines(of value: Schema<Template>, isAllowed: @escaping @Sendable (String) -> Bool) -> Schema<
+        [HeaderLine]
+    > {
+        Schema<[SchemaDictionaryEntry<Template>]>.entries(
+            of: value, maximumCount: maximumNames,
+            key: { text throws(SchemaValueError) in try checkHeaderName(text, isAllowed: isAllowed) }
+        ).map(write: { _ in "{}" }) { $0.map { HeaderLine(name: $0.key, value: $0.value) } }
+    }
+
+    /// Backends trust these fields, so a part with a grant gets them only from a policy of the main file.
+    private var checkingForwardingFields: Schema {
+        Schema(shape, write: write) { node, reader in
+            guard let edits = read(node, &reader) else { return nil }
+            guard case .object(let members)? = node["set"]?.content else { return edits }
+            for member in members where !ReplacedForwardingFields(named: member.key).isEmpty {
+                reader.requireLevel(.fifth)
+                guard reader.part?.scope.grant != nil, !member.value.isInherited else { continue }
+                reader.reportViolation(
+                    at: member.value.offset, "a part with a grant cannot set \(member.key)",
+                    "have the main file grant a policy with this edit")
+            }
+            return edits
+        }
     }
 
     private var checkingNames: Schema {
@@ -117,6 +140,10 @@ func checkHeaderName(_ name: String, isAllowed: (String) -> Bool) throws(SchemaV
         throw SchemaValueError(message: "\(quoted(name)) is not a header name", hint: "use a name such as \"X-Env\"")
     }
     guard !isAllowed(name) else { return }
+    guard ReplacedForwardingFields(named: name).isEmpty else {
+        throw SchemaValueError(
+            message: "\(quoted(name)) is set by the gateway itself", hint: "only requestHeaders.set can replace it")
+    }
     let hint =
         name.lowercased() == "host"
         ? "use host in rewrite"

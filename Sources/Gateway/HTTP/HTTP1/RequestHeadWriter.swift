@@ -58,7 +58,7 @@ public enum RequestHeadWriter {
         HeaderFieldCopier.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) { field in
             forwards(field, of: head, source, fields, context, trace)
         }
-        ForwardingFieldsWriter.write(head, of: source, fields, context, to: &output)
+        ForwardingFieldsWriter.write(head, of: source, fields, context, except: edits.replacedFields, to: &output)
         writeTraceAndSubject(trace, context, to: &output)
         edits.lines.write(to: &output)
         if trace.addsVia { output.write(HopFieldWriter.via(head.traits.version)) }

@@ -10,14 +10,15 @@ public enum ForwardingFieldsWriter {
     @inline(__always)
     public static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        _ context: ForwardingContext, to output: inout HeadWriter
+        _ context: ForwardingContext, except replaced: ReplacedForwardingFields = ReplacedForwardingFields(rawValue: 0),
+        to output: inout HeadWriter
     ) {
-        if context.isFromCachePeer { return copyAll(head, source, fields, &output) }
+        if context.isFromCachePeer { return copyAll(head, source, fields, except: replaced, &output) }
         output.write("X-Real-IP: ")
         output.write(context.client)
         output.write("\r\n")
         if context.trustedField == .xForwardedFor {
-            return appendToXForwardedFor(head, source, fields, context, &output)
+            return appendToXForwardedFor(head, source, fields, context, except: replaced, &output)
         }
         output.write("X-Forwarded-For: ")
         output.write(context.client)
@@ -26,33 +27,44 @@ public enum ForwardingFieldsWriter {
             context.trustedField == .forwarded
             && ClientAddressResolver.isHTTPS(
                 source, fields, count: head.fieldCount, in: .forwarded, trusted: context.trustedProxies)
-        writeProto(isHTTPSAtProxy ? .https : context.scheme, &output)
-        writeHost(head, source, &output)
-        if head.hasForwardedField { writeForwarded(head, source, fields, context, &output) }
+        if !replaced.contains(.proto) { writeProto(isHTTPSAtProxy ? .https : context.scheme, &output) }
+        if !replaced.contains(.host) { writeHost(head, source, &output) }
+        if head.hasForwardedField, !replaced.contains(.forwarded) {
+            writeForwarded(head, source, fields, context, &output)
+        }
     }
 
     @inline(never)
     private static func copyAll(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        _ output: inout HeadWriter
+        except replaced: ReplacedForwardingFields, _ output: inout HeadWriter
     ) {
-        let all: InlineArray<5, KnownField> = [.realIP, .forwardedFor, .forwardedProto, .forwardedHost, .forwarded]
-        for index in all.indices { _ = copyLines(of: all[index], head, source, fields, &output) }
+        _ = copyLines(of: .realIP, head, source, fields, &output)
+        _ = copyLines(of: .forwardedFor, head, source, fields, &output)
+        if !replaced.contains(.proto) { _ = copyLines(of: .forwardedProto, head, source, fields, &output) }
+        if !replaced.contains(.host) { _ = copyLines(of: .forwardedHost, head, source, fields, &output) }
+        if !replaced.contains(.forwarded) { _ = copyLines(of: .forwarded, head, source, fields, &output) }
     }
 
     /// Writes X-Forwarded-For for a request from a trusted proxy, with that proxy's address appended. The scheme and
     /// host that the proxy reported are preserved.
     private static func appendToXForwardedFor(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
-        _ context: ForwardingContext, _ output: inout HeadWriter
+        _ context: ForwardingContext, except replaced: ReplacedForwardingFields, _ output: inout HeadWriter
     ) {
         output.write("X-Forwarded-For: ")
         copyValues(of: .forwardedFor, head, source, fields, &output)
         output.write(context.peer)
         output.write("\r\n")
-        if !copyLines(of: .forwardedProto, head, source, fields, &output) { writeProto(context.scheme, &output) }
-        if !copyLines(of: .forwardedHost, head, source, fields, &output) { writeHost(head, source, &output) }
-        if head.hasForwardedField { writeForwarded(head, source, fields, context, &output) }
+        if !replaced.contains(.proto), !copyLines(of: .forwardedProto, head, source, fields, &output) {
+            writeProto(context.scheme, &output)
+        }
+        if !replaced.contains(.host), !copyLines(of: .forwardedHost, head, source, fields, &output) {
+            writeHost(head, source, &output)
+        }
+        if head.hasForwardedField, !replaced.contains(.forwarded) {
+            writeForwarded(head, source, fields, context, &output)
+        }
     }
 
     private static func writeProto(_ scheme: ForwardingContext.Scheme, _ output: inout HeadWriter) {

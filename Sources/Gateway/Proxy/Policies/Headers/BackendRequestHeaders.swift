@@ -82,7 +82,7 @@ package struct BackendRequestHeaders {
     }
 
     /// Returns only the forwarding header lines, such as `X-Forwarded-For`, that `ForwardingFieldsWriter` adds for the
-    /// backend. No route can change them.
+    /// backend, before the route's edits.
     mutating func forwardingLines(_ fields: borrowing HeaderFieldTable) -> UnsafeRawBufferPointer? {
         writtenHead = nil
         var output = HeadWriter(headBuffer)

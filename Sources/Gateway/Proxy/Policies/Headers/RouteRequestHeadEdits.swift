@@ -24,8 +24,10 @@ struct RouteRequestHeadEdits {
             linesStart = output.end
             rewrite.pointee.writeForwardedPrefix(variables, to: &output)
         }
-        plan.pointee.requestHeaders?.pointee.apply(
-            to: fields, count: head.fieldCount, of: source, variables, into: &output)
+        if let headers = plan.pointee.requestHeaders {
+            headers.pointee.apply(to: fields, count: head.fieldCount, of: source, variables, into: &output)
+            edits.replacedFields = headers.pointee.replacedFields
+        }
         plan.pointee.signInCookies?.pointee.removeCookiesIfPresent(of: head, source, fields, writingTo: &output)
         guard let access = plan.pointee.access, let consumer else {
             edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[linesStart..<output.end]))

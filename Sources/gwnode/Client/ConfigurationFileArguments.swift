@@ -22,10 +22,18 @@ struct ConfigurationFileArguments {
 
     /// Reads the files and names them. A single file is the main file unless `part` is set. Among several, the main
     /// file is the one with listeners, and each other one is the part that is called like the file.
-    func read(for client: ClusterAdminClient) throws(CommandError) -> [ConfigurationFile] {
+    ///
+    /// - Parameter approval: Given if the files are to be applied.
+    func read(for client: ClusterAdminClient, approval: ChangeApproval? = nil) throws(CommandError)
+        -> [ConfigurationFile]
+    {
         let expanded = try paths.map(ExpandedFile.init(reading:))
         let files = try named(expanded)
-        if part == nil { try Self.checkDirectories(of: files, client) }
+        if part == nil {
+            let ownership: FileOwnership = FileOwnership(files, client)
+            try ownership.refuseStrayFiles()
+            if let approval { try ownership.confirm(with: approval) }
+        }
         let parts = zip(files.map(\.name), expanded).filter { name, file in name != PartName.main && file.hasReferences
         }
         if parts.isEmpty { return files }
@@ -37,19 +45,6 @@ struct ConfigurationFileArguments {
             try file.checkReferences(confinements == nil ? .ownEnvironment : confinements?[name])
         }
         return files
-    }
-
-    /// The grants in force count too, because a team may have written the given main file. A new cluster has none, and any
-    /// other failure to read them recurs in the command itself.
-    private static func checkDirectories(of files: [ConfigurationFile], _ client: ClusterAdminClient)
-        throws(CommandError)
-    {
-        let given: [[UInt8]] = files.filter { $0.name == PartName.main }.map { Array($0.source.utf8) }
-        let inForce: [UInt8] = (try? client.send(.get("/v1/config", [], .stale)))?.body ?? []
-        let granted = Set((given + [inForce]).flatMap { main in ReferenceConfinement.byPart(inMainFile: main).keys })
-        if granted.isEmpty { return }
-        try TeamDirectoryCheck(files, granted: granted).refuseStrayFiles(
-            known: Set(try client.parts().parts.map(\.name)))
     }
 
     private func named(_ expanded: [ExpandedFile]) throws(CommandError) -> [ConfigurationFile] {

@@ -3,8 +3,8 @@ import Model
 import Node
 import Posix
 
-/// Finds files that a pattern such as `teams/*/*.json5` has picked up from a team's directory. Under another name than
-/// the part's, they would escape its grant.
+/// Finds files that a pattern such as `teams/*/*.json5` has picked up from a team's directory, where the grant does not
+/// name that directory. Under another name than the part's, they would escape its grant.
 package struct TeamDirectoryCheck {
     private let files: [(file: ConfigurationFile, directory: [Substring])]
     private let granted: Set<String>
@@ -32,8 +32,38 @@ package struct TeamDirectoryCheck {
         }
     }
 
+    /// Returns why the main file might be a team's, if the paths do not rule that out.
+    package func doubtAboutMainFile() -> String? {
+        guard let main = files.first(where: { $0.file.name == PartName.main }), !main.directory.isEmpty else {
+            return nil
+        }
+        let subject: String = "\(main.file.displayName) replaces the main file, but"
+        if let team = possibleTeam { return "\(subject) its directory is named after the part \(team)" }
+        // A pattern matches paths of one depth. A part that is higher up stems from another argument, or from `**`.
+        let peer = files.first {
+            granted.contains($0.file.name) && !$0.directory.isEmpty && $0.directory.count <= main.directory.count
+        }
+        return peer.map { "\(subject) a pattern for teams' files could match it along with \($0.file.displayName)" }
+    }
+
+    /// Returns why a part might be another team's, if the teams have directories and it is not in its own.
+    package func doubtAboutParts() -> String? {
+        let parts = files.filter { granted.contains($0.file.name) }
+        let haveDirectories: Bool = Set(parts.map(\.directory)).count > 1
+        for (file, directory) in parts where !directory.isEmpty && !hasMainFile(directory) {
+            let depth: Int? =
+                teamDepth(of: file, in: directory)
+                ?? directory.indices.suffix(1).first { granted.contains(String(directory[$0])) }
+            let isForeign: Bool = depth.map { directory[$0] != file.name } ?? haveDirectories
+            if isForeign {
+                return "\(file.displayName) sets the part \(file.name), but may be in another team's directory"
+            }
+        }
+        return nil
+    }
+
     /// The part after which the only directory of all files is named. That may be a project's directory, or the team's.
-    package var possibleTeam: String? {
+    private var possibleTeam: String? {
         guard let directory = files.first?.directory, files.allSatisfy({ $0.directory == directory }) else {
             return nil
         }

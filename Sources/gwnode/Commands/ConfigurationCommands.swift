@@ -99,8 +99,7 @@ struct ConfigApplyCommand: Command {
 
     func run() throws(CommandError) {
         var client = try access.makeClient()
-        let files = try input.read(for: client)
-        try checkMainFile(among: files, client)
+        let files = try input.read(for: client, approval: options.approval)
         let request: AdminClientRequest
         if files.count == 1, !options.prunes {
             if options.message != nil, input.part == nil { client = try client.excludingOldNodes(for: "--message") }
@@ -122,26 +121,6 @@ struct ConfigApplyCommand: Command {
             guard lacksListeners, input.paths.count == 1 else { throw error }
             throw CommandError(error.code, lines: error.lines + ["if this file is a part, add --part NAME"])
         }
-    }
-
-    /// A cluster may have no main file yet. Any other failure to read it recurs in the change itself, which reports it.
-    private func checkMainFile(among files: [ConfigurationFile], _ client: ClusterAdminClient) throws(CommandError) {
-        guard input.part == nil, let main = files.first(where: { $0.name == PartName.main }),
-            let current = try? fetch(client, [], nil, .stale)
-        else { return }
-        let name = ConfigurationFileArguments.partName(of: main.displayName)
-        let granted: Set<String> = Set(ReferenceConfinement.byPart(inMainFile: current.body).keys)
-        guard !granted.contains(name) else {
-            throw CommandError(
-                .failure,
-                "\(main.displayName) would replace the main file, but is named after the part \(name); "
-                    + "use --part \(name), or rename it if it is the main file")
-        }
-        guard let team = TeamDirectoryCheck(files, granted: granted).possibleTeam else { return }
-        try options.approval.approve(
-            despite: "\(main.displayName) replaces the main file, but its directory is named after the part \(team); "
-                + "if it is not that team's, run the command in it",
-            as: "Replace the main file")
     }
 }
 

@@ -60,6 +60,7 @@ extension Schema where Value == PartGrant {
         ).since(.fifth).example("[\"SHOP_HOST\"]"),
         names("programs", of: .name, "Programs in the node file's checks that the part may run against its backends.")
             .since(.fifth).example("[\"galera\"]"),
+        directory,
         make: PartGrant.init
     ).rule(
         at: "name", { $0.name != PartName.main }, message: "this name stands for the main file",
@@ -96,6 +97,25 @@ extension Schema where Value == PartGrant {
             "backends", .array(of: .network.distinct(), count: 0...256), default: [], parts: .refused,
             "Networks of the part's backends, including those from DNS names, Kubernetes and registrations."
         ).example("[\"10.1.0.0/16\"]")
+    }
+
+    private static var directory: SchemaField<String?> {
+        let path = Schema<String>.text("a directory such as \"teams/shop\"") { text throws(SchemaValueError) in
+            let components = text.split(separator: "/")
+            guard !components.isEmpty, !components.contains("."), !components.contains(".."), !text.contains("*"),
+                text.utf8.count <= 1024
+            else {
+                throw SchemaValueError(
+                    message: "\(quoted(text)) is not the end of a path",
+                    hint: "use up to 1024 bytes without ., .. or *, such as \"teams/shop\"")
+            }
+            return text
+        }
+        return .optional(
+            "directory", path, parts: .refused,
+            "End of the path of the team's directory. Without `--part`, a file in it can only be a part with this directory. "
+                + "Default: a directory with the part's name."
+        ).since(.fifth).example("\"teams/shop\"")
     }
 
     private static func names(_ key: String, of name: Schema<String>, _ documentation: String) -> SchemaField<[String]>

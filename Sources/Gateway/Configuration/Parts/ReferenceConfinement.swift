@@ -6,6 +6,8 @@ import Posix
 package struct ReferenceConfinement: Sendable {
     /// Nil if the environment is the team's own.
     private let variables: Set<String>?
+    /// The directory that the grant names.
+    package private(set) var directory: String?
 
     package static let ownEnvironment: ReferenceConfinement = ReferenceConfinement(variables: nil)
 
@@ -16,14 +18,15 @@ package struct ReferenceConfinement: Sendable {
         for grant in (try? JSON5Parser.parse(bytes))?["parts"]?.listElements ?? [] {
             guard let name = grant["name"] else { continue }
             let variables = grant["variables"]?.listElements.compactMap(\.string) ?? []
-            result[name.string ?? name.jsonText] = ReferenceConfinement(variables: Set(variables))
+            result[name.string ?? name.jsonText] = ReferenceConfinement(
+                variables: Set(variables), directory: grant["directory"]?.string)
         }
         return result
     }
 
     func allows(variable name: String) -> Bool { variables?.contains(name) ?? true }
 
-    /// Hidden files are excluded, because `.git` and `.env` often lie beside the parts and hold credentials.
+    /// Hidden files are excluded, because `.git` and `.env` are often beside the parts and hold credentials.
     func allows(file path: String, in partFile: String) throws(SystemError) -> Bool {
         // A part from standard input has no directory.
         guard (try? canonicalPath(partFile)) != nil else { return false }

@@ -21,11 +21,13 @@ package struct PartGrant: Equatable, Sendable {
     package var variables: [String]
     /// The check programs of the node file that the part may run against its backends.
     package var programs: [String]
+    /// The end of the path of the directory to which the part's team can write. Only commands read it.
+    package var directory: String?
 
     package init(
         name: String, hosts: [HostPattern], paths: [String], backends: [IPNetwork], namespaces: [String],
         secrets: [String], upstreams: [String], rateLimits: [String], policies: [String],
-        requiredPolicies: [String] = [], variables: [String] = [], programs: [String] = []
+        requiredPolicies: [String] = [], variables: [String] = [], programs: [String] = [], directory: String? = nil
     ) {
         self.name = name
         self.hosts = hosts
@@ -39,6 +41,7 @@ package struct PartGrant: Equatable, Sendable {
         self.requiredPolicies = requiredPolicies
         self.variables = variables
         self.programs = programs
+        self.directory = directory
     }
 }
 

@@ -1,0 +1,48 @@
+import Configuration
+import Node
+import Posix
+
+/// The directories that grants name. A file in one of them can only be a part that has this directory.
+package struct GrantedDirectories {
+    private let byPart: [String: String]
+    private let workingDirectory: String
+
+    package init(_ byPart: [String: String], workingDirectory: String) {
+        self.byPart = byPart
+        self.workingDirectory = workingDirectory
+    }
+
+    func namesDirectory(of part: String) -> Bool { byPart[part] != nil }
+
+    package func check(_ file: ConfigurationFile) throws(CommandError) {
+        let location: [Substring] = directory(of: file.displayName)
+        let own: [Substring]? = byPart[file.name]?.split(separator: "/")
+        let advice: String = "if you trust it, use the file alone with --part \(file.name)"
+        // Every match counts, because a team can recreate another's path inside its own directory.
+        for (part, directory) in byPart.sorted(by: { $0.key < $1.key }) {
+            let components: [Substring] = directory.split(separator: "/")
+            let isInside: Bool = location.indices.contains { location[$0...].starts(with: components) }
+            if isInside, components != own {
+                throw CommandError(
+                    .failure,
+                    "\(file.displayName) is in the directory of the part \(part), but outside its grant; \(advice)")
+            }
+            if !isInside, part == file.name {
+                throw CommandError(
+                    .failure,
+                    "\(file.displayName) is not in \(printable(directory)), the directory of the part \(part); \(advice)"
+                )
+            }
+        }
+    }
+
+    /// Links are not resolved, because a team could point one out of its directory.
+    private func directory(of path: String) -> [Substring] {
+        let absolute: String = path.hasPrefix("/") ? path : "\(workingDirectory)/\(path)"
+        var components: [Substring] = []
+        for component in absolute.split(separator: "/").dropLast() where component != "." {
+            if component == ".." { _ = components.popLast() } else { components.append(component) }
+        }
+        return components
+    }
+}

@@ -69,7 +69,7 @@ extension ChangeReview {
         for change in takeovers.prefix(maxComparisons / candidates.count) {
             guard let new = change.new, !new.upstreams.isEmpty || new.files != nil else { continue }
             let requests: RouteKey = change.requests
-            let path: PathPattern = PathPattern(requests.path)
+            let path: PathPattern = requests.pattern
             for (other, pattern) in candidates {
                 let isExact: Versions<Bool> = Versions(other.pathType == .exact, requests.isExact)
                 guard path.takesRequests(from: pattern, isExact: isExact), !new.excludes(other),
@@ -82,10 +82,7 @@ extension ChangeReview {
                 if formerPaths.contains(where: { PathPattern($0).takesRequests(from: pattern, isExact: isExact) }) {
                     continue
                 }
-                let losesRules: Bool = Versions(other.behavior, new.behavior).losesProtection
-                guard other.errorStatus == 403 || losesRules && difference.sharesBackends(Versions(other, new)) else {
-                    continue
-                }
+                guard difference.uncovers(Versions(other, new)) else { continue }
                 harms.append(
                     "the new route \(requests) lacks the access rules of \(pattern), and takes requests from it")
                 break
@@ -207,18 +204,28 @@ extension ChangeReview {
 extension PathPattern {
     /// Whether some path matches both patterns, and this one wins it with a literal where `old` has a parameter.
     fileprivate func takesRequests(from old: PathPattern, isExact: Versions<Bool>) -> Bool {
-        let (own, others) = (prefixSegments, old.prefixSegments)
-        if isExact.new && own.count < others.count || isExact.old && others.count < own.count { return false }
-        var wins: Bool?
-        for pair in zip(own, others) {
+        guard overlaps(old, isExact: isExact, ignoresCase: false) else { return false }
+        for pair in zip(prefixSegments, old.prefixSegments) {
             switch pair {
-            case (.literal(let text), .literal(let other)): if text != other { return false }
-            case (.literal(let text), .parameter(_, let regex)), (.parameter(_, let regex), .literal(let text)):
-                if let regex, (try? LinearRegex(regex))?.matches(text) == false { return false }
-                wins = wins ?? (pair.0 == .literal(text))
-            case (.parameter, .parameter): break
+            case (.literal, .parameter): return true
+            case (.parameter, .literal): return false
+            case (.literal, .literal), (.parameter, .parameter): continue
             }
         }
-        return wins == true
+        return false
+    }
+
+    func overlaps(_ old: PathPattern, isExact: Versions<Bool>, ignoresCase: Bool) -> Bool {
+        let (own, others) = (prefixSegments, old.prefixSegments)
+        if isExact.new && own.count < others.count || isExact.old && others.count < own.count { return false }
+        return zip(own, others).allSatisfy { pair in
+            switch pair {
+            case (.literal(let text), .literal(let other)):
+                ignoresCase ? text.lowercased() == other.lowercased() : text == other
+            case (.literal(let text), .parameter(_, let regex)), (.parameter(_, let regex), .literal(let text)):
+                regex.flatMap { try? LinearRegex($0) }?.matches(text) != false
+            case (.parameter, .parameter): true
+            }
+        }
     }
 }

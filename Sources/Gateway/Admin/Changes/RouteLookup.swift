@@ -17,6 +17,8 @@ struct RouteKey: Hashable, Sendable, CustomStringConvertible {
             + [.any]
     }
 
+    var pattern: PathPattern { PathPattern(path) }
+
     var enclosingPaths: [String] {
         let segments = path.split(separator: "/")
         return [path] + (0...segments.count).reversed().map { "/" + segments[..<$0].joined(separator: "/") }

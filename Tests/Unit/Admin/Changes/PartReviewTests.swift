@@ -75,4 +75,27 @@ import Testing
         let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
         #expect(harms.contains { $0.contains("lacks the access rules") })
     }
+
+    @Test(arguments: [
+        ("path: '/{x}'", true), ("path: '/', match: { methods: ['GET'] }", true),
+        ("path: '/ADMIN', caseSensitive: false", true),
+        ("path: '/{x:[0-9]+}'", false), ("path: '/{x}', pathType: 'exact'", false),
+        ("path: '/{x}', auth: ['key']", false),
+        ("path: '/{x}', host: 'b.test'", false),
+    ])
+    func outrankingAProtectedRouteIsHarmful(keys: String, isHarmful: Bool) throws {
+        func files(protected: Int, other: Int?) -> [String: String] {
+            let first =
+                "{ host: 'a.test', path: '/admin/users', upstream: 'app', auth: ['key'], priority: \(protected) }"
+            return ["main": main(first + (other.map { ", { upstream: 'app', priority: \($0), \(keys) }" } ?? ""))]
+        }
+        func isRefused(_ old: [String: String], _ new: [String: String]) throws -> Bool {
+            let difference = try ChangedCluster(old).difference(new)
+            let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
+            return harms.contains { $0.contains("lacks the access rules") }
+        }
+        #expect(try isRefused(files(protected: 0, other: nil), files(protected: 0, other: 5)) == isHarmful)
+        #expect(try isRefused(files(protected: 0, other: 0), files(protected: -1, other: 0)) == isHarmful)
+        #expect(try !isRefused(files(protected: 0, other: 5), files(protected: 0, other: 6)))
+    }
 }

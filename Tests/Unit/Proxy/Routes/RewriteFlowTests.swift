@@ -225,4 +225,12 @@ import Testing
                 "a=/; Path=/app; HttpOnly", "b=1; Path=/app/x", "c=path=/",
             ])
     }
+
+    @Test(arguments: [("set: { 'X-Forwarded-Prefix': '/own' }", ["/own"]), ("remove: ['x-forwarded-prefix']", [])])
+    func anEditOfTheForwardedPrefixWins(edit: String, expected: [String]) throws {
+        let harness = try RouteHarness(
+            file: "{ path: '/app', upstream: 'main', rewrite: '/', requestHeaders: { \(edit) } }")
+        #expect(try harness.request("/app/y").status == 200)
+        #expect(harness.lastBackendRequest?.all("X-Forwarded-Prefix") == expected)
+    }
 }

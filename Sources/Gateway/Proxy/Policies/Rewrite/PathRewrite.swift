@@ -31,7 +31,8 @@ struct PathRewrite {
             target = .unchanged
         }
         host = arena.copy(rewrite.host ?? "")
-        let sendsPrefix = rewrite.prefix != nil && !publicPrefix.parts.isEmpty
+        let isEdited: Bool = route.behavior.requestHeaders.editedNames.contains("x-forwarded-prefix")
+        let sendsPrefix = rewrite.prefix != nil && !isEdited && !publicPrefix.parts.isEmpty
         forwardedPrefix = sendsPrefix ? CompiledTemplate(publicPrefix, in: arena) : nil
         segmentCount = path.prefixSegments.count
         reverse = ReverseRewrite(rewrite, publicPrefix: publicPrefix, backendPrefix: rewrite.backendPrefix, in: arena)

@@ -5,11 +5,13 @@ import Model
 struct FastCGIParameterTemplate {
     private let name: UnsafeRawBufferPointer
     private let value: CompiledTemplate
+    private let isQuery: Bool
 
     init?(_ parameter: FastCGISettings.Parameter, in arena: MemoryArena) {
         guard let template = parameter.template else { return nil }
         name = arena.copy(parameter.name)
         value = CompiledTemplate(template, in: arena)
+        isQuery = parameter.name == "QUERY_STRING"
     }
 
     func write(_ variables: RequestVariables, to output: inout HeadWriter) {
@@ -17,14 +19,26 @@ struct FastCGIParameterTemplate {
     }
 
     private func writeValue(_ variables: RequestVariables, to output: inout HeadWriter) {
+        let start: Int = output.end
         for part in value.parts {
             switch part {
             case .text(let text): output.write(text)
-            case .variable(.path): Self.write(decoding: variables.path, to: &output)
-            case .variable(.rest): Self.write(decoding: variables.rest, to: &output)
+            case .variable(.path): write(path: variables.path, to: &output)
+            case .variable(.rest): write(path: variables.rest, to: &output)
+            case .variable(.query) where isQuery:
+                if output.end > start, !variables.query.isEmpty { output.write("&") }
+                output.write(variables.query)
             case .variable(let variable): variables.write(variable, as: .plain, to: &output)
             case .capture: preconditionFailure("a parameter with captures is literal")
             }
+        }
+    }
+
+    /// The script decodes its query itself, and a path must not add parameters to it.
+    private func write(path: UnsafeRawBufferPointer, to output: inout HeadWriter) {
+        guard isQuery else { return Self.write(decoding: path, to: &output) }
+        for byte in path {
+            if byte == UInt8(ascii: "&") { output.write("%26") } else { output.write(byte) }
         }
     }
 

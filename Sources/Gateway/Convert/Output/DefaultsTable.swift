@@ -1,5 +1,5 @@
 /// How the defaults of one program differ from the gateway's.
-struct DefaultsTable {
+struct DefaultsTable: Sendable {
     /// The objects of the gateway file to which a row applies.
     enum Place {
         /// The file itself, if the program serves HTTP.
@@ -13,7 +13,7 @@ struct DefaultsTable {
         case proxyRoute, filesRoute
     }
 
-    struct Row: Hashable {
+    struct Row: Hashable, Sendable {
         let place: Place
         /// The gateway's key, with dots between the names of nested objects.
         let key: String

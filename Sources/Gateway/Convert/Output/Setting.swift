@@ -2,7 +2,7 @@ import HTTP
 import Posix
 
 /// A value of the gateway file.
-indirect enum Setting: Hashable {
+indirect enum Setting: Hashable, Sendable {
     case text(String)
     case number(Int)
     case flag(Bool)
@@ -116,7 +116,7 @@ extension Setting: ExpressibleByStringLiteral, ExpressibleByIntegerLiteral, Expr
 }
 
 /// The members of an object, in the order in which they are written.
-struct Members: Hashable, ExpressibleByDictionaryLiteral {
+struct Members: Hashable, Sendable, ExpressibleByDictionaryLiteral {
     private var names: [String] = []
     private var values: [Setting] = []
 

@@ -29,7 +29,7 @@ struct AccountingTests {
         "rewrite ^/a/(.*) /b/$1 last;", "allow office;",
         "access_by_lua_block { if a then return end }", "uwsgi_pass 10.0.0.1:1;", "root /srv/$host;",
         "valid_referers none;", "secure_link $arg_a;",
-        "root /srv; try_files /a/$uri /b;", "root /srv; error_page 404 = /index.html;", "limit_req zone=a;",
+        "root /srv; try_files /a/$uri /b;", "root /srv; error_page 404 = /index.html;", "root /srv; limit_req zone=a;",
         "root /srv; try_files $uri.html =404;", "root /srv; try_files /a.html $uri =404;",
         "root /srv; fastcgi_pass 10.0.0.1:1;", "internal; alias /srv;", "access_by_lua_block { a = '}' -- }\n}",
         "proxy_pass http://10.0.0.1/b;",

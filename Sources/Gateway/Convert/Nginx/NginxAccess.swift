@@ -7,7 +7,8 @@ enum NginxAccess {
         let listed = lines.map { $0.used() }.prefix { $0.value != "all" }
         let last = lines.dropFirst(listed.count).first.map { $0.name == "allow" } ?? others
         var runs: [(allows: Bool, networks: [IPNetwork])] = []
-        for line in listed {
+        // No client of the gateway comes through a Unix socket.
+        for line in listed where line.value != "unix:" {
             if runs.last?.allows != (line.name == "allow") { runs.append((line.name == "allow", [])) }
             runs[runs.count - 1].networks += [line].converted { try IPNetwork(lenient: $0.value) }
         }
@@ -38,6 +39,9 @@ enum NginxAccess {
         let lines = scope.all(["allow", "deny"])
         guard scope.isOn("auth_basic"), let file = scope.file("auth_basic_user_file") else {
             return admitted(by: lines)
+        }
+        for line in scope.all(["auth_basic"]) + scope.all(["auth_basic_user_file"]) where line.value.contains("$") {
+            line.fail("a variable decides who needs which password; write a route with `auth` for each case")
         }
         if let line = scope.last("auth_basic_user_file"), draft.setup.isFirstUse(of: file) {
             let entries = try? draft.reader.list(file, at: line.line)

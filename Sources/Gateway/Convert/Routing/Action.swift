@@ -59,6 +59,7 @@ struct HeaderChanges: Equatable {
         let name: String
         let change: Change
         let value: Setting
+        var skipsErrors: Bool = false
     }
 
     private var entries: [Entry] = []
@@ -70,8 +71,8 @@ struct HeaderChanges: Equatable {
     }
 
     /// A route names each header once, so the changes of one header are combined.
-    mutating func apply(_ change: Change, _ name: String, _ value: Setting = "") {
-        var new = Entry(name: name, change: change, value: value)
+    mutating func apply(_ change: Change, _ name: String, _ value: Setting = "", skipsErrors: Bool = false) {
+        var new = Entry(name: name, change: change, value: value, skipsErrors: skipsErrors)
         if let index = entries.firstIndex(where: { $0.name.lowercased() == name.lowercased() }) {
             let old = entries[index]
             if change == .add, old.change == .remove {
@@ -84,19 +85,26 @@ struct HeaderChanges: Equatable {
                 // The gateway's validation then reports the header.
                 return entries.append(new)
             }
+            new.skipsErrors = skipsErrors && old.skipsErrors
             entries.remove(at: index)
         }
         entries.append(new)
     }
 
     var value: Setting? {
+        var members = Self.members(entries.filter { !$0.skipsErrors })
+        members["statuses", "200-399"] = Self.members(entries.filter(\.skipsErrors)).unlessEmpty
+        return members.unlessEmpty
+    }
+
+    private static func members(_ entries: [Entry]) -> Members {
         var members = Members()
         for change in [Change.set, .add] {
             members[change.rawValue] =
                 Members(entries.filter { $0.change == change }.map { ($0.name, $0.value) }).unlessEmpty
         }
         members["remove"] = .texts(entries.filter { $0.change == .remove }.map(\.name))
-        return members.unlessEmpty
+        return members
     }
 }
 

@@ -1,0 +1,61 @@
+/// The settings that a location has whatever serves it: limits, compression and response headers.
+struct NginxRouteSettings {
+    private let scope: NginxScope
+    private let handler: NginxScope
+    private let draft: Draft
+
+    /// `handler` is the location to which `scope` passes requests on, or else `scope` itself.
+    static func add(of scope: NginxScope, handler: NginxScope, to action: inout Action, in server: NginxServer) {
+        let settings = NginxRouteSettings(scope: scope, handler: handler, draft: server.draft)
+        action.settings["rateLimits"] = .texts(["limit_req", "limit_conn"].flatMap(settings.rateLimits))
+        if ["gzip", "brotli", "zstd"].contains(where: { scope.isOn($0) }) { action.settings["compression"] = true }
+        action.responseHeaders = settings.responseHeaders()
+        guard action.settings["upstream"] != nil || action.settings["files"] == nil else { return }
+        settings.limitBodies(of: &action)
+        settings.passPassword(in: &action)
+    }
+
+    private func limitBodies(of action: inout Action) {
+        guard let line = scope.last("client_max_body_size") else { return }
+        guard let bytes = [line].converted({ try Int(size: $0.value) }).first else { return }
+        action.settings["limits", "bodyBytes"] = bytes == 0 ? .largestBody : .size(bytes)
+        guard action.settings["buffering"] != false, action.settings["buffering", "requests"] != false else { return }
+        // Responses may take half of the space.
+        let most = SharedLimit.bufferedBytes.range.upperBound
+        draft.raise(.bufferedBytes, to: bytes == 0 ? most : min(2 * bytes, most), from: line)
+    }
+
+    /// The gateway removes the password that it has checked, whereas nginx lets the backend see it.
+    private func passPassword(in action: inout Action) {
+        let scopes = [scope, handler] + scope.block.all("limit_except").map(scope.entering)
+        guard scopes.contains(where: { $0.isOn("auth_basic") }), !action.requestHeaders.contains("Authorization") else {
+            return
+        }
+        action.requestHeaders.apply(.set, "Authorization", "{header}[Authorization]")
+    }
+
+    /// nginx counts a request only in the first location that has a limit.
+    private func rateLimits(_ directive: String) -> [String] {
+        if scope.last(directive) != nil { return NginxRateLimits(scope: scope, draft: draft).names(for: directive) }
+        handler.last(directive)?.report("requests for the files of line \(scope.block.line.number) are counted too")
+        return NginxRateLimits(scope: handler, draft: draft).names(for: directive)
+    }
+
+    /// One route serves both the files and the application, which have their own headers in nginx.
+    private func responseHeaders() -> HeaderChanges {
+        let ofApplication = NginxResponseHeaders(scope: handler).changes(behind: handler)
+        if handler.block === scope.block { return ofApplication }
+        let ofFiles = NginxResponseHeaders(scope: scope).changes(behind: handler)
+        if ofFiles == ofApplication { return ofFiles }
+        let line = handler.block.line.number
+        // Below `/`, a lifetime that is meant for files would make browsers keep all pages.
+        if scope.block.all("add_header", "expires").isEmpty || scope.block.arguments.last == "/"
+            || scope.block.name == "server"
+        {
+            scope.block.used().report("its files get the response headers of the location in line \(line)")
+            return ofApplication
+        }
+        scope.block.used().report("the requests that it passes to line \(line) get the response headers of its files")
+        return ofFiles
+    }
+}

@@ -33,6 +33,11 @@ struct ReadingTests {
         ("include self;", "self:1: self includes itself"),
         (String(repeating: "server {\n", count: 40), "nested more than 32 deep"),
         ("include twice0;", "exceeds 16 MiB or 20000 files"),
+        ("a.org {\n header A \"b; c\"\n reverse_proxy :81\n}", "file1:3: this looks like a Caddyfile"),
+        ("http:\n  routers:\n", "file1:2: this looks like Traefik's"),
+        ("<VirtualHost *:80>\n", "file1:1: this looks like Apache's"),
+        ("server {\n\u{a0} listen 80;\n}", "file1:2: this line has a no-break"),
+        ("frontend\u{a0}a\n", "file1:1: this line has a no-break"),
         ("hello: world\n", "file1:1: this is no haproxy.cfg"),
     ])
     func namesTheLineOfAnUnreadableFile(text: String, message: String) {
@@ -49,7 +54,7 @@ struct ReadingTests {
             # configuration file /etc/nginx/nginx.conf:
             http { include /etc/nginx/conf.d/*.conf; include sites/*; }
 
-            # configuration file /etc/nginx/sites/shop:
+            # configuration file /etc/nginx/sites/shop: \t
             server {
                 return 204;
             }
@@ -62,6 +67,12 @@ struct ReadingTests {
     @Test func aMissingIncludeMayHoldAccessRules() throws {
         #expect(try Converted.nginx("include snippets/office-only.conf; return 204;").lines(.unconverted) == [2])
         #expect(try Converted.nginx("include fastcgi_params; include mime.types; return 204;").conversion.isComplete)
+    }
+
+    @Test func onlyAPackagesFileHasAStandIn() throws {
+        let stock = try Converted.nginx("location / { include /etc/nginx/proxy_params; proxy_pass http://10.0.0.1; }")
+        #expect(stock.conversion.isComplete && !stock.compact.contains("host:"))
+        #expect(try Converted.nginx("include custom/proxy_params; return 204;").lines(.unconverted) == [2])
     }
 
     @Test func readsOldSpellings() throws {

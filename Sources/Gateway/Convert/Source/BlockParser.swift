@@ -18,7 +18,7 @@ struct BlockParser {
     static func parse(
         _ file: SourceFile, as dialect: Dialect, depth: Int, _ reader: SourceReader, include: @escaping Includer
     ) throws(SourceError) -> [Directive] {
-        try file.refuseTemplate()
+        try file.refuseUnusableText()
         var parser = BlockParser(
             file: file, isNginx: dialect == .nginx, reader: reader, include: include, rest: file.bytes[...])
         return try parser.block(of: nil, depth: depth)

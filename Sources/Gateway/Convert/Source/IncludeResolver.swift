@@ -2,12 +2,6 @@ import Posix
 
 /// Parses a file of nginx or keepalived, with the files that it includes.
 final class IncludeResolver {
-    /// The directives of packaged include files that affect the conversion, in case the files are missing.
-    private static let stockFiles = [
-        "mime.types": "", "fastcgi_params": "", "fastcgi.conf": "", "fastcgi-php.conf": "", "uwsgi_params": "",
-        "options-ssl-nginx.conf": "", "proxy_params": "proxy_set_header Host $http_host;",
-    ]
-
     private let dialect: Dialect
     private let reader: SourceReader
     private let access: FileAccess
@@ -26,23 +20,18 @@ final class IncludeResolver {
 
     private func include(_ directive: Directive, in parent: Directive?, depth: Int) throws(SourceError) -> [Directive] {
         let pattern = directive.value
-        let hasWildcard = pattern.contains(where: "*?[".contains)
         let paths = candidates(for: pattern).lazy.map(access.match).first { !$0.isEmpty } ?? []
-        if paths.isEmpty, let stock = Self.stockFiles[pattern.baseName] {
+        if paths.isEmpty, dialect == .nginx, let stock = StockInclude.text(of: pattern) {
             directive.drop("the file is missing, and is taken to be the one that packages install")
             return try parse(SourceFile(path: pattern, bytes: Array(stock.utf8)), depth: depth)
         }
-        let hasDirectory = {
-            self.candidates(for: resolve(".", relativeTo: pattern)).contains { !self.access.match($0).isEmpty }
-        }
-        if paths.isEmpty, hasWildcard, access.isComplete || hasDirectory() {
-            directive.drop("no file matches it")
-        } else if paths.isEmpty {
-            // Within a server, files that were not copied may hold access rules.
-            let isOutsideServers = openFiles.count == 1 && parent?.name.isOne(of: "http stream") != false
-            directive.record(
-                hasWildcard && isOutsideServers ? .reported : .unconverted,
-                "no file matches \(printable(pattern)); convert on the server itself, or the output of `nginx -T`")
+        if paths.isEmpty {
+            accountForMissingFiles(of: directive, in: parent)
+        } else if paths.contains(where: belongsToAnotherInstallation), StockInclude.text(of: pattern) == nil,
+            !StockInclude.onlyLoadsModules(pattern)
+        {
+            directive.report(
+                "the files come from this machine's /etc/nginx; for another server, convert its `nginx -T`")
         }
         var directives: [Directive] = []
         for path in paths.sorted() {
@@ -55,6 +44,29 @@ final class IncludeResolver {
             directives += try parse(file, depth: depth)
         }
         return directives
+    }
+
+    private func accountForMissingFiles(of directive: Directive, in parent: Directive?) {
+        let pattern = directive.value
+        let alternative = dialect == .nginx ? ", or the output of `nginx -T`" : ""
+        let note = "no file matches \(printable(pattern)); convert on the server itself\(alternative)"
+        guard pattern.contains(where: "*?[".contains) else { return directive.fail(note) }
+        let directories = candidates(for: resolve(".", relativeTo: pattern)).flatMap(access.match)
+        let isKnownToBeEmpty = access.isComplete || !directories.allSatisfy(belongsToAnotherInstallation)
+        // Within a server, files that were not copied may hold access rules.
+        let isOutsideServers = openFiles.count == 1 && parent?.name.isOne(of: "http stream") != false
+        if isKnownToBeEmpty || StockInclude.onlyLoadsModules(pattern) {
+            directive.drop("no file matches it")
+        } else if isOutsideServers || StockInclude.isUsuallyEmpty(pattern) {
+            directive.report(note)
+        } else {
+            directive.fail(note)
+        }
+    }
+
+    /// A file that was copied from a server names paths that may mean something else on this machine.
+    private func belongsToAnotherInstallation(_ path: String) -> Bool {
+        !access.isComplete && path.hasPrefix("/etc/nginx/") && !openFiles[0].hasPrefix("/etc/nginx/")
     }
 
     /// nginx resolves paths against the directory of nginx.conf, which is the parent of a single site's directory.

@@ -9,6 +9,8 @@ package struct SourceFile {
     let path: String
     let bytes: [UInt8]
 
+    private static let unusualSpaces: [String] = ["\u{a0}", "\u{200b}", "\u{202f}", "\u{3000}", "\u{feff}"]
+
     package init(path: String, bytes: [UInt8]) {
         let text = WideTextEncoding.convertedToUTF8(bytes)
         let isClassicMac = !text.contains(.lineFeed)
@@ -26,7 +28,8 @@ package struct SourceFile {
 
     /// The first line that only one of the programs would accept decides.
     func dialect() throws(SourceError) -> Dialect {
-        try refuseTemplate()
+        try refuseOtherProgram()
+        try refuseUnusableText()
         for (_, bytes) in lines {
             let text = String(word: bytes.prefix { $0 != UInt8(ascii: "#") })
             guard let first = text.words.first?.prefix(while: { $0 != "{" }), !first.hasPrefix("!") else { continue }
@@ -41,9 +44,26 @@ package struct SourceFile {
         throw SourceError(SourceLine(file: path, number: 1), "this is no haproxy.cfg, keepalived.conf or nginx.conf")
     }
 
-    func refuseTemplate() throws(SourceError) {
+    private func refuseOtherProgram() throws(SourceError) {
         for (line, bytes) in lines {
             let text = String(word: bytes.prefix { $0 != UInt8(ascii: "#") })
+            guard let program = OtherProgram(words: text.words) else { continue }
+            throw SourceError(
+                line,
+                "this looks like \(program.rawValue), but only files of HAProxy, nginx and keepalived are converted; "
+                    + "see docs/start/coming-from.md")
+        }
+    }
+
+    /// Refuses what the original could not read either, because the parser's message would hide the cause.
+    func refuseUnusableText() throws(SourceError) {
+        for (line, bytes) in lines {
+            let text = String(word: bytes.prefix { $0 != UInt8(ascii: "#") })
+            let unquoted = String(word: bytes.prefix { !"#!\"'".utf8.contains($0) })
+            if Self.unusualSpaces.contains(where: unquoted.contains) {
+                throw SourceError(
+                    line, "this line has a no-break or invisible space, as copied from a web page; use plain spaces")
+            }
             let hasExpression = text.contains("{{") && text.contains("}}") && !text.contains("{{\"")
             if hasExpression || ["{% ", "{%-", "<%=", "<% ", "<%-"].contains(where: text.contains) {
                 throw SourceError(line, "this is a template; convert the file that it produces, as found on the server")
@@ -54,13 +74,16 @@ package struct SourceFile {
     /// The files in the output of `nginx -T`, or none if this is another file.
     var dumpedFiles: [SourceFile] {
         let (marker, lines) = (Array("# configuration file ".utf8), lines)
-        let starts = lines.indices.filter { lines[$0].bytes.starts(with: marker) && lines[$0].bytes.last == .colon }
+        let starts = lines.indices.filter { index in
+            lines[index].bytes.starts(with: marker) && lines[index].bytes.last { $0 > .space } == .colon
+        }
         guard let first = starts.first,
             lines[..<first].allSatisfy({ !$0.bytes.contains(.semicolon) || $0.bytes.starts(with: "nginx:".utf8) })
         else { return [] }
         return zip(starts, starts.dropFirst() + [lines.count]).map { start, end in
             let text = lines[start + 1..<end].map { $0.bytes.starts(with: "nginx: ".utf8) ? [] : $0.bytes }
-            let path = String(word: lines[start].bytes.dropFirst(marker.count).dropLast())
+            let rest = lines[start].bytes.dropFirst(marker.count)
+            let path = String(word: rest[..<(rest.lastIndex(of: .colon) ?? rest.endIndex)])
             return SourceFile(path: path, bytes: Array(text.joined(separator: [.lineFeed])))
         }
     }

@@ -9,10 +9,20 @@ package struct Conversion {
     package let directives: [Directive]
     package let commands: [String]
     package let nodeFileKeys: [String]
+    /// The lines of the drop-in that the systemd service needs.
+    package let serviceDropIn: [String]
+    /// What the user has to arrange besides running the commands.
+    package let reminders: [String]
+    /// The gateway file as the nodes will read it, except for the text of error pages. Nil if it is incomplete.
+    package let loaded: LoadedConfiguration<GatewayConfiguration>?
 
     package var isComplete: Bool { !directives.contains { $0.outcome == .unconverted } }
 
-    package init(_ files: [SourceFile], access: FileAccess) throws(SourceError) {
+    /// The warnings that loading the gateway file gives.
+    package var warnings: [String] { loaded?.warnings.map(\.descriptionWithinFile) ?? [] }
+
+    /// - Parameter sharesSettings: Whether what routes repeat is moved to `routeDefaults` and `policies`.
+    package init(_ files: [SourceFile], access: FileAccess, sharesSettings: Bool = true) throws(SourceError) {
         let reader = SourceReader(access)
         let input = try Input(files, reader)
         let draft = Draft(reader)
@@ -21,8 +31,8 @@ package struct Conversion {
         let proxies = (input.haproxy.isEmpty ? [] : ["haproxy"]) + (input.nginx.isEmpty ? [] : ["nginx"])
         KeepalivedConverter.convert(input.keepalived, replacing: proxies, into: draft)
 
-        draft.proxies.reportDifferences()
-        let writer = GatewayFileWriter(draft)
+        draft.finish()
+        let writer = GatewayFileWriter(draft, sharesSettings: sharesSettings)
         DirectiveTable.haproxy.account(for: input.haproxy)
         DirectiveTable.nginx.account(for: input.nginx)
         DirectiveTable.keepalived.account(for: input.keepalived.flatMap(\.self))
@@ -34,6 +44,7 @@ package struct Conversion {
         let fileNames = files.map(\.path.baseName).joined(separator: ", ")
         let heading = ["Converted from \(fileNames)."] + draft.explanationOfDefaults
         var unmarked = ""
+        var validated: LoadedConfiguration<GatewayConfiguration>?
         if draft.listeners.isEmpty, draft.addresses.isEmpty {
             first.fail("the files have no frontend, server or virtual address; name those that do too")
         } else if let excess = draft.upstreams.dropFirst(GatewayConfiguration.Limit.upstreams).first {
@@ -42,24 +53,32 @@ package struct Conversion {
             )
         } else {
             let written = writer.text(heading: heading, marking: [])
-            Self.reportInvalidValues(in: written.text, sources: written.sources, otherwiseAt: first)
+            validated = Self.validate(written.text, sources: written.sources, otherwiseAt: first)
             unmarked = written.text
         }
         directives = roots.flatMap(\.withDescendants)
         let hasMarks = directives.contains { $0.outcome == .unconverted }
         gatewayFile = hasMarks ? writer.text(heading: heading, marking: roots).text : unmarked
-        (commands, nodeFileKeys) = (draft.setup.steps, draft.setup.nodeFileKeys)
+        loaded = hasMarks ? nil : validated
+        commands = draft.setup.steps
+        nodeFileKeys = draft.setup.nodeFileKeys
+        let prerequisites = Prerequisites(draft)
+        serviceDropIn = prerequisites.dropIn(group: input.group)
+        reminders = prerequisites.reminders
     }
 
     /// The gateway's own validation knows all ranges and limits, so the converters do not repeat them.
-    private static func reportInvalidValues(in text: String, sources: [Directive?], otherwiseAt first: Directive) {
+    private static func validate(_ text: String, sources: [Directive?], otherwiseAt first: Directive)
+        -> LoadedConfiguration<GatewayConfiguration>?
+    {
         do throws(ConfigurationProblems) {
-            _ = try GatewayConfiguration.load(Array(text.utf8), file: "", as: .new)
+            return try GatewayConfiguration.load(Array(text.utf8), file: "", as: .new)
         } catch {
             for problem in error.problems {
                 let source = sources.dropFirst(max(problem.line - 1, 0)).lazy.compactMap(\.self).first ?? first
                 source.fail("the gateway refuses \(problem.path): \(problem.message); \(problem.hint)")
             }
+            return nil
         }
     }
 }
@@ -69,6 +88,14 @@ private struct Input {
     var haproxy: [Directive] = []
     var nginx: [Directive] = []
     var keepalived: [[Directive]] = []
+
+    /// The group that the proxy runs as, or else the one that Debian gives it.
+    var group: String {
+        let lines =
+            nginx.filter { $0.name == "user" } + haproxy.filter { $0.name == "global" }.flatMap { $0.all("group") }
+        if let name = lines.first?.arguments.last, name != "root" { return Names.valid(name) }
+        return nginx.isEmpty ? "haproxy" : "www-data"
+    }
 
     init(_ files: [SourceFile], _ reader: SourceReader) throws(SourceError) {
         var nginxFiles: [(path: String, directives: [Directive])] = []

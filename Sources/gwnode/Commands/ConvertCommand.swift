@@ -1,6 +1,9 @@
+import Configuration
 import Convert
+import Model
 import Node
 import Posix
+import Proxy
 
 struct ConvertCommand: Command {
     static let syntax = CommandSyntax(
@@ -37,6 +40,9 @@ struct ConvertCommand: Command {
         let gatewayFile: String
         let commands: [String]
         let nodeFileKeys: [String]
+        let serviceDropIn: [String]
+        let reminders: [String]
+        let warnings: [String]
         let directives: [Entry]
     }
 
@@ -78,7 +84,15 @@ struct ConvertCommand: Command {
         }
         return Document(
             complete: conversion.isComplete, gatewayFile: conversion.gatewayFile, commands: conversion.commands,
-            nodeFileKeys: conversion.nodeFileKeys, directives: entries)
+            nodeFileKeys: conversion.nodeFileKeys, serviceDropIn: conversion.serviceDropIn,
+            reminders: conversion.reminders,
+            warnings: warnings(about: conversion), directives: entries)
+    }
+
+    /// Returns the warnings of `gwnode validate` that do not depend on this machine's files.
+    private static func warnings(about conversion: Conversion) -> [String] {
+        guard let gateway = conversion.loaded?.value else { return [] }
+        return conversion.warnings + gateway.unreachableRouteWarnings + gateway.strippedRateLimitHeaderWarnings
     }
 
     /// The most important notes come last, where they stay on the screen.
@@ -107,12 +121,17 @@ struct ConvertCommand: Command {
         let counts = Directive.Outcome.allCases.map { outcome in
             "\(conversion.directives.count { $0.outcome == outcome }) \(outcome)"
         }
-        return section("Dropped as needless:", lines(for: .dropped))
-            + section("Check these differences:", lines(for: .reported))
-            + section("Add to each node file:", conversion.nodeFileKeys)
-            + section("Next, with the output in gateway.json5:", conversion.commands)
-            + section("Not converted:", lines(for: .unconverted)) + [
-                "\(counted(conversion.directives.count, "directive")): \(counts.joined(separator: ", "))"
-            ]
+        let sections = [
+            section("Dropped as needless:", lines(for: .dropped)),
+            section("Check these differences:", lines(for: .reported)),
+            section("Warnings about the gateway file:", warnings(about: conversion)),
+            section("Add to each node file:", conversion.nodeFileKeys),
+            section("Add with `systemctl edit gwnode` on each node, and restart:", conversion.serviceDropIn),
+            section("Keep in mind:", conversion.reminders),
+            section("Next, with the output in gateway.json5:", conversion.commands),
+            section("Not converted:", lines(for: .unconverted)),
+        ]
+        let summary = "\(counted(conversion.directives.count, "directive")): \(counts.joined(separator: ", "))"
+        return sections.flatMap(\.self) + [summary]
     }
 }

@@ -11,7 +11,10 @@ func fuzzConvert(_ input: [UInt8]) {
     check(conversion.directives.allSatisfy { $0.outcome != nil }, "a directive has no outcome")
     let output = Array(conversion.gatewayFile.utf8)
     check((try? JSON5Parser.parse(output)) != nil, "the output is not JSON5")
-    check((try? EnvironmentExpander.resolve(output, file: "") { _ in nil }) == output, "the output names a variable")
+    // Error pages are the only references, and their files do not exist here.
+    let withoutPages = Array(conversion.gatewayFile.replacing(#"body: "${file:"#, with: #"body: ""#).utf8)
+    let expanded = try? EnvironmentExpander.resolve(withoutPages, file: "") { _ in nil }
+    check(expanded == withoutPages, "the output names a variable")
     let isValid = (try? GatewayConfiguration.load(output, file: "", as: .new)) != nil
     check(isValid == conversion.isComplete, "the output is valid, but not complete, or the other way round")
 }

@@ -122,6 +122,42 @@ final class Draft {
         explanationOfDefaults += table.explanation(of: applied)
     }
 
+    /// Settles what depends on the lines of all programs together.
+    func finish() {
+        proxies.reportDifferences()
+        separateStickyCookies()
+        removeNeedlessSchemes()
+    }
+
+    /// Each upstream has values of its own, so two would overwrite each other's cookie.
+    private func separateStickyCookies() {
+        var names = Names()
+        for index in upstreams.indices {
+            guard case .text(let original) = upstreams[index].value["sticky", "cookie"] else { continue }
+            let name = names.unique(original)
+            guard name != original else { continue }
+            upstreams[index].value["sticky", "cookie"] = .text(name)
+            upstreams[index].sources[0].report(
+                "its sticky cookie is renamed; each upstream needs a plain name of its own")
+        }
+    }
+
+    /// The gateway sends its listener's scheme by itself, unless a trusted proxy has stated another.
+    private func removeNeedlessSchemes() {
+        guard settings["clients", "trustedProxies"] == nil else { return }
+        var schemes: [String: Setting] = [:]
+        for listener in listeners where listener.value["clients"] == nil {
+            schemes[listener.name] = listener.value["tls"] == nil ? "http" : "https"
+        }
+        for index in routes.indices {
+            var headers = routes[index].action.requestHeaders
+            guard let stated = headers.remove("x-forwarded-proto") else { continue }
+            if routes[index].match.listeners.allSatisfy({ schemes[$0] == stated }) {
+                routes[index].action.requestHeaders = headers
+            }
+        }
+    }
+
     /// Returns `allow` and `deny` of a TCP listener, for rules that either refuse a connection or finish with no action.
     func accessList(for rules: [Rule], on listener: String) -> Members {
         let routes = compiler.routes(for: rules, in: Match(listeners: [listener]))

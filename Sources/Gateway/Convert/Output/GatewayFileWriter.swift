@@ -9,19 +9,22 @@ struct GatewayFileWriter {
     private var settings: Members
     private let lists: [(key: String, entries: [Entry])]
 
-    init(_ draft: Draft) {
+    init(_ draft: Draft, sharesSettings: Bool) {
         let httpListeners = draft.listeners.count { $0.value["forwardTo"] == nil }
-        var routes = RouteOrder.arrange(draft.routes).map { route, path, priority in
+        let routes = RouteOrder.arrange(draft.routes).map { route, path, priority in
             var value = Self.selection(route.match, path, namesListeners: route.match.listeners.count < httpListeners)
             value["priority"] = priority == 0 ? nil : .number(priority)
             value += Self.behavior(of: route, at: path)
             return Entry(value: value, sources: [route.source])
         }
+        var shared = SharedSettings(routes: routes)
+        if sharesSettings { shared.extract() }
         settings = draft.settings
-        settings["routeDefaults"] = Self.extractDefaults(from: &routes).unlessEmpty
+        settings["routeDefaults"] = shared.defaults.unlessEmpty
         lists = [
             ("virtualAddresses", draft.addresses), ("listeners", draft.listeners),
-            ("rateLimits", draft.rateLimits), ("routes", routes), ("upstreams", draft.upstreams),
+            ("rateLimits", draft.rateLimits), ("policies", shared.policies), ("routes", shared.routes),
+            ("upstreams", draft.upstreams),
         ].filter { !$1.isEmpty }
     }
 
@@ -45,6 +48,13 @@ struct GatewayFileWriter {
         for (key, entries) in lists {
             append("  \(key): [")
             for (index, entry) in entries.enumerated() {
+                // A policy stands for many lines, which its routes cite and mark.
+                if key == "policies" {
+                    append(
+                        "    \(Setting.object(entry.value).written(column: 4, indent: "    ")),", from: entry.sources[0]
+                    )
+                    continue
+                }
                 var (value, source) = (entry.value, entry.sources[0])
                 value[Self.marker] = .texts(
                     entry.sources.flatMap { marks.removeValue(forKey: ObjectIdentifier($0)) ?? [] })
@@ -157,29 +167,5 @@ struct GatewayFileWriter {
         }
         value["responseHeaders"] = action.responseHeaders.value
         return value
-    }
-
-    /// Moves the settings that all routes share, as far as they apply to them, to `routeDefaults`.
-    private static func extractDefaults(from routes: inout [Entry]) -> Members {
-        var defaults = Members()
-        for key in [
-            "retryPolicy", "timeouts", "buffering", "requestHeaders", "compression", "responseHeaders", "limits",
-        ] {
-            let affected = routes.indices.filter {
-                let (hasBackend, hasFiles) = (routes[$0].value["upstream"] != nil, routes[$0].value["files"] != nil)
-                return hasBackend || key == "compression" && hasFiles || key == "responseHeaders"
-                    || key == "limits" && hasFiles
-            }
-            let values = affected.map { routes[$0].value[key] }
-            let counts = Dictionary(values.map { ($0, 1) }, uniquingKeysWith: +)
-            // Objects are merged key by key, so a route can only override one that has a single key.
-            let allowsOverrides = key == "limits" && counts[nil] == nil
-            guard values.count > 1, counts.count == 1 || allowsOverrides,
-                let common = values.max(by: { counts[$0] ?? 0 < counts[$1] ?? 0 })
-            else { continue }
-            defaults[key] = common
-            for index in affected where routes[index].value[key] == common { routes[index].value[key] = nil }
-        }
-        return defaults
     }
 }

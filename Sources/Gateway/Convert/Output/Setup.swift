@@ -7,6 +7,7 @@ struct Setup {
     var interface: String?
     /// Keys to add to each node file.
     var nodeSettings = Members()
+    var sandbox: Sandbox = Sandbox()
     private var commands: [String] = []
     private var namesByKey: [String: String] = [:]
     private var passwords: [String: String] = [:]

@@ -1,0 +1,45 @@
+import Convert
+import Testing
+
+struct RequestHeaderTests {
+    private func convert(_ header: String, server: String = "") throws -> Converted {
+        try Converted.nginx("\(server) location / { proxy_pass http://10.0.0.1;\nproxy_set_header \(header); }")
+    }
+
+    @Test(arguments: [
+        ("X-Real-IP $remote_addr", Directive.Outcome.dropped), ("X-Real-IP $http_cf_connecting_ip", .reported),
+        ("X-Forwarded-For $proxy_add_x_forwarded_for", .reported), ("X-Forwarded-For ''", .reported),
+        ("X-Forwarded-Proto $scheme", .dropped), ("X-Forwarded-Proto http", .converted),
+        ("Origin $http_origin", .dropped), ("Host $http_host", .dropped), ("Host $host:$server_port", .reported),
+        ("X_Forwarded_Proto https", .reported), ("Authorization $token", .unconverted),
+    ])
+    func theValueDecidesTheOutcome(header: String, outcome: Directive.Outcome) throws {
+        let converted = try convert(header)
+        #expect(converted.lines(outcome).contains(3))
+        #expect(!converted.compact.contains("set:"))
+    }
+
+    @Test(arguments: [
+        ("X-Forwarded-Proto https", #""X-Forwarded-Proto": "https""#),
+        ("Forwarded for=$remote_addr", #"Forwarded: "for={client}""#),
+        ("X-Request-Id $http_x_request_id", #"requestId: "keep""#),
+    ])
+    func aValueThatTheGatewayWouldNotSendIsKept(header: String, expected: String) throws {
+        let converted = try convert(header)
+        #expect(converted.compact.contains(expected))
+        #expect(converted.problems.isEmpty)
+    }
+
+    @Test func aConditionalSchemeOverridesAFixedOne() throws {
+        let rule = "http-request set-header X-Forwarded-Proto"
+        let converted = try Converted.haproxy("bind :443 ssl crt /a.pem\n\(rule) http\n\(rule) https if { ssl_fc }")
+        #expect(converted.conversion.isComplete && !converted.compact.contains("X-Forwarded-Proto"))
+    }
+
+    @Test func theChainNeedsANoteOnlyWithoutTrustedProxies() throws {
+        let header = "X-Forwarded-For $proxy_add_x_forwarded_for"
+        #expect(try convert(header).everything.contains("`clients.trustedProxies`"))
+        let trusting = try convert(header, server: "set_real_ip_from 10.0.0.0/8; real_ip_header X-Forwarded-For;")
+        #expect(trusting.lines(.dropped).contains(3))
+    }
+}

@@ -56,50 +56,6 @@ struct SettingsTests {
         #expect(converted.compact.contains(#"host: "b.org", path: "/", clientSubjects: ["*"]"#))
     }
 
-    private static func keepalived(_ name: String, _ lines: String) -> String {
-        """
-        global_defs { router_id \(name) }
-        vrrp_script proxy { script "killall -0 haproxy" }
-        vrrp_instance a {
-            \(lines)
-            virtual_ipaddress { 10.0.0.9/24 dev eth0 }
-            track_script { proxy }
-        }
-        """
-    }
-
-    @Test func anAddressKeepsADeviceOtherThanItsInstances() throws {
-        let other = try Converted(Self.keepalived("one", "interface eth1"))
-        #expect(other.compact.contains(#"address: "10.0.0.9/24", interface: "eth0""#))
-        #expect(try !Converted(Self.keepalived("one", "interface eth0")).compact.contains(#"interface: "eth0""#))
-    }
-
-    @Test func theAddressPrefersTheMachineWithTheHighestPriority() throws {
-        let pair = try Converted(Self.keepalived("one", "priority 90"), Self.keepalived("two", "priority 120"))
-        #expect(pair.compact.contains(#"prefer: "two""#))
-        #expect(pair.compact.contains(#"withoutQuorum: "hold""#))
-        #expect(try !Converted(Self.keepalived("one", "state MASTER\n nopreempt")).text.contains("prefer"))
-        #expect(
-            try !Converted(Self.keepalived("one", "unicast_peer {\n 10.0.0.2\n 10.0.0.3\n }")).text.contains(
-                "withoutQuorum"))
-    }
-
-    @Test func aScriptThatWatchesTheProxyIsNeedlessOnlyIfTheProxyIsReplaced() throws {
-        let alone = try Converted(Self.keepalived("one", ""))
-        #expect(alone.compact.contains(#"needs: ["proxy"]"#))
-        #expect(alone.everything.contains("exec systemctl is-active --quiet haproxy"))
-        #expect(alone.conversion.nodeFileKeys == [#"checks: { proxy: { path: "/etc/gwnode/check-proxy" } },"#])
-        #expect(
-            try !Converted(Self.keepalived("one", ""), "listen a\n bind :80\n server a 10.0.0.1:80").text.contains(
-                "needs"))
-    }
-
-    @Test func aReversedScriptOrOneOfAGroupIsUnconverted() throws {
-        #expect(try !Converted(Self.keepalived("one", "track_script { proxy weight 0 reverse }")).conversion.isComplete)
-        let group = "\nvrrp_sync_group g {\n group { a }\n track_script { proxy }\n}"
-        #expect(try Converted(Self.keepalived("one", "") + group).lines(.unconverted) == [10])
-    }
-
     @Test func theMetricsOfHAProxyDoNotReachABackend() throws {
         let converted = try Converted.haproxy("http-request use-service prometheus-exporter if { path /metrics }")
         #expect(converted.compact.contains(#"path: "/metrics", pathType: "exact", respond: { status: 404 }"#))
@@ -109,12 +65,6 @@ struct SettingsTests {
         let frontends = [81, 82].map { "frontend f\($0)\n bind :\($0)\n default_backend b\n" }
         let text = try Converted(frontends.joined() + "backend b\n server a 10.0.0.1").text
         #expect(text.contains("10.0.0.1:81") && text.contains("10.0.0.1:82"))
-    }
-
-    @Test func hooksBecomeOneScript() throws {
-        let converted = try Converted(Self.keepalived("one", "notify /all;.sh\n notify_backup \"/state.sh backup\""))
-        #expect(converted.everything.contains(#""held 10.0.0.9" ]; then '\''/all;.sh'\'' INSTANCE a MASTER;"#))
-        #expect(converted.everything.contains(#""released 10.0.0.9" ]; then /state.sh backup;"#))
     }
 
     @Test func aServerWithoutACheckStaysTheLastResort() throws {

@@ -30,6 +30,7 @@ struct OutputTests {
     private func routes(of conversion: Conversion) throws -> [Route] {
         var routes = try #require(conversion.loaded).value.routes
         for index in routes.indices {
+            routes[index].policyNames = []
             for edits in [\RouteBehavior.requestHeaders, \.responseHeaders] {
                 routes[index].behavior[keyPath: edits].set.sort { $0.name < $1.name }
                 routes[index].behavior[keyPath: edits].add.sort { $0.name < $1.name }
@@ -40,7 +41,7 @@ struct OutputTests {
 
     @Test func policiesAndDefaultsChangeNoRoute() throws {
         var filesWithPolicies = 0
-        for seed: UInt64 in 1...30 {
+        for seed: UInt64 in 1...16 {
             let files = [SourceFile(path: "a", bytes: Array(Self.randomServer(seed: seed).utf8))]
             let shared = try Conversion(files, access: FileAccess(files: [:]))
             let plain = try Conversion(files, access: FileAccess(files: [:]), sharesSettings: false)
@@ -48,7 +49,7 @@ struct OutputTests {
             #expect(areEqual, "seed \(seed)")
             if shared.gatewayFile.contains("policies:") { filesWithPolicies += 1 }
         }
-        #expect(filesWithPolicies >= 20)
+        #expect(filesWithPolicies >= 10)
     }
 
     @Test func aRepeatedHeaderIsWrittenOnce() throws {

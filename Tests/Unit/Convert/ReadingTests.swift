@@ -38,6 +38,7 @@ struct ReadingTests {
         ("<VirtualHost *:80>\n", "file1:1: this looks like Apache's"),
         ("server {\n\u{a0} listen 80;\n}", "file1:2: this line has a no-break"),
         ("frontend\u{a0}a\n", "file1:1: this line has a no-break"),
+        ("\n", "file1:1: it is empty"),
         ("hello: world\n", "file1:1: this is no haproxy.cfg"),
     ])
     func namesTheLineOfAnUnreadableFile(text: String, message: String) {

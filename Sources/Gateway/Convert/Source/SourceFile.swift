@@ -28,6 +28,10 @@ package struct SourceFile {
 
     /// The first line that only one of the programs would accept decides.
     func dialect() throws(SourceError) -> Dialect {
+        guard bytes.contains(where: { $0 > .space }) else {
+            throw SourceError(
+                SourceLine(file: path, number: 1), "it is empty; if it is from `nginx -T`, run that as root")
+        }
         try refuseOtherProgram()
         try refuseUnusableText()
         for (_, bytes) in lines {

@@ -53,6 +53,7 @@ struct KeepalivedTests {
     @Test func theAddressPrefersTheMachineWithTheHighestPriority() throws {
         #expect(try Converted(file("priority 90"), file(name: "two")).text.contains(#"prefer: "two""#))
         #expect(try !Converted(file("priority 90"), file("nopreempt", name: "two")).text.contains("prefer"))
+        #expect(try Converted(file("priority 255\n nopreempt"), file(name: "two")).text.contains(#"prefer: "one""#))
         #expect(try Converted(file("state MASTER\n nopreempt")).text.contains(#"prefer: "one""#))
     }
 

@@ -65,8 +65,10 @@ struct VRRPInstance {
         if lines.isEmpty { block.fail("it has no address; if its scripts move one, see docs/cluster/clouds.md") }
     }
 
-    /// keepalived ignores `nopreempt` on a machine that starts as the master.
-    var preempts: Bool { startsAsMaster || block.all("nopreempt", "preempt").last?.used().name != "nopreempt" }
+    /// keepalived ignores `nopreempt` on a machine that starts as the master or owns the address.
+    var preempts: Bool {
+        startsAsMaster || priority == 255 || block.all("nopreempt", "preempt").last?.used().name != "nopreempt"
+    }
 
     var peerCount: Int {
         let own = block.all("unicast_src_ip").last?.value

@@ -13,6 +13,7 @@ import sys
 import urllib.parse
 from pathlib import Path
 
+import behaviour
 import generated
 import traffic
 from lab import ROOT
@@ -52,9 +53,10 @@ def prepare_machine():
     certificate = make_certificate(SERVER / "tls", "site", "DNS:example.org")
     certificate.bundle()
     traffic.start_backends(certificate)
+    behaviour.start_backends()
 
 
-def ask_original(path, requests):
+def serving_original(path):
     """The original gets one more listener, which refuses nobody and so shows that it has started."""
     work = SERVER / "work"
     if path.suffix == ".cfg":
@@ -66,7 +68,11 @@ def ask_original(path, requests):
             f"{NGINX} {outer} http {{ access_log off; {inner} server {{ listen {READY}; }} }}"
         )
         command = ["nginx", "-e", "stderr", "-p", str(work), "-c", "nginx.conf"]
-    with serving(command, READY, work):
+    return serving(command, READY, work)
+
+
+def ask_original(path, requests):
+    with serving_original(path):
         return {request: traffic.send(request) for request in {*requests, *map(normalized, requests)}}
 
 
@@ -111,10 +117,31 @@ def judge(text, request, originals, converted):
     return next((verdict for verdict, holds in verdicts.items() if holds), None)
 
 
+def convert(cluster, path):
+    return json.loads(run(cluster.binary, "convert", "--format", "json", path, check=False).stdout)
+
+
+def observe_originals(only):
+    observations = {}
+    for name, text in behaviour.CONFIGURATIONS.items():
+        if only in name:
+            path = SERVER / "work" / name
+            path.write_text(text)
+            with serving_original(path):
+                observations[path] = behaviour.observe()
+    return observations
+
+
+def compare_behaviour(cluster, originals):
+    found = {}
+    for path, original in originals.items():
+        apply(cluster, convert(cluster, path))
+        found[path.name] = behaviour.differences(original, behaviour.observe())
+    check(f"failures, headers, sizes and timeouts agree: {found}", holds=not any(found.values()))
+
+
 def compare(cluster, paths, count):
-    conversions = {
-        path: json.loads(run(cluster.binary, "convert", "--format", "json", path, check=False).stdout) for path in paths
-    }
+    conversions = {path: convert(cluster, path) for path in paths}
     open_ones = [path for path in paths if not conversions[path]["complete"]]
     for path in open_ones:
         reasons = {
@@ -175,7 +202,10 @@ def main():
         cluster.configure(
             [None], gatewayFile=None, virtualAddress=None, fileRoots=["/srv/site", "/srv/blog", "/srv/empty"]
         )
+        # The originals need their ports before the node takes them.
+        observations = observe_originals(options.only)
         compare(cluster, [path for path in paths if options.only in path.name], options.requests)
+        compare_behaviour(cluster, observations)
 
 
 if __name__ == "__main__":

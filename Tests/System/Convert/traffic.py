@@ -17,6 +17,9 @@ from lab.waiting import TIMEOUT
 
 ANY_CERTIFICATE = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 ANY_CERTIFICATE.check_hostname, ANY_CERTIFICATE.verify_mode = False, ssl.CERT_NONE
+HOP_HEADERS = {"connection", "content-length"}
+# The gateway sends these even if the original does not, so behaviour.py compares their values.
+GATEWAY_HEADERS = {"x-real-ip", "x-request-id", *(f"x-forwarded-{name}" for name in ("for", "proto", "host", "prefix"))}
 
 
 class Request(NamedTuple):
@@ -51,7 +54,8 @@ class Echo(BaseHTTPRequestHandler):
     wbufsize = -1
 
     def respond(self):
-        headers = {name.lower(): value for name, value in self.headers.items() if name.lower().startswith("x-test-")}
+        names = {name.lower() for name in self.headers} - HOP_HEADERS - GATEWAY_HEADERS - {"host"}
+        headers = {name: ", ".join(self.headers.get_all(name)) for name in names}
         seen = [self.server.server_port, self.requestline.split()[1], self.headers["Host"], sorted(headers.items())]
         self.send_response(200)
         self.send_header("X-Echo", base64.b64encode(json.dumps(seen).encode()).decode())

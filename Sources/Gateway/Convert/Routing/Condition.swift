@@ -21,6 +21,13 @@ indirect enum Condition {
         .test(.path(PathLiteral(text, isExact: isExact, ignoresCase: ignoresCase)))
     }
 
+    static func pathMatching(_ expression: StaticString) -> Condition {
+        guard let condition = try? SearchExpression("\(expression)").pathCondition() else {
+            preconditionFailure("the converter's own expressions are valid")
+        }
+        return condition
+    }
+
     /// A route for GET also takes HEAD, so HEAD has to be excluded first if it is not meant.
     static func methods(_ methods: Set<String>) -> Condition {
         guard methods.contains("GET"), !methods.contains("HEAD") else { return .test(.methods(methods)) }

@@ -41,7 +41,7 @@ struct RoutePath {
                     template + "/{part\(index + 1)}"
                 )
             } else {
-                regex = expression(literal.characters) + (literal.isExact ? "" : ".*")
+                regex = "^" + expression(literal.characters) + (literal.isExact ? "$" : ".*")
                 break
             }
             (depth, isExact) = (depth + (text.isEmpty ? 0 : 1), isLast && literal.isExact)

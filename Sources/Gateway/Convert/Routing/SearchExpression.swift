@@ -59,7 +59,40 @@ struct SearchExpression {
     }
 
     /// Whether every text in which the expression is found contains this one.
-    func requires(_ text: String) -> Bool { nodes.contains(text.utf8.map(Node.literal)) }
+    func requires(_ text: String) -> Bool { Self.anchored(nodes).contains(text.utf8.map(Node.literal)) }
+
+    /// For an expression such as `^/api/(v[12].*)$`, the text before the group that takes all the rest.
+    var textBeforeOnlyGroup: String? {
+        guard nodes.first == .start, nodes.last == .end else { return nil }
+        let (text, tail) = Self.leadingText(of: nodes.dropFirst().dropLast())
+        guard tail.count == 1, case .group(_, isCapturing: true) = tail[0] else { return nil }
+        return text
+    }
+
+    /// Returns the expression with one extension in place of a choice such as `\.(php|phar)`, or of the careless `.php`.
+    func narrowed(toExtension suffix: String) -> SearchExpression? {
+        let letters = suffix.utf8.map(Node.literal)
+        let dot = Node.literal(UInt8(ascii: "."))
+        var narrowed = self
+        narrowed.nodes.replace([.set(".")] + letters, with: [dot] + letters)
+        for (index, node) in nodes.enumerated().dropFirst() where nodes[index - 1] == dot {
+            switch node {
+            case .group(let options, _), .repeated(.group(let options, _), quantifier: "?"):
+                guard options.contains(letters) else { continue }
+                narrowed.nodes.replaceSubrange(index...index, with: letters)
+                return narrowed
+            case .literal, .set, .start, .end, .repeated: continue
+            }
+        }
+        return narrowed.nodes == nodes ? nil : narrowed
+    }
+
+    /// Adds the anchors by which `validate` knows that an expression is meant to match the whole text.
+    static func confirmingEnds(of source: String) -> String {
+        let ends = RegexEnds(source)
+        guard ends.start == .unstated else { return source }
+        return "^" + source + (ends.end == .unstated ? "$" : "")
+    }
 
     /// Patterns that together match what the expression finds. There are several if one would be too long.
     func patterns() throws(Unsupported) -> [Pattern] { try patterns(for: Self.anchored(nodes), depth: 0) }
@@ -73,7 +106,11 @@ struct SearchExpression {
     private func patterns(for nodes: [Node], depth: Int) throws(Unsupported) -> [Pattern] {
         let (source, folded) = (try Self.write(nodes, folding: false), try Self.write(nodes, folding: ignoresCase))
         if let automaton = try? LinearRegex(folded) {
-            return [Pattern(source: source, caseSensitiveSource: folded, automaton: automaton)]
+            return [
+                Pattern(
+                    source: Self.confirmingEnds(of: source), caseSensitiveSource: Self.confirmingEnds(of: folded),
+                    automaton: automaton)
+            ]
         }
         let groups = nodes.indices.compactMap {
             if case .group(let options, _) = nodes[$0] { ($0, options) } else { nil }

@@ -27,7 +27,8 @@ from lab.process import run, serving
 SERVER = Path("/srv")
 READY = 7999
 PASSWORD = "sesame"
-SCRIPT = "<?php echo json_encode([$_SERVER['SCRIPT_NAME'], $_SERVER['REQUEST_URI'], $_SERVER['APP_SECRET'] ?? '']);"
+SCRIPT = """<?php $names = ['SCRIPT_NAME', 'REQUEST_URI', 'PATH_INFO', 'APP_SECRET'];
+echo json_encode([...array_map(fn($name) => $_SERVER[$name] ?? '', $names), $_GET]);"""
 FILES = {
     **{f"site/{name}": name for name in ("index.html", "docs/guide.html", "static/site.css", "private/notes.txt")},
     **{f"blog/{name}.php": SCRIPT for name in ("index", "wp-login", "wp-admin/index", "uploads/shell", "cache/run")},

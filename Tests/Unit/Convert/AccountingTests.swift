@@ -25,7 +25,7 @@ struct AccountingTests {
     }
 
     @Test(arguments: [
-        "if ($http_a) { return 403; }", "auth_request /check;", "proxy_pass http://$backend;",
+        "if ($invalid_referer) { return 403; }", "auth_request /check;", "proxy_pass http://$backend;",
         "rewrite ^/a/(.*) /b/$1 last;", "allow office;",
         "access_by_lua_block { if a then return end }", "uwsgi_pass 10.0.0.1:1;", "root /srv/$host;",
         "valid_referers none;", "secure_link $arg_a;",

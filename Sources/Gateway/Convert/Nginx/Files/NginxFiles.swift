@@ -1,152 +1,173 @@
-import Posix
-
-/// The settings of a location that serves files or runs PHP.
+/// Finds the targets of a location that has no backend of its own.
 struct NginxFiles {
-    private(set) var settings = Members()
-    /// The prefix that an `alias` stands for.
-    private(set) var base: String?
-    /// The location that runs the scripts, or that gets the requests without a file.
-    private(set) var handler: NginxScope?
-    private(set) var isSingleFile = false
     private let location: NginxLocation
     private let server: NginxServer
+    private let search: NginxFileSearch
 
     private var scope: NginxScope { location.scope }
-    private var runsScripts: Bool { !scope.block.all("fastcgi_pass").isEmpty }
 
-    /// Returns nil if the location has no root.
-    init?(_ location: NginxLocation, _ server: NginxServer) throws(Unsupported) {
-        (self.location, self.server) = (location, server)
-        guard let line = scope.last("root", "alias")?.used() else {
-            if scope.block.name == "location", scope.block.all("return", "rewrite", "deny").isEmpty {
-                scope.block.used().report("it has no `root`, so it responds with 404")
-            }
-            guard runsScripts else { return nil }
+    init(_ location: NginxLocation, _ server: NginxServer) {
+        self.location = location
+        self.server = server
+        search = NginxFileSearch(location.scope, server)
+    }
+
+    /// The first target whose condition holds gets a request.
+    func targets() throws(Unsupported) -> [NginxTarget] {
+        guard let root = try NginxRoot(scope) else { return [try targetWithoutFiles(nil)] }
+        guard search.triesPath else { return [try targetWithoutFiles(root)] }
+        if namesSingleFile(root) {
+            return [singleFile(root.file(for: location.path), at: location.path, from: root)]
+        }
+        try refuseHiddenPath(in: root)
+        let files = filesTarget(in: root)
+        if search.extensions.contains("php"), try scriptedSite(in: root, files, front: nil) == nil { throw .noScript }
+        switch search.fallback {
+        case .notFound:
+            if let site = try scriptedSite(in: root, files, front: nil) { return try site.targets() }
+            return try indexTargets(files, root) + [files]
+        case .file(let name):
+            return try targets(files, root, fallback: root.directory + name, owner: location)
+        case .page(let path):
+            let page = try server.page(at: path)
+            return try targets(files, root, fallback: page.file, owner: page.owner)
+        case .script(let call):
+            guard let site = try scriptedSite(in: root, files, front: call) else { throw .noScript }
+            return try site.targets()
+        case .backend(let handler):
+            var target = try backendTarget(handler)
+            target.action.base = files.action.base
+            target.action.settings = files.action.settings + target.action.settings
+            target.action.settings["files", "ignoreHtaccess"] = true
+            return target.separatingHeaders(ofFilesIn: location)
+        }
+    }
+
+    /// The target for a path that `rewrite` has changed.
+    ///
+    /// - Parameter exactPath: The client's path, if there can be only one.
+    func target(after change: PathChange, exactPath: String?) throws(Unsupported) -> NginxTarget {
+        guard let root = try NginxRoot(scope) else { throw .rewrite }
+        let file = root.file(for: change.replacement)
+        if let prefix = change.prefix {
+            guard case .notFound = search.fallback else { throw NginxFileSearch.unsupported }
+            return filesTarget(in: NginxRoot(line: root.line, directory: file.withoutFinalSlash, base: prefix))
+        }
+        guard let exactPath, file.baseName.contains(".") else { throw .oneFileForManyPaths }
+        return singleFile(file, at: exactPath, from: root)
+    }
+
+    private func targetWithoutFiles(_ root: NginxRoot?) throws(Unsupported) -> NginxTarget {
+        switch search.fallback {
+        case .backend(let handler):
+            return try backendTarget(handler)
+        case .script(let call):
+            return try NginxTarget(running: call, in: server)
+        case .file(let name):
+            guard let root else { break }
+            guard location.isExact else { throw .oneFileForManyPaths }
+            return singleFile(root.directory + name, at: location.path, from: root)
+        case .page:
+            throw root == nil
+                ? Unsupported("its directory depends on how nginx was built; add `root`") : .oneFileForManyPaths
+        case .notFound:
+            break
+        }
+        if root == nil, scope.block.name == "location", scope.block.all("rewrite").isEmpty {
+            scope.block.report("it has no `root`, so it responds with 404")
+        }
+        return NginxTarget(["respond": ["status": 404]], handler: scope)
+    }
+
+    private func backendTarget(_ handler: NginxScope) throws(Unsupported) -> NginxTarget {
+        let named = NginxLocation(scope: handler)
+        guard let fastCGI = try NginxFastCGI(named, server) else { return NginxTarget(proxying: named, in: server) }
+        return try NginxScripts(fastCGI: fastCGI, server: server).target()
+    }
+
+    private func namesSingleFile(_ root: NginxRoot) -> Bool {
+        guard root.base != nil, location.expression == nil else { return false }
+        if location.isExact { return !root.line.value.hasSuffix("/") || root.base != location.path }
+        let hasExtensions = [location.path, root.directory].allSatisfy { $0.baseName.dropFirst().contains(".") }
+        return hasExtensions && !root.line.value.hasSuffix("/")
+    }
+
+    /// An exact route serves its index.
+    private func singleFile(_ file: String, at path: String, from root: NginxRoot) -> NginxTarget {
+        let parent = NginxRoot(line: root.line, directory: String(file.dropLast(file.baseName.count + 1)), base: path)
+        let files = NginxFileOptions(scope: scope, server: server).members(for: parent)
+        var target = NginxTarget(["files": .object(files + ["index": .text(file.baseName)])], handler: scope)
+        target.action.base = path
+        return target.when(.path(path, isExact: true))
+    }
+
+    private func refuseHiddenPath(in root: NginxRoot) throws(Unsupported) {
+        let names = location.path.dropFirst(root.base?.count ?? 0).split(separator: "/")
+        if names.contains(where: { $0.hasPrefix(".") && $0 != ".well-known" }) {
+            throw Unsupported("names that start with a dot are never served; make that directory the route's root")
+        }
+    }
+
+    private func filesTarget(in root: NginxRoot) -> NginxTarget {
+        let options = NginxFileOptions(scope: scope, server: server)
+        var files = options.members(for: root)
+        if location.matchesDirectories {
+            options.accountForListings()
+            let pages = search.indexes.filter { !$0.hasSuffix(".php") }.distinct
+            files["index"] = pages == ["index.html"] ? nil : .list(pages.map(Setting.text))
+        }
+        files["extensions"] = .texts(search.extensions.distinct)
+        var target = NginxTarget(["files": .object(files)], handler: scope)
+        target.action.base = root.base
+        return target
+    }
+
+    private func scriptedSite(in root: NginxRoot, _ files: NginxTarget, front: NginxScriptCall?) throws(Unsupported)
+        -> NginxScriptedSite?
+    {
+        try NginxScriptedSite(location, server, root: root, search: search, files: files, front: front)
+    }
+
+    private func targets(_ files: NginxTarget, _ root: NginxRoot, fallback file: String, owner: NginxLocation)
+        throws(Unsupported) -> [NginxTarget]
+    {
+        guard !file.hasSuffix(".php"), !owner.isInternal else { throw NginxFileSearch.unsupported }
+        // The root of a route below the `alias` is a subdirectory, which lacks the fallback.
+        guard let name = root.name(of: file), location.path.count <= root.base?.count ?? .max else {
+            guard location.path.count > 1 || location.expression != nil else { throw NginxFileSearch.unsupported }
+            search.source.report("its fallback lies outside the location's directory, so missing files get 404")
+            return [files]
+        }
+        search.source.report("only pages get the fallback; missing scripts, images and data get 404")
+        var target = files
+        target.action.settings["files", "fallback"] = .text(name)
+        target.headers = owner.scope
+        guard let site = try scriptedSite(in: root, files, front: nil) else {
+            return target.separatingHeaders(ofFilesIn: location)
+        }
+        search.source.report("subdirectories do not run their index script; give those that have one a route")
+        return [try site.directoryTarget()] + target.separatingHeaders(ofFilesIn: location)
+    }
+
+    /// nginx serves an index by an internal redirect, which may lead to another location.
+    private func indexTargets(_ files: NginxTarget, _ root: NginxRoot) throws(Unsupported) -> [NginxTarget] {
+        guard let directory = location.directory, let index = search.indexes.first else { return [] }
+        let owner = server.location(for: directory + index)
+        if owner.scope.block === scope.block || scope.block.name == "if" { return [] }
+        guard (try? server.page(at: directory + index))?.file == root.file(for: directory + index) else {
+            guard directory == "/", !owner.refusesEveryone(in: server) else { return [] }
             throw Unsupported(
-                "the gateway needs its own copy of the site to find scripts; add `root`, see docs/traffic/php.md")
+                "its index is served by line \(owner.scope.block.line.number); write an exact route for /")
         }
-        let root = resolve(line.value, relativeTo: "/usr/share/nginx/").withoutFinalSlash
-        guard !root.contains("$") else {
-            throw Unsupported("the directory depends on a variable; write a route for each")
-        }
-        let indexes = scope.all(["index"]).flatMap { $0.used().arguments }
-        let pages = indexes.filter { !$0.hasSuffix(".php") && !$0.contains("/") }
-        settings["files"] = ["root": .text(root), "index": pages == ["index.html"] ? nil : .texts(pages)]
-        if line.name == "alias" {
-            guard scope.block.all("alias").last === line, !location.path.isEmpty else {
-                throw Unsupported("only the `alias` of a path is converted")
-            }
-            base = location.path
-            if !line.value.hasSuffix("/"), root.baseName.contains("."),
-                !location.isPrefix || location.path.baseName.contains(".")
-            {
-                settings["files"] = [
-                    "root": .text(String(root.dropLast(root.baseName.count + 1))), "index": .text(root.baseName),
-                ]
-                isSingleFile = true
-            }
-        }
-        server.draft.setup.allowFiles(below: root)
-        let front = scope.block.all("try_files").converted { [try tryFiles($0.arguments)] }.last?[0]
-        if handler == nil { try addScripts(front: front, hasIndex: indexes.contains("index.php")) }
+        var target = files
+        target.headers = owner.scope
+        let takesAll = server.location(for: "\(directory)other/\(index)").scope.block === owner.scope.block
+        return [target.when(takesAll ? .pathMatching("/$") : .path(directory, isExact: true))]
     }
+}
 
-    /// Returns the script that gets the requests without a file, if there is one.
-    private mutating func tryFiles(_ words: [String]) throws(Unsupported) -> String? {
-        let unsupported = Unsupported("only the usual forms are converted; see `files` in docs/traffic/files.md")
-        let extensions = words.compactMap { $0.removing(prefix: "$uri.") }
-        let others = words.filter {
-            !$0.hasPrefix("$uri.") && !$0.isOne(of: "$uri $uri/ $uri/index.html $fastcgi_script_name =404")
-        }
-        // The gateway always tries the path itself, and a fallback last.
-        guard words.contains("$uri") || runsScripts, others.count <= 1, !extensions.contains("php"),
-            others.isEmpty || others.last == words.last(where: { $0 != "=404" })
-        else { throw unsupported }
-        settings["files", "extensions"] = .texts(extensions)
-        guard let last = others.first else { return nil }
-        if let named = server.scope.block.all("location", withValue: last).first, last.hasPrefix("@") {
-            guard !runsScripts, !named.all("proxy_pass").isEmpty, named.all("return", "rewrite", "if").isEmpty else {
-                throw unsupported
-            }
-            handler = server.scope.entering(named.used())
-            return nil
-        }
-        let file = String(last.prefix { $0 != "?" && $0 != "$" })
-        if file.hasPrefix("/"), file.hasSuffix(".php") { return file }
-        guard file == last, let name = file.removing(prefix: base?.withoutFinalSlash ?? ""), name.hasPrefix("/") else {
-            throw unsupported
-        }
-        let owner = server.location(for: file) ?? scope
-        guard owner.last("root", "alias")?.value == scope.last("root", "alias")?.value,
-            owner.block.all("proxy_pass", "return").isEmpty
-        else { throw unsupported }
-        settings["files", "fallback"] = .text(name)
-        return nil
-    }
-
-    /// A route with a FastCGI upstream runs every script below it, so it gets one only if nginx would run them too.
-    private mutating func addScripts(front: String?, hasIndex: Bool) throws(Unsupported) {
-        let directory = location.path.withoutFinalSlash
-        let isDirectory = location.isPrefix && !directory.baseName.contains(".")
-        let script = front ?? (hasIndex && isDirectory ? "\(directory)/index.php" : nil)
-        guard let runner = runsScripts ? scope : script.flatMap(server.location),
-            let line = runner.block.all("fastcgi_pass").last,
-            runner.last("root", "alias")?.value == scope.last("root", "alias")?.value
-        else {
-            if front != nil { throw Unsupported("no location with `fastcgi_pass` and the same root takes its script") }
-            return
-        }
-        let runsOthers =
-            runsScripts || isDirectory && server.location(for: "\(directory)/other.php")?.block === runner.block
-        // Without a script in `try_files`, paths that name no file must get 404, as they do if `script` does not exist.
-        let fallback = (runsOthers ? front : script) ?? "/no-such-script.php"
-        let variant: Members = [
-            "protocol": "fastcgi", "script": fallback == "/index.php" ? nil : .text(fallback),
-            "onlyScript": runsOthers ? nil : true,
-        ]
-        var parameters = runner.all(["fastcgi_param"]).converted(parameter).reduce(variant, +)
-        // nginx sends no file from this location, but a route with `files` sends those that are not scripts.
-        if runsScripts, parameters["onlyScript"] != nil {
-            (parameters["root"], settings["files"]) = (settings["files", "root"], nil)
-        } else if runsScripts, !location.matchesOnlyScripts {
-            throw Unsupported(
-                "the gateway runs only .php files, and would send others as they are; see docs/traffic/php.md")
-        }
-        guard
-            let upstream = [line].converted({ try server.upstreams.upstream(for: $0.value, parameters, from: $0) })
-                .first
-        else { return }
-        settings += ["upstream": .text(upstream)] + NginxProxy.backendSettings(in: runner, prefix: "fastcgi")
-        handler = runner
-    }
-
-    private func parameter(_ line: Directive) throws(Unsupported) -> Members? {
-        let value = (line.arguments.dropFirst().first ?? "").replacing("$realpath_root", with: "$document_root")
-        if line.value == "SCRIPT_FILENAME" {
-            let root = value.removing(suffix: "$fastcgi_script_name")?.withoutFinalSlash
-            if value == "$request_filename" || root == "$document_root"
-                || root == scope.last("root")?.value.withoutFinalSlash
-            {
-                return [:]
-            }
-            if let script = value.removing(prefix: "$document_root"), !script.contains("$") {
-                return ["script": .text(script), "onlyScript": true]
-            }
-            throw Unsupported("set `root` and `script` of the upstream; see docs/traffic/php.md")
-        }
-        let standard =
-            "SERVER_ REMOTE_ REQUEST_ DOCUMENT_ CONTENT_ SCRIPT_ PATH_ QUERY_STRING GATEWAY_ REDIRECT_STATUS HTTP_PROXY HTTP_HOST"
-        if standard.words.contains(where: line.value.hasPrefix) || line.value == "HTTPS" && value.contains("$") {
-            line.drop("the gateway sets the standard variables of FastCGI itself")
-            return nil
-        }
-        if line.value.hasPrefix("HTTP_"), value.contains("$") {
-            throw Unsupported("a client could supply this value; set the header in `requestHeaders`")
-        }
-        if value.contains("$") {
-            line.report("only fixed values are converted; see `parameters` in docs/traffic/php.md")
-        }
-        return value.contains("$")
-            ? nil : ["parameters": [line.value: server.draft.setup.hidingSecret(value, named: line.value, from: line)]]
-    }
+extension Unsupported {
+    static let noScript = Unsupported("no location with `fastcgi_pass` takes its script; see docs/traffic/php.md")
+    fileprivate static let oneFileForManyPaths = Unsupported(
+        "only an exact path can get a fixed file; use `respond` with `${file:…}`, or `files.fallback`")
 }

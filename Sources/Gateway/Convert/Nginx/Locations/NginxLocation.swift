@@ -1,81 +1,109 @@
 /// A location, or a server for the requests that match none of its locations.
 struct NginxLocation {
-    let scope: NginxScope
-    private(set) var modifier = ""
+    private(set) var scope: NginxScope
+    private(set) var modifier: String = ""
     /// Percent-encoded, and empty unless the location has a prefix or an exact path.
-    private(set) var path = ""
-    private(set) var condition = Condition.always
+    private(set) var path: String = ""
+    /// The regular expression, as it is written.
+    private(set) var expression: String?
+    private(set) var condition: Condition = .always
     /// Whether every path that it matches has `.php` in it.
-    private(set) var matchesOnlyScripts = false
+    private(set) var matchesOnlyScripts: Bool = false
+    /// The paths that nginx would run as scripts, if `condition` has only those of them with the extension `.php`.
+    private(set) var allScripts: Condition?
 
     var isPrefix: Bool { modifier == "" || modifier == "^~" }
+    var isExact: Bool { modifier == "=" }
+    var isInternal: Bool { scope.last("internal") != nil }
+    var isProxy: Bool { !block.all("proxy_pass", "grpc_pass").isEmpty }
+    var hasBackend: Bool { isProxy || !block.all("fastcgi_pass").isEmpty }
     private var block: Directive { scope.block }
+
+    /// The path of the directory that it names, with a final slash.
+    var directory: String? {
+        if path.hasSuffix("/") { return path }
+        return isPrefix && !path.baseName.contains(".") ? path + "/" : nil
+    }
+
+    /// An expression for extensions is taken to match no directory.
+    var matchesDirectories: Bool {
+        guard let expression else { return isPrefix || path.hasSuffix("/") }
+        return !(expression.contains("\\.") && expression.hasSuffix("$"))
+    }
 
     init(scope: NginxScope) { self.scope = scope }
 
     init(parsing scope: NginxScope) throws(Unsupported) {
+        self.scope = scope
         let text = scope.block.arguments.joined()
-        (self.scope, modifier) = (scope, ["=", "^~", "~*", "~"].first(where: text.hasPrefix) ?? "")
+        modifier = ["=", "^~", "~*", "~"].first(where: text.hasPrefix) ?? ""
         let source = String(text.dropFirst(modifier.count))
-        if modifier.hasPrefix("~") {
-            let expression = try SearchExpression(source, ignoresCase: modifier == "~*", isDecoded: true)
-            (condition, matchesOnlyScripts) = (try expression.pathCondition(), expression.requires(".php"))
-        } else {
+        guard modifier.hasPrefix("~") else {
             path = PathLiteral.encoding(source)
-            (condition, matchesOnlyScripts) = (.path(path, isExact: modifier == "="), path.hasSuffix(".php"))
+            condition = .path(path, isExact: isExact)
+            matchesOnlyScripts = path.hasSuffix(".php")
+            return
         }
+        expression = source
+        var search = try SearchExpression(source, ignoresCase: modifier == "~*", isDecoded: true)
+        if !block.all("fastcgi_pass").isEmpty, let narrowed = search.narrowed(toExtension: "php") {
+            allScripts = try search.pathCondition()
+            search = narrowed
+        }
+        condition = try search.pathCondition()
+        matchesOnlyScripts = search.requires(".php")
+    }
+
+    func entering(_ branch: Directive?) -> NginxLocation {
+        var location = self
+        location.scope = branch.map(scope.entering) ?? scope
+        return location
+    }
+
+    func refusesEveryone(in server: NginxServer) -> Bool {
+        server.holds(NginxAccess.refusal(in: scope, server.draft).condition, for: PathLiteral("/"))
+    }
+
+    /// Accounts for the lines that would serve requests, if none gets that far.
+    func dropContent() {
+        for line in block.all("try_files", "proxy_pass", "grpc_pass", "fastcgi_pass") { line.drop(Note.unused) }
     }
 
     func rules(in server: NginxServer) -> [Rule] {
-        if let line = scope.last("internal")?.used() {
-            for child in block.children { child.drop("clients cannot reach an internal location") }
-            block.all("alias").last?.fail("X-Accel-Redirect has no effect; let the application send these files")
-            if block.all("fastcgi_pass").isEmpty { return [Rule(block, .respond(404))] }
-            // A route that refused the script's own path would also refuse the requests that lead to the script.
-            line.report("requests for the script's own path are redirected to /, instead of getting 404")
-            return [Rule(block, .finish(with: ["redirect": ["to": "/", "status": 302]]))]
+        if let line = scope.last("internal") {
+            account(forInternal: line.used(), in: server)
+            return [Rule(block, .respond(404))]
         }
-        let content = [block].converted { _ in try self.content(in: server) }.first ?? [Rule(block, .respond(403))]
-        let rules = [NginxAccess.refusal(in: scope, server.draft)] + content
-        return block.name == "server" ? rules : NginxRewrites(scope: scope).rules(then: rules)
+        if block.name == "server" { return NginxContent(location: self, server: server).rules() }
+        let rules = NginxRewrites(location: self, server: server).rules { branch in
+            NginxContent(location: self, server: server, branch: branch).rules()
+        }
+        return limitedMethodRules(in: server) + rules
     }
 
-    private func content(in server: NginxServer) throws(Unsupported) -> [Rule] {
-        let isProxy = !block.all("proxy_pass", "grpc_pass").isEmpty
-        var (action, handler, reach) = (Action(), scope, Condition.always)
-        if !isProxy {
-            guard let files = try NginxFiles(self, server) else { return [Rule(block, .respond(404))] }
-            (action.settings, action.base, handler) = (files.settings, files.base, files.handler ?? scope)
-            if files.isSingleFile { reach = .path(path, isExact: true) }
+    /// For the methods that `limit_except` does not list, nginx runs none of the location's `return`, `rewrite` and `if`.
+    private func limitedMethodRules(in server: NginxServer) -> [Rule] {
+        guard let limit = block.all("limit_except").last, !block.all("return", "rewrite", "if").isEmpty else {
+            return []
         }
-        for line in handler.block.all("proxy_pass", "grpc_pass").suffix(1) {
-            let location = isProxy ? self : NginxLocation(scope: handler)
-            if [line].converted({ try NginxProxy(location: location).add($0, to: &action, in: server) }).isEmpty {
-                return [Rule(block, .respond(502))]
-            }
+        var methods = Set(limit.arguments.map { $0.uppercased() })
+        if methods.contains("GET") { methods.insert("HEAD") }
+        return [Rule(limit, if: .not(.methods(methods)), .jump(NginxContent(location: self, server: server).rules()))]
+    }
+
+    /// An internal location to which no directive leads is there for the `X-Accel-Redirect` of a backend.
+    private func account(forInternal line: Directive, in server: NginxServer) {
+        let isReferenced = server.redirectsInternally(to: self)
+        dropContent()
+        if !isReferenced || block.all("fastcgi_pass").isEmpty {
+            for child in block.children { child.drop("clients cannot reach an internal location") }
         }
-        for page in handler.all(["error_page"])
-        where page.arguments.contains(where: { $0.hasPrefix("=") || $0.hasPrefix("@") }) {
-            page.fail("it sends failed requests elsewhere; see `files.fallback`, `errors` and backup backends")
+        guard !isReferenced, !path.hasSuffix(".html") else { return }
+        let advice = "X-Accel-Redirect has no effect; let the application send these files itself"
+        if hasBackend || !block.all("root", "alias").isEmpty || isPrefix && server.hasBackends {
+            line.fail(advice)
+        } else if server.hasBackends {
+            line.report(advice)
         }
-        NginxRouteSettings.add(of: scope, handler: handler, to: &action, in: server)
-        // After an internal redirect, the access rules of the other location apply too.
-        var rules = handler.block === block ? [] : [NginxAccess.refusal(in: handler, server.draft)]
-        if ["allow", "deny", "auth_basic"].contains(where: {
-            handler.last($0) != nil && handler.last($0) !== scope.last($0)
-        }) {
-            block.used().report(
-                "its files get the access rules of the location in line \(handler.block.line.number) too")
-        }
-        // A prefix such as `/api` also takes `/apis`, but only whole segments can be replaced.
-        if let prefix = action.pathChange?.prefix ?? action.base {
-            rules.append(Rule(block, if: .not(.all([reach, PathChange.segments(prefix)])), .respond(404)))
-        }
-        let finish = Rule.Effect.finish { [action] earlier in
-            let (change, settings) = (earlier.pathChange ?? action.pathChange, action.settings + earlier.settings)
-            earlier = action
-            (earlier.pathChange, earlier.settings) = (change, settings)
-        }
-        return rules + [Rule(block, finish)]
     }
 }

@@ -1,81 +1,154 @@
-/// Translates `return` and `rewrite` in one block. They run before its access rules.
+/// Translates `return`, `rewrite`, `if` and `break` in one block. They run before its access rules.
 struct NginxRewrites {
-    let scope: NginxScope
+    /// Gives the rules that follow, for the last `if` that has matched without ending the block.
+    typealias Continuation = (_ branch: Directive?) -> [Rule]
+    typealias BreakHandler = (PathChange, _ branch: Directive?) -> [Rule]
 
-    func rules(then next: [Rule]) -> [Rule] {
-        scope.block.all("return", "rewrite", "if").converted { line -> [Rule] in
-            switch line.name {
-            case "return": [Rule(line, try response(line))]
-            case "rewrite": try rewrite(line, then: next)
-            default: [try hostCheck(line)]
+    /// An `if` that only changes settings.
+    private struct Branch {
+        let block: Directive
+        let condition: Condition
+    }
+
+    let location: NginxLocation
+    let server: NginxServer
+    /// What is known of the path after an internal redirect, whereas routes see the client's.
+    var changedPath: PathLiteral?
+
+    /// Each of them repeats the rules that follow.
+    private static let maxBranches = 8
+    private static let names = ["return", "rewrite", "if", "break"]
+
+    private var block: Directive { location.scope.block }
+
+    /// - Parameter onBreak: Serves the requests that `rewrite … break` has changed, in place of the block's own content.
+    func rules(onBreak: BreakHandler? = nil, then next: Continuation) -> [Rule] {
+        var rules: [Rule] = []
+        var branches: [Branch] = []
+        var remaining = block.all(Self.names)[...]
+        defer { for line in remaining { line.drop("an earlier line ends the block") } }
+        while let line = remaining.popFirst() {
+            do throws(Unsupported) {
+                switch line.name {
+                case "return":
+                    location.dropContent()
+                    return rules + Self.choosing(among: branches) { response(to: line, in: $0) }
+                case "rewrite":
+                    rules += try self.rules(for: NginxRewrite(line), before: remaining, branches, onBreak)
+                case "if":
+                    rules += try self.rules(forIf: line, &branches)
+                default:
+                    line.used()
+                    return rules + Self.choosing(among: branches, next)
+                }
+            } catch { line.fail("\(error)") }
+        }
+        return rules + Self.choosing(among: branches, next)
+    }
+
+    private static func choosing(among branches: [Branch], _ next: Continuation) -> [Rule] {
+        branches.reversed().map { Rule($0.block, if: $0.condition, .jump(next($0.block))) } + next(nil)
+    }
+
+    private func response(to line: Directive, in branch: Directive?, captures: [String: String] = [:]) -> [Rule] {
+        let responses = NginxResponses(location: location.entering(branch), server: server, captures: captures)
+        if changedPath != nil, line.arguments.contains(where: { $0.contains("$uri") || $0.contains("$1") }) {
+            line.fail("it uses a path that an earlier rule has changed; write its routes by hand")
+        }
+        return [line].converted(responses.rules(forReturn:)).first ?? [Rule(line, .respond(403))]
+    }
+
+    private func rules(forIf line: Directive, _ branches: inout [Branch]) throws(Unsupported) -> [Rule] {
+        if NginxCondition.testsForMissingFile(line), !location.isProxy {
+            // It is part of the search for files, which gives it a better outcome if it takes place.
+            line.drop(Note.unused)
+            return []
+        }
+        if NginxCondition.testsForMaintenance(line) {
+            line.report(NginxFileSearch.maintenanceNote)
+            return []
+        }
+        guard line.all("set").isEmpty else {
+            throw Unsupported("variables that depend on requests are not converted; write routes with `match`")
+        }
+        let test = NginxCondition(line: line, server: server, isPathChanged: changedPath != nil)
+        let cases = try test.cases()
+        let condition = Condition.any(cases.map(\.condition))
+        let lines = line.all(Self.names)
+        if let first = lines.first, first.name == "return" {
+            for other in lines { other.drop("an earlier line ends the block") }
+            line.used()
+            return cases.map {
+                Rule(line, if: $0.condition, .jump(response(to: first, in: line, captures: $0.captures)))
             }
-        }.flatMap(\.self) + next
-    }
-
-    func redirect(to target: String, status: Int, base: String? = nil) -> Rule.Effect {
-        let (redirect, headers): (Setting, HeaderChanges) = (
-            ["to": .text(target), "status": .number(status)], scope.responseHeaders
-        )
-        return .finish { ($0.settings["redirect"], $0.base, $0.responseHeaders) = (redirect, base, headers) }
-    }
-
-    /// The only `if` that is converted is the one that certbot writes.
-    private func hostCheck(_ line: Directive) throws(Unsupported) -> Rule {
-        let words = line.arguments.joined(separator: " ").filter { $0 != "(" && $0 != ")" }.words
-        guard words.dropLast() == ["$host", "="], line.children.map(\.name) == ["return"] else {
-            throw Unsupported("`if` is not converted; write a route with `match`, see docs/traffic/routes.md")
         }
-        return Rule(line, if: .hosts([words[2]]), try response(line.children[0].used()))
-    }
-
-    private func response(_ line: Directive) throws(Unsupported) -> Rule.Effect {
-        let code = Int(line.value) ?? 302
-        guard let text = scope.template(line.arguments.dropFirst(Int(line.value) == nil ? 0 : 1).first ?? "") else {
-            throw .placeholder
+        if lines.isEmpty || lines.map(\.name) == ["break"] && block.all(Self.names).last === line {
+            guard branches.count < Self.maxBranches else { throw Unsupported("the block has too many of them") }
+            lines.first?.used()
+            branches.append(Branch(block: line.used(), condition: condition))
+            return []
         }
-        if [301, 302, 303, 307, 308].contains(code) { return redirect(to: text, status: code) }
-        if code == 444 { line.report("clients get 403, instead of a closed connection") }
-        var headers = scope.responseHeaders
-        let type = headers.remove("content-type") ?? scope.block.all("default_type").last.map { .text($0.used().value) }
-        let body: Members = text.isEmpty ? [:] : ["body": .text(text), "type": type]
-        let response = Setting.object(["status": .number(code == 444 ? 403 : code)] + body)
-        return .finish { [headers] in ($0.settings["respond"], $0.responseHeaders) = (response, headers) }
+        return try redirects(in: line).map { Rule($0.source, if: .all([condition, $0.condition]), $0.effect) }
     }
 
-    private func rewrite(_ line: Directive, then next: [Rule]) throws(Unsupported) -> [Rule] {
-        guard 2...3 ~= line.arguments.count else { throw .arguments }
-        let (source, replacement, flag) = (line.value, line.arguments[1], line.arguments.dropFirst(2).first ?? "")
-        let capture = replacement.contains("$1") ? try PathChange.capture(in: source, isDecoded: true) : nil
+    private func redirects(in branch: Directive) throws(Unsupported) -> [Rule] {
+        let unsupported = Unsupported("within `if`, only responses, redirects and settings are converted; use `match`")
+        let inner = NginxRewrites(location: location.entering(branch), server: server, changedPath: changedPath)
+        var rules: [Rule] = []
+        for line in branch.all(Self.names) {
+            guard line.name == "rewrite" else { throw unsupported }
+            let rewrite = try NginxRewrite(line)
+            guard rewrite.redirects else { throw unsupported }
+            rules += try inner.rules(for: rewrite, before: [], [], nil)
+            if try rewrite.matchesEverything(below: location.path) { break }
+        }
+        for line in branch.used().all(Self.names) { line.drop("an earlier line ends the block") }
+        return rules
+    }
+
+    private func rules(
+        for rewrite: NginxRewrite, before later: ArraySlice<Directive>, _ branches: [Branch], _ onBreak: BreakHandler?
+    ) throws(Unsupported) -> [Rule] {
+        let line = rewrite.line.used()
+        if let changedPath {
+            if server.holds(.not(rewrite.matched), for: changedPath) { return [] }
+            throw Unsupported("it may match a path that an earlier rule has changed; write its routes by hand")
+        }
+        let isAnchored = line.value.hasPrefix("^")
         // Without an anchor, a prefix could be found later in the path too.
-        guard capture == nil || source.hasPrefix("^") || capture?.prefix.count ?? 0 <= 1 || flag == "break" else {
-            throw .rewrite
+        if let capture = rewrite.capture, !isAnchored, !(location.path + "/").hasPrefix(capture.prefix) {
+            guard rewrite.flag == .break else { throw .rewrite }
+            line.report("it applies only at the start of the path")
         }
-        let condition =
-            if let capture { PathChange.segments(capture.prefix) } else {
-                try SearchExpression(source, isDecoded: true).pathCondition()
-            }
-        if flag.isOne(of: "permanent redirect")
-            || ["http://", "https://", "$scheme"].contains(where: replacement.hasPrefix)
+        let effect: Rule.Effect
+        if rewrite.redirects {
+            effect = try NginxResponses(location: location, server: server).redirect(by: rewrite)
+        } else if block.name != "server",
+            rewrite.flag == .break || rewrite.flag == .proceed && later.first?.name == "break"
         {
-            let (rest, slash) = (
-                capture?.prefix.count ?? 0 <= 1 ? "{path}" : "{rest}", capture?.prefix.hasSuffix("/") == true ? "/" : ""
-            )
-            let text = (replacement.removing(suffix: "?") ?? replacement).replacing("\(slash)$1", with: "$0")
-            guard let target = scope.template(text, captures: capture?.group == 1 ? ["0": rest] : [:]) else {
-                throw .rewrite
+            let change = try rewrite.pathChange()
+            let rules = Self.choosing(among: branches) { branch in
+                onBreak?(change, branch)
+                    ?? NginxContent(location: location, server: server, branch: branch).rules(
+                        after: change, exactPath: exactPath(of: rewrite), isBreak: true)
             }
-            let query = replacement.hasSuffix("?") || target.contains("{query}") ? "" : "{query}"
-            let effect = redirect(to: target + query, status: flag == "permanent" ? 301 : 302, base: capture?.prefix)
-            // The paths that continue the prefix's last segment cannot be redirected, but must not reach a backend.
-            return [
-                Rule(line, if: condition, effect),
-                Rule(line, if: try SearchExpression(source, isDecoded: true).pathCondition(), .respond(404)),
-            ]
+            effect = .jump(rules)
+        } else {
+            guard onBreak == nil else { throw NginxFileSearch.unsupported }
+            let redirect = NginxInternalRedirect(rewrite: rewrite, exactPath: exactPath(of: rewrite), server: server)
+            effect = .jump(try redirect.rules(passing: rewrite.flag == .proceed ? later : []))
         }
-        let new = capture?.group == 1 ? replacement.removing(suffix: "$1") : replacement
-        guard flag == "break", !scope.block.all("proxy_pass").isEmpty, let new, !new.contains(where: "$?".contains)
-        else { throw .rewrite }
-        let change = try PathChange(prefix: capture?.prefix, replacement: new)
-        return [Rule(line, if: condition, .jump([Rule(line, .edit { $0.pathChange = change })] + next))]
+        return [Rule(line, if: rewrite.condition, effect)] + partialSegmentRules(of: rewrite)
     }
+
+    /// The paths that continue the last segment of a prefix cannot be rewritten, but must not reach a backend unchanged.
+    private func partialSegmentRules(of rewrite: NginxRewrite) -> [Rule] {
+        guard let capture = rewrite.capture, !capture.isWholePath, !capture.prefix.hasSuffix("/"),
+            !rewrite.line.value.contains("(/."), !location.path.hasPrefix(capture.prefix + "/")
+        else { return [] }
+        rewrite.line.report("only whole segments are replaced, so paths such as \(capture.prefix)-x get 404")
+        return [Rule(rewrite.line, if: .path(capture.prefix), .respond(404))]
+    }
+
+    private func exactPath(of rewrite: NginxRewrite) -> String? { location.isExact ? location.path : rewrite.exactPath }
 }

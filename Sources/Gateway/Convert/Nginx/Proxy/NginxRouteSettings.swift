@@ -1,4 +1,4 @@
-/// The settings that a location has whatever serves it: limits, compression and response headers.
+/// The settings that a location has whatever serves it: limits and compression.
 struct NginxRouteSettings {
     private let scope: NginxScope
     private let handler: NginxScope
@@ -9,7 +9,6 @@ struct NginxRouteSettings {
         let settings = NginxRouteSettings(scope: scope, handler: handler, draft: server.draft)
         action.settings["rateLimits"] = .texts(["limit_req", "limit_conn"].flatMap(settings.rateLimits))
         if ["gzip", "brotli", "zstd"].contains(where: { scope.isOn($0) }) { action.settings["compression"] = true }
-        action.responseHeaders = settings.responseHeaders()
         guard action.settings["upstream"] != nil || action.settings["files"] == nil else { return }
         settings.limitBodies(of: &action)
         settings.passPassword(in: &action)
@@ -39,23 +38,5 @@ struct NginxRouteSettings {
         if scope.last(directive) != nil { return NginxRateLimits(scope: scope, draft: draft).names(for: directive) }
         handler.last(directive)?.report("requests for the files of line \(scope.block.line.number) are counted too")
         return NginxRateLimits(scope: handler, draft: draft).names(for: directive)
-    }
-
-    /// One route serves both the files and the application, which have their own headers in nginx.
-    private func responseHeaders() -> HeaderChanges {
-        let ofApplication = NginxResponseHeaders(scope: handler).changes(behind: handler)
-        if handler.block === scope.block { return ofApplication }
-        let ofFiles = NginxResponseHeaders(scope: scope).changes(behind: handler)
-        if ofFiles == ofApplication { return ofFiles }
-        let line = handler.block.line.number
-        // Below `/`, a lifetime that is meant for files would make browsers keep all pages.
-        if scope.block.all("add_header", "expires").isEmpty || scope.block.arguments.last == "/"
-            || scope.block.name == "server"
-        {
-            scope.block.used().report("its files get the response headers of the location in line \(line)")
-            return ofApplication
-        }
-        scope.block.used().report("the requests that it passes to line \(line) get the response headers of its files")
-        return ofFiles
     }
 }

@@ -1,0 +1,78 @@
+/// Translates `types`, `default_type` and `charset`.
+struct NginxTypes {
+    let scope: NginxScope
+
+    private static let binary = "application/octet-stream"
+    private static let textTypes: [String: String] = [
+        "html": "text/html", "htm": "text/html", "txt": "text/plain", "js": "application/javascript", "xml": "text/xml",
+    ]
+    /// The extensions that a browser would show or run with the gateway's built-in types.
+    private static let activeExtensions: [String] = "html htm xhtml svg xml xsd xsl xslt js mjs pdf txt".words
+    /// The extensions in nginx's own mime.types. The gateway knows those that are still in use on the web.
+    private static let stockExtensions: Set<String> = Set(
+        """
+        3gp 3gpp 7z ai asf asx atom avi avif bin bmp cco crt css deb der dll dmg doc docx ear eot eps exe flv gif hqx htc
+        htm html ico img iso jad jar jardiff jng jnlp jpeg jpg js json kar kml kmz m3u8 m4a m4v mid midi mml mng mov mp3
+        mp4 mpeg mpg msi msm msp odg odp ods odt ogg pdb pdf pem pl pm png ppt pptx prc ps ra rar rpm rss rtf run sea
+        shtml sit svg svgz swf tcl tif tiff tk ts txt war wasm wbmp webm webp wml wmlc wmv woff woff2 xhtml xls xlsx xml
+        xpi xspf zip
+        """.words)
+
+    private var defaultType: String? { scope.last("default_type")?.used().value }
+
+    /// The value of `files.types`.
+    func members() -> Members {
+        var types = listedTypes()
+        if let line = scope.last("charset")?.used(), !line.value.lowercased().isOne(of: "utf-8 utf8") {
+            let parameter = line.value == "off" ? "" : "; charset=\(line.value)"
+            types.merge(Self.textTypes.mapValues { $0 + parameter }) { listed, _ in listed }
+        }
+        scope.last("source_charset")?.report("files are sent as they are, without recoding")
+        if let defaultType, defaultType != Self.binary { types["*"] = defaultType }
+        return Members(types.sorted { $0.key < $1.key }.map { ($0.key, .text($0.value)) })
+    }
+
+    /// nginx chooses the type of a `return` by the extension of the path too.
+    func typeOfResponse(to path: String) -> String? {
+        let suffix = path.baseName.split(separator: ".").dropFirst().last.map(String.init) ?? ""
+        let stock = Self.textTypes[suffix] ?? ["json": "application/json", "css": "text/css"][suffix]
+        return listedTypes()[suffix] ?? stock ?? defaultType
+    }
+
+    func reportCharsetOfBackends() {
+        guard let line = scope.last("charset"), line.value != "off" else { return }
+        line.report("it is not added to the Content-Type of backends, which have to name their charset themselves")
+    }
+
+    private func listedTypes() -> [String: String] {
+        let blocks = scope.all(["types"])
+        var types: [String: String] = [:]
+        for block in blocks {
+            for entry in block.used().children {
+                let suffixes = entry.arguments.map { $0.lowercased() }.filter { suffix in
+                    !suffix.contains(".") && !(Self.isFullList(block) && Self.stockExtensions.contains(suffix))
+                }
+                entry.drop("the gateway has its own content types")
+                for suffix in suffixes { types[suffix] = entry.used().name }
+            }
+        }
+        if let first = blocks.first, replacesStockTypes {
+            first.report("images, media and other known files that it omits keep their types; see `files.types`")
+            for suffix in Self.activeExtensions where types[suffix] == nil {
+                types[suffix] = defaultType ?? Self.binary
+            }
+        }
+        return types
+    }
+
+    /// Within a server, a list replaces the inherited one, unless that is included again beside it.
+    private var replacesStockTypes: Bool {
+        guard let owner = scope.blocks.dropFirst().last(where: { !$0.all("types").isEmpty }) else { return false }
+        return !owner.all("types").contains(where: Self.isFullList)
+            && !owner.all("include").contains { $0.value.baseName == "mime.types" }
+    }
+
+    private static func isFullList(_ block: Directive) -> Bool {
+        block.line.file.baseName == "mime.types" || block.children.count > 40
+    }
+}

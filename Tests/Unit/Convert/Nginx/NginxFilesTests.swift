@@ -1,0 +1,91 @@
+import Convert
+import Testing
+
+struct NginxFilesTests {
+    private static let php = #"location ~ \.php$ { fastcgi_pass 127.0.0.1:9000; }"#
+
+    @Test(arguments: [
+        ("", "followLinks: true, precompressed: false"),
+        ("gzip_static on;", "followLinks: true }"),
+        ("disable_symlinks on;", #"root: "/srv/a", precompressed"#),
+        ("types { text/plain html; }", #"html: "text/plain""#),
+        ("types { }", #"svg: "application/octet-stream""#),
+        ("include mime.types; types { model/obj obj; }", #"types: { obj: "model/obj" }"#),
+        ("default_type text/plain;", #""*": "text/plain""#),
+        ("charset koi8-r;", #"html: "text/html; charset=koi8-r""#),
+        ("try_files $uri =404;", "index: []"),
+        ("error_page 404 /404.html;", #"notFound: "/404.html""#),
+        ("location /b/ { alias /srv/c/; try_files $uri /b/index.html; }", #"fallback: "/index.html""#),
+        ("location ~ ^/b/(.*)$ { alias /srv/c/$1; }", #"root: "/srv/c""#),
+        ("index index.html index.php; \(php)", #"index: ["index.html", "index.php"]"#),
+        ("try_files $uri /index.php?$args; \(php)", "onlyScript: true"),
+        ("try_files $uri $uri.php?$args; \(php)", #"extensions: ["php"]"#),
+        (php, "ignoreHtaccess: true"),
+        ("fastcgi_param SERVER_PORT 443; \(php)", #"SERVER_PORT: "443""#),
+        ("fastcgi_param HTTP_HOST $host; \(php)", #"HTTP_HOST: "{host}""#),
+        (
+            #"location ~ \.php$ { fastcgi_pass php:9000; fastcgi_param SCRIPT_FILENAME /app$fastcgi_script_name; }"#,
+            #"protocol: "fastcgi", root: "/app""#
+        ),
+        (#"location ~ ^/(a|b)$ { deny all; }"#, #"regex: "^/(a|b)$""#),
+        ("location /b/ { deny all; }", #"pathReadings: ["slashes", "newline"]"#),
+        ("location = /a.json { return 200 1; }", #"type: "application/json""#),
+    ])
+    func converts(lines: String, expected: String) throws {
+        let converted = try Converted.nginx("root /srv/a; \(lines)")
+        #expect(converted.compact.replacing("\"", with: "").contains(expected.replacing("\"", with: "")))
+        #expect(converted.problems.isEmpty)
+        #expect(converted.conversion.warnings.isEmpty)
+    }
+
+    @Test(arguments: [
+        ("location /b/ { internal; } location / { proxy_pass http://a; }", "X-Accel-Redirect"),
+        ("autoindex on;", "lists no directories"),
+        ("location /.hidden/ { }", "start with a dot"),
+        ("try_files $uri /index.php;", "takes its script"),
+        ("try_files $uri /index.php =404; \(php)", "one fallback"),
+        ("fastcgi_param REMOTE_ADDR $http_x_client; \(php)", "another request"),
+        ("rewrite ^/b/(.*) /c/$1 last; location /c/d { deny all; }", "several locations"),
+        ("if ($http_x_forwarded_proto != https) { return 301 https://a/; }", "trustedProxies"),
+        ("if ($arg_debug) { return 403; }", "no route has this condition"),
+        ("location / { error_page 418 = @b; return 418; } location @b { proxy_pass http://b; }", "elsewhere"),
+    ])
+    func leavesUnconverted(lines: String, advice: String) throws {
+        let converted = try Converted.nginx("root /srv/a; \(lines)")
+        #expect(!converted.conversion.isComplete)
+        #expect(converted.text.contains(advice))
+    }
+
+    @Test(arguments: [
+        ("if (-f $document_root/maintenance.html) { return 503; }", "to maintenance"),
+        ("try_files $uri /index.html;", "only pages get the fallback"),
+        (#"location ~ \.php$ { fastcgi_pass php:9000; }"#, "each node needs the .php files in /srv/a"),
+        ("location /b { proxy_pass http://b/c; }", "/b-x get 404"),
+    ])
+    func reports(lines: String, note: String) throws {
+        let converted = try Converted.nginx("root /srv/a; \(lines)")
+        #expect(converted.conversion.isComplete)
+        #expect(converted.everything.contains(note))
+    }
+
+    @Test(arguments: ["on", "off"])
+    func anErrorPageReplacesThatOfABackendOnlyIfErrorsAreIntercepted(flag: String) throws {
+        let text = """
+            server {
+                error_page 502 /50x.html;
+                location = /50x.html { root /srv/errors; internal; }
+                location / { proxy_pass http://a; proxy_intercept_errors \(flag); }
+            }
+            """
+        let converted = try Converted(text, files: ["/srv/errors/50x.html": "Back soon"])
+        #expect(converted.conversion.isComplete)
+        #expect(converted.compact.contains(#""502": { body: "${file:/srv/errors/50x.html}", type: "text/html""#))
+        #expect(converted.compact.contains("backends: true") == (flag == "on"))
+    }
+
+    @Test func copiesNoPasswordFromACondition() throws {
+        let converted = try Converted.nginx("if ($http_x_origin_verify != hunter2) { return 403; } return 204;")
+        #expect(converted.conversion.isComplete)
+        #expect(!converted.everything.contains("hunter2"))
+    }
+}

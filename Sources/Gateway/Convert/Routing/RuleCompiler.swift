@@ -63,7 +63,7 @@ struct RuleCompiler {
         var branches: [Branch] = []
         defer { for branch in branches { failedTests.remove(branch.test) } }
         while let rule = rules.first {
-            if action != Action() { refuseStaleTests(of: rule, after: action) }
+            if action != Action() { refuseStaleTests(of: rule, after: action, on: match.listeners) }
             switch evaluate(rule.condition, in: match) {
             case .open(let test, let narrowed?) where depth < 48 && remainingTests > 0 && remainingBranches > 0:
                 remainingBranches -= 1
@@ -105,7 +105,7 @@ struct RuleCompiler {
     }
 
     /// A route sees the request as the client sent it, whereas a rule sees the changes of earlier rules.
-    private func refuseStaleTests(of rule: Rule, after action: Action) {
+    private func refuseStaleTests(of rule: Rule, after action: Action, on listeners: Set<String>) {
         let isStale = rule.condition.tests.contains { test in
             switch test {
             case .path, .pathPattern: action.pathChange != nil
@@ -114,7 +114,8 @@ struct RuleCompiler {
             case .listeners, .methods, .clients, .group: false
             }
         }
-        if isStale {
+        // No change of the request makes a rule for other listeners apply.
+        if isStale, !RuleCompiler(lines: 0).holds(.not(rule.condition), in: Match(listeners: listeners)) {
             rule.source.fail("it tests what an earlier rule has changed; write its routes by hand")
         }
     }

@@ -73,10 +73,8 @@ struct AccountingTests {
     }
 
     @Test func aSectionWithStatisticsKeepsItsServers() throws {
-        #expect(
-            try !Converted(
-                "listen a\n bind :80\n stats enable\n server-template a 2 a.org:80\nlisten b\n bind :81\n server a 10.0.0.1"
-            ).conversion.isComplete)
+        let converted = try Converted("listen a\n bind :80\n stats enable\n server-template a 2 a.org:80")
+        #expect(converted.compact.contains(#"backends: ["a.org:80"]"#))
     }
 
     @Test(arguments: [

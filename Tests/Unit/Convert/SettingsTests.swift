@@ -5,7 +5,7 @@ import Testing
 struct SettingsTests {
     @Test(arguments: [
         ("", #"health: { type: "none" }"#),
-        ("default-server check", #"health: { interval: "2s", timeout: "2s", fall: 3, lastResort: false }"#),
+        ("default-server check", #"health: { interval: "2s", fall: 3, lastResort: false }"#),
         (
             "option httpchk\n default-server check port 81 rise 1",
             #"type: "http", method: "OPTIONS", path: "/", port: 81"#
@@ -19,7 +19,7 @@ struct SettingsTests {
             "timeout connect 1500\n timeout server 0",
             #"timeouts: { connect: "1500ms", response: "168h", idle: "168h" }"#
         ),
-        ("balance source\n cookie SRV insert", #"sticky: { cookie: "SRV" }"#),
+        ("balance source\n cookie SRV insert dynamic", #"sticky: { cookie: "SRV" }"#),
         (
             "default-server ssl ca-file /ca.pem sni str(a.example.org) send-proxy-v2",
             #"tls: { authority: "/ca.pem", serverName: "a.example.org" }, proxyProtocol: "v2""#
@@ -68,7 +68,7 @@ struct SettingsTests {
     }
 
     @Test func aServerWithoutACheckStaysTheLastResort() throws {
-        #expect(try !Converted.haproxy("", backend: " server b 10.0.0.2:80 check").text.contains("lastResort"))
+        #expect(try Converted.haproxy("", backend: " server b 10.0.0.2:80 check").text.contains("lastResort: true"))
         #expect(try !Converted.haproxy("", backend: " server b 10.0.0.2:80 check port 8008").conversion.isComplete)
     }
 }

@@ -1,14 +1,24 @@
 import Posix
 
-/// The draft and the userlists, which the rules of all sections share.
+/// The draft and the sections that others refer to by name.
 struct HAProxyContext {
     let draft: Draft
-    let userlists: [Directive]
+    /// Its children are all sections.
+    let file: Directive
+
+    func section(_ kind: String, named name: String) -> Directive? { file.all(kind, withValue: name).first }
+
+    /// Returns the path of a file that a line names. A copy beside the configuration will do.
+    func locate(_ name: String, at line: Directive) -> String {
+        let withDirectory = name.split(separator: "/").suffix(2).joined(separator: "/")
+        let paths = [name, withDirectory, name.baseName].map { resolve($0, relativeTo: line.line.file) }
+        return paths.first { draft.reader.access.read($0) != nil } ?? name
+    }
 
     /// Returns the consumer group for those users of a list who are in any of the groups, or for all if there are none.
     /// Their passwords stay in the original file, from which a command imports them.
     func group(_ groups: [String], in name: String) throws(Unsupported) -> String {
-        guard let list = userlists.first(where: { $0.value == name })?.used() else {
+        guard let list = section("userlist", named: name)?.used() else {
             throw Unsupported("its userlist is missing; name that file too")
         }
         func names(after keyword: String, in line: Directive) -> [String] {

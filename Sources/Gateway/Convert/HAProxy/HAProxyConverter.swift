@@ -3,137 +3,136 @@ struct HAProxyConverter {
     private let context: HAProxyContext
     private var frontends: [ProxySection] = []
     private var backends: [String: ProxySection] = [:]
+    /// The option with which any frontend closes the connections of a backend.
+    private var closingOptions: [String: Directive] = [:]
     /// The upstream of each backend that is in use, which is nil if it has no servers.
     private var upstreams: [String: String?] = [:]
 
     private var draft: Draft { context.draft }
 
     static func convert(_ sections: [Directive], into draft: Draft) {
-        let userlists = sections.filter { $0.name == "userlist" }
-        var converter = HAProxyConverter(context: HAProxyContext(draft: draft, userlists: userlists))
+        var converter = HAProxyConverter(context: HAProxyContext(draft: draft, file: Directive(enclosing: sections)))
         converter.collect(sections)
         for frontend in converter.frontends { converter.convert(frontend) }
         // A rule that is left to the operator may need a backend that no converted rule leads to.
         let open = converter.frontends.flatMap { $0.all(["use_backend"]) }.filter { $0.outcome == .unconverted }
         let names = open.contains { $0.value.contains("%") } ? sections.map(\.value) : open.map(\.value)
         for name in names { _ = converter.upstream(for: name, port: nil) }
+        converter.convertAbortOnClose()
+        draft.applyDefaults(.haproxy)
     }
 
     private mutating func collect(_ sections: [Directive]) {
         let global = sections.filter { $0.name == "global" }.prefix(8).map { $0.used() }
-        var (latest, named): ([Directive], [String: [Directive]]) = ([], [:])
+        var latestDefaults: [Directive] = []
+        var namedDefaults: [String: [Directive]] = [:]
         for section in sections where section.name.isOne(of: "defaults frontend backend listen") {
-            let parents = section.argument(after: "from").map { named[$0] ?? [] }
+            let parents = section.argument(after: "from").map { namedDefaults[$0] ?? [] }
             if parents?.isEmpty == true { section.fail("its defaults are missing; name that file first") }
-            for page in section.all("errorfile")
-            where page.arguments.last?.hasSuffix("errors/\(page.value).http") == true {
-                page.drop("the gateway has error pages of its own")
-            }
-            let proxy = ProxySection(section: section, inherited: global + (parents ?? latest))
-            let serves = !section.all(
-                "server server-template default_backend use_backend monitor-uri redirect".words + [
-                    "http-request return", "http-request redirect",
-                ]
-            ).isEmpty
             if section.name == "defaults" {
-                latest = (parents ?? []).suffix(8) + [section.used()]
-                named[section.value] = latest
-            } else if proxy.last("disabled", "enabled")?.name == "disabled" {
-                section.drop("the section is disabled")
-            } else if section.name != "backend", !serves,
-                !section.all("stats enable", "stats uri", "http-request use-service").isEmpty
-            {
-                section.drop(Note.statistics)
+                latestDefaults = (parents ?? []).suffix(8) + [section.used()]
+                namedDefaults[section.value] = latestDefaults
             } else {
-                if section.name != "backend" { frontends.append(proxy) }
-                if section.name != "frontend" { backends[section.value] = proxy }
+                add(ProxySection(section: section, inherited: global + (parents ?? latestDefaults)))
             }
         }
     }
 
+    private mutating func add(_ proxy: ProxySection) {
+        guard proxy.last("disabled", "enabled")?.name != "disabled" else {
+            return proxy.section.drop("the section is disabled")
+        }
+        if proxy.section.name != "frontend" { backends[proxy.name] = proxy }
+        guard proxy.section.name != "backend" else { return }
+        let statistics = HAProxyStatistics(proxy: proxy)
+        guard !statistics.isWholeSection else { return statistics.leaveOutSection() }
+        frontends.append(proxy)
+        if let option = proxy.closingOption {
+            for choice in proxy.backendChoices { closingOptions[choice.value] = option }
+        }
+    }
+
+    /// - Parameter port: The port for servers that have none.
     private mutating func upstream(for name: String, port: String?) -> String? {
         guard let proxy = backends[name] else { return nil }
-        let takesPort = proxy.section.used().all("server").contains {
-            $0.arguments.dropFirst().first?.contains(":") == false
-        }
-        let key = takesPort ? "\(name) \(port ?? "")" : name
-        if upstreams[key] == nil {
-            upstreams[key] = .some(HAProxyBackend(proxy: proxy, frontendPort: port, draft: draft).convert())
-        }
-        return upstreams[key] ?? nil
+        let key = "\(name) \(port ?? "")"
+        if let known = upstreams[key] { return known }
+        proxy.section.used()
+        let upstream = HAProxyBackend(
+            proxy: proxy, frontendPort: port, closingOptionOfFrontend: closingOptions[name], context: context
+        ).convert()
+        upstreams.updateValue(upstream, forKey: key)
+        return upstream
     }
 
     private mutating func convert(_ frontend: ProxySection) {
         let section = frontend.section.used()
-        let fallback = frontend.last("default_backend") ?? (section.name == "listen" ? section : nil)
-        let choices = section.all("use_backend") + (fallback.map { [$0] } ?? [])
-        let used = choices.compactMap { backends[$0.value] }
+        if let mode = frontend.last("mode"), !mode.value.isOne(of: "http tcp") {
+            mode.fail("a listener serves either HTTP or TCP")
+        }
+        let choices = frontend.backendChoices
+        let used = choices.map(\.value).distinct.compactMap { backends[$0] }
         let isHTTP = frontend.isHTTP || !used.isEmpty && used.allSatisfy(\.isHTTP)
         let binds = HAProxyBinds(frontend: frontend, isHTTP: isHTTP, draft: draft).convert()
-        let own = HAProxyRules(proxy: frontend, binds: binds, context: context)
-        let responseRules = own.responseRules
-        var selection = choices.converted { line in
-            guard let backend = backends[line.value] else {
-                throw Unsupported(
-                    "no backend has this name; name its file too, or write a route for each that a map gives")
-            }
-            let condition = line.name == "use_backend" ? try own.condition(of: line) : .always
-            let upstream = upstream(for: line.value, port: binds.count == 1 ? binds[0].port : nil)
-            let last = Rule(
-                backend.section, upstream.map { forward(to: $0, [frontend, backend], isHTTP) } ?? .respond(503))
-            // The rules of a `listen` section run only once.
-            guard isHTTP, backend.section !== section else {
-                return Rule(line, if: condition, .jump(responseRules + [last]))
-            }
-            let inner = HAProxyRules(proxy: backend, binds: binds, context: context)
-            return Rule(
-                line, if: condition, .jump(inner.requestRules(before: inner.responseRules + responseRules + [last])))
+        let rules = HAProxyRules(proxy: frontend, frontend: frontend, binds: binds, context: context)
+        var selection = choices.converted { try rule(for: $0, of: rules, isHTTP: isHTTP) }
+        selection.append(Rule(section, isHTTP ? rules.respond(503, at: section) : .respond(503)))
+
+        let limits = HAProxyLimits(draft: draft)
+        limits.raiseForConnections(of: frontend)
+        guard isHTTP else { return HAProxyForwarding(rules: rules, backends: used).convert(selection) }
+        limits.raiseForRequests(of: frontend, backends: used)
+        draft.addRoutes(for: rules.requestRules(before: selection), in: Match(listeners: Set(binds.map(\.name))))
+        // HAProxy recognises HTTP/2 without TLS by itself, which clients of gRPC servers rely on.
+        let serverWords = used.flatMap { $0.all(["default-server"]) + $0.servers }.flatMap(\.arguments)
+        if serverWords.contains("h2"), frontend.option("disable-h2-upgrade") == nil {
+            for bind in binds where !bind.hasTLS { draft.listeners[bind.index].value["http2"] = true }
         }
-        selection.append(Rule(section, .respond(503)))
-        guard isHTTP else { return binds.forEach { addForwarding(to: $0, selection, own, backends: used) } }
-        draft.addRoutes(for: own.requestRules(before: selection), in: Match(listeners: Set(binds.map(\.name))))
-        draft.settings["clients", "limits"] = ["bodyBytes": .largestBody]
-        draft.raiseClientTimeout("keepAlive", to: frontend.timeout("http-keep-alive"))
-        draft.raiseClientTimeout("tunnel", to: used.compactMap { $0.timeout("tunnel") }.max())
     }
 
-    private func forward(to upstream: String, _ proxies: [ProxySection], _ isHTTP: Bool) -> Rule.Effect {
-        let compresses = !proxies.compactMap { $0.last("compression algo")?.used() }.isEmpty
-        // HAProxy passes a backend's errors on, instead of retrying.
-        let http: Members = ["retryPolicy": ["statuses": .list([])], "compression": compresses ? true : nil]
-        return .finish(with: ["upstream": .text(upstream)] + (isHTTP ? http : [:]))
+    /// Translates a line that chooses a backend.
+    private mutating func rule(for line: Directive, of outer: HAProxyRules, isHTTP: Bool) throws(Unsupported) -> Rule {
+        guard let backend = backends[line.value] else {
+            throw Unsupported("no backend has this name; name its file too, or write a route for each that a map gives")
+        }
+        let condition = line.name == "use_backend" ? try outer.condition(of: line) : .always
+        let inner = outer.entering(backend)
+        var targets: [Rule] = []
+        var port: String?
+        if let server = backend.servers.first(where: HAProxyServer.takesClientsPort) {
+            if isHTTP, outer.binds.contains(where: \.isRange) {
+                server.fail("only a TCP listener can keep the port of a range; give the server a port")
+            }
+            for bind in outer.binds.dropLast() {
+                targets.append(Rule(line, if: .listeners([bind]), target(inner, port: bind.firstPort, isHTTP: isHTTP)))
+            }
+            port = outer.binds.last?.firstPort
+        }
+        targets.append(Rule(line, target(inner, port: port, isHTTP: isHTTP)))
+        // The rules of a `listen` section run only once.
+        let hasOwnRules = isHTTP && !inner.isFrontend
+        return Rule(line, if: condition, .jump(hasOwnRules ? inner.requestRules(before: targets) : targets))
     }
 
-    private func addForwarding(
-        to bind: HAProxyBinds.Listener, _ selection: [Rule], _ own: HAProxyRules, backends: [ProxySection]
-    ) {
-        var targets = Members()
-        for (route, _, priority) in RouteOrder.arrange(
-            draft.compiler.routes(for: selection, in: Match(listeners: [bind.name])))
-        {
-            let isByName =
-                route.match == Match(listeners: [bind.name], hosts: route.match.hosts) && route.action.access.count == 0
-            if priority != 0 || !isByName || route.action.refuses && route.match.hosts != nil {
-                route.source.fail(
-                    "a TCP listener only chooses by server name, the most specific first; see docs/traffic/tcp.md")
-            }
-            for host in route.match.hosts ?? ["*"] {
-                targets[host] = targets[host] ?? route.action.settings["upstream"]
-            }
+    private mutating func target(_ backend: HAProxyRules, port: String?, isHTTP: Bool) -> Rule.Effect {
+        guard let upstream = upstream(for: backend.proxy.name, port: port) else {
+            return isHTTP ? backend.respond(503, at: backend.proxy.section) : .respond(503)
         }
-        let timeouts = backends.flatMap {
-            $0.timeout("tunnel").map { [$0] } ?? [$0.timeout("server"), own.proxy.timeout("client")]
+        return isHTTP ? backend.forward(to: upstream) : .finish(with: ["upstream": .text(upstream)])
+    }
+
+    /// The gateway has one setting for all backends.
+    private func convertAbortOnClose() {
+        let used = backends.values.filter { $0.section.wasConverted && $0.isHTTP }
+        let options = used.compactMap { $0.option("abortonclose")?.used() }
+        guard !options.isEmpty else { return }
+        if options.count == used.count {
+            draft.settings["clients", "halfClose"] = "abort"
+            return
         }
-        // With several backends, their own rules stay unconverted.
-        let section = own.proxy.section
-        let inner =
-            backends.count == 1 && backends[0].section !== section
-            ? HAProxyRules(proxy: backends[0], binds: own.binds, context: context) : nil
-        let admit = [Rule(section, .finish(with: [:]))]
-        let access = draft.accessList(
-            for: own.connectionRules(before: inner?.connectionRules(before: admit) ?? admit), on: bind.name)
-        let target = targets.pairs.map(\.name) == ["*"] ? targets["*"] : .object(targets)
-        draft.listeners[bind.index].value +=
-            ["forwardTo": target, "idleTimeout": timeouts.compactMap(\.self).max()?.timeout] + access
+        for option in options {
+            option.report(
+                "requests go on after their client has closed, as for other backends; see `clients.halfClose`")
+        }
     }
 }

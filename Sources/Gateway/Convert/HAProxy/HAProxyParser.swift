@@ -4,7 +4,7 @@ import HTTP
 enum HAProxyParser {
     static let sections = """
         global defaults frontend backend listen userlist peers resolvers mailers cache program http-errors ring
-        log-forward fcgi-app crt-store traces acme
+        log-forward fcgi-app crt-store traces acme log-profile
         """.words
     /// The next word is part of the name of these directives.
     private static let families = """
@@ -16,7 +16,8 @@ enum HAProxyParser {
         for (line, bytes) in file.lines {
             let words = try words(in: bytes, at: line)
             guard let first = words.first else { continue }
-            let count = words.prefix(2).prefix(while: families.contains).count + 1
+            var count = families.contains(first) ? 2 : 1
+            if words.starts(with: ["no", "option"]) { count = 3 }
             let name = words.prefix(count).joined(separator: " ")
             let directive = try reader.directive([name] + words.dropFirst(count), at: line)
             if sections.contains(first) || result.last?.children.append(directive) == nil { result.append(directive) }

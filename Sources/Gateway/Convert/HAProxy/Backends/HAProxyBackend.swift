@@ -1,134 +1,123 @@
+import Posix
+
 /// Translates the servers of a backend and their settings into an upstream.
 struct HAProxyBackend {
     let proxy: ProxySection
     /// The port of the frontend that leads here, for servers that have none.
     let frontendPort: String?
-    let draft: Draft
-
-    private static let needless = """
-        cookie id init-addr resolvers resolve-prefer resolve-opts fastinter downinter ciphers ssl-min-ver ssl-max-ver
-        check-sni check-alpn minconn maxqueue max-reuse pool-max-conn pool-purge-delay observe error-limit on-error
-        on-marked-up alpn
-        """.words
-    private static let valued =
-        needless
-        + "weight inter rise fall port maxconn slowstart on-marked-down verify verifyhost sni ca-file crt proto".words
-
-    private struct Server {
-        let line: Directive
-        let value: Setting
-        let isBackup: Bool
-        let check: Members?
-        /// The settings that all backends of an upstream must share.
-        let connection: Members
-        let tuning: Members
-    }
+    /// The option with which a frontend closes this backend's connections after each response.
+    let closingOptionOfFrontend: Directive?
+    let context: HAProxyContext
 
     /// Returns the upstream's name, or nil if no server takes traffic.
     func convert() -> String? {
-        var (inherited, servers): ([String], [Server]) = ([], [])
-        for line in proxy.all(["default-server", "server"]) {
-            if line.name == "server" { servers += [line].converted { try server($0, inherited) } }
-            if line.name == "default-server" { inherited += line.used().arguments }
-        }
+        let servers = servers()
         guard let first = servers.first else { return nil }
-        let check = servers.first { $0.check != nil }?.check
-        for server in servers
-        where server.check != check || server.tuning != first.tuning || server.connection != first.connection {
-            server.line.report("it gets the same checks and limits as the backend's other servers")
-            if server.connection != first.connection || server.check?["port"] != check?["port"] {
-                server.line.fail("an upstream has one protocol, TLS setting and port to check for all its servers")
+        for server in servers where server.connection.members != first.connection.members {
+            server.line.fail("an upstream has one protocol and TLS setting for all its servers; see `split` for two")
+        }
+        for name in servers.filter(\.hasDNSName).compactMap(\.resolvers).distinct { useResolvers(named: name) }
+        let balancing = HAProxyBalancing(proxy: proxy, servers: servers)
+        var upstream: Members = [
+            "algorithm": balancing.algorithm, "backends": backends(servers), "health": health(servers),
+        ]
+        upstream += first.connection.members
+        upstream += tuning(servers)
+        upstream += [
+            "timeouts": timeouts(first.connection).unlessEmpty, "retries": retries, "sticky": balancing.sticky,
+        ]
+        return context.draft.addUpstream(proxy.name, upstream, source: proxy.section)
+    }
+
+    private func servers() -> [HAProxyServer] {
+        var inherited: [String] = []
+        var servers: [HAProxyServer] = []
+        for line in proxy.all(["ssl-default-server-options", "default-server", "server", "server-template"]) {
+            guard line.name.hasPrefix("server") else {
+                inherited += line.used().arguments
+                continue
+            }
+            servers += [line].converted {
+                try HAProxyServer($0, inherited: inherited, in: proxy, frontendPort: frontendPort)
             }
         }
-        let backends = servers.count == 1 ? [first.value] : servers.map { .commented($0.value, $0.line.value) }
-        // HAProxy never uses a server that is down, but one without `check` is never down.
-        let lastResort: Members = ["lastResort": servers.allSatisfy { $0.check != nil } ? false : nil]
-        let health =
-            check.map { HAProxyHealthCheck(proxy: proxy, draft: draft).kind + $0 + lastResort } ?? ["type": "none"]
-        let upstream: Members = [
-            "algorithm": algorithm(servers), "backends": .list(backends), "health": .object(health),
-        ]
-        return draft.addUpstream(
-            proxy.name, upstream + first.connection + first.tuning + settings, source: proxy.section)
+        return servers
     }
 
-    private func server(_ line: Directive, _ inherited: [String]) throws(Unsupported) -> Server? {
-        guard let address = line.arguments.dropFirst().first else { throw .arguments }
-        var options = Keywords(inherited + line.arguments.dropFirst(2), withValues: Self.valued)
-        let (weight, isBackup) = (try options.number("weight") ?? 1, options.has("backup"))
-        if options.has("disabled") || weight == 0 {
-            line.report(Note.disabledServer)
-            return nil
+    /// A name is often repeated to get a server for each of its addresses, which the gateway does by itself.
+    private func backends(_ servers: [HAProxyServer]) -> Setting {
+        let groups = servers.grouped(by: \.backend)
+        if groups.count == 1 { return .list([servers[0].backend]) }
+        for group in groups where group.count > 1 {
+            group[1].line.report("an address is listed only once; give it a `weight` for a larger share")
         }
-        let socket = address.hasPrefix("/") ? address : address.removing(prefix: "unix@")
-        let target =
-            if let socket { "unix:\(socket)" } else { try Endpoint(address).backend(defaultPort: frontendPort) }
-        let (tls, proto) = (tls(&options), options.take("proto"))
-        guard proto?.isOne(of: "h1 h2") != false else { throw Unsupported("for FastCGI, see docs/traffic/php.md") }
-        let connection: Members = [
-            "tls": options.has("ssl") ? tls : nil, "protocol": proto == "h2" ? "http2" : nil,
-            "proxyProtocol": options.has("send-proxy-v2") ? "v2" : options.has("send-proxy") ? "v1" : nil,
-        ]
-        let interval = try Milliseconds(options.take("inter") ?? "2s", unit: "ms")
-        let check: Members = [
-            "port": try options.number("port").map(Setting.number), "tls": options.has("check-ssl") ? tls : nil,
-            "interval": interval.setting(50...3_600_000),
-            "timeout": (proxy.timeout("check") ?? interval).setting(500...60_000),
-            "rise": try options.number("rise").map(Setting.number), "fall": .number(try options.number("fall") ?? 3),
-        ]
-        var tuning: Members = ["closeConnectionsAfter": options.has("on-marked-down") || proxy.isHTTP ? nil : "never"]
-        tuning["slowStart"] = options.take("slowstart").flatMap {
-            try? Milliseconds($0, unit: "ms").setting(1...3_600_000)
-        }
-        if let limit = try options.number("maxconn"), limit > 0 {
-            let wait = (proxy.timeout("queue") ?? proxy.timeout("connect"))?.setting(10...3_600_000)
-            tuning["limits"] = ["requestsPerBackend": .number(limit), "queueTimeout": wait]
-        }
-        let isChecked = options.has("check")
-        try options.requireNoOthers(than: Self.needless + ["enabled", "check-send-proxy", "tfo"])
-        let value = Setting.backend(target, weight: weight, isBackup: isBackup)
-        return Server(
-            line: line, value: value, isBackup: isBackup, check: isChecked ? check : nil, connection: connection,
-            tuning: tuning)
+        return .list(groups.map { .commented($0[0].backend, $0[0].line.value) })
     }
 
-    private func tls(_ options: inout Keywords) -> Setting {
-        let verifies = (options.take("verify") ?? proxy.last("ssl-server-verify")?.used().value) != "none"
-        let sni = options.take("sni")?.removing(prefix: "str(")?.removing(suffix: ")")
-        let authority = options.take("ca-file").flatMap { verifies && $0 != "@system-ca" ? $0 : nil }
-        return [
-            "verify": verifies ? nil : false, "authority": authority.map { .text(proxy.path($0, base: "ca-base")) },
-            "serverName": (options.take("verifyhost") ?? sni).map(Setting.text),
-            "certificate": options.take("crt").map { ["certificate": .text(proxy.path($0, base: "crt-base"))] },
-        ]
+    private func health(_ servers: [HAProxyServer]) -> Setting? {
+        guard let check = servers.compactMap(\.check).first else { return nil }
+        var health = HAProxyHealthCheck(proxy: proxy, draft: context.draft).kind + check
+        for server in servers where server.check != check {
+            if server.check?["port"] != check["port"] || server.check?["tls"] != check["tls"] {
+                server.line.fail("an upstream checks all its servers on one port, with one TLS setting")
+            } else if server.check == nil {
+                server.line.report("it is now checked like the other servers, and must pass that check")
+                // A server without `check` is never down in HAProxy.
+                health["lastResort"] = true
+            } else {
+                server.line.report("it is checked with the interval and counts of the first server")
+            }
+        }
+        return .object(health)
     }
 
-    private func algorithm(_ servers: [Server]) -> Setting? {
-        let backups = servers.filter(\.isBackup)
-        if backups.count > 1, proxy.last("option allbackups")?.used() == nil {
-            let isFailover = servers.count - backups.count <= 1
-            backups[1].line.report(
-                isFailover ? "traffic does not return to the first server by itself" : "all backups share the load")
-            if isFailover { return "failover" }
+    /// Each setting comes from the first server that has it. A backup's small limit must not slow the others down.
+    private func tuning(_ servers: [HAProxyServer]) -> Members {
+        var tuning = servers.reversed().map(\.tuning).reduce(Members(), +)
+        tuning["limits"] = (servers.first { !$0.isBackup } ?? servers[0]).tuning["limits"]
+        for server in servers {
+            let keys = (tuning + server.tuning).pairs.map(\.name)
+            for key in keys where server.tuning[key] != tuning[key] {
+                server.line.report("it gets the `\(key)` of another server, because an upstream has one for all")
+            }
         }
-        let names = ["leastconn": "least-connections", "source": "ip-hash", "random": "least-request-p2c"]
-        let line = proxy.last("balance")?.used()
-        if let line, names[line.value] == nil, !["", "roundrobin", "static-rr"].contains(line.value) {
-            line.fail(Note.hashing)
-        }
-        return .algorithm(names[line?.value ?? ""] ?? "round-robin", isHTTP: proxy.isHTTP)
+        return tuning
     }
 
-    private var settings: Members {
-        let response = proxy.isHTTP ? proxy.timeout("server")?.timeout : nil
-        let timeouts: Members = ["connect": proxy.timeout("connect")?.timeout, "response": response, "idle": response]
-        let retries = proxy.last("retries").flatMap { Int($0.used().value) }.map { Setting.number(min($0, 10)) }
-        var settings: Members = ["timeouts": timeouts.unlessEmpty, "retries": retries]
-        if proxy.isHTTP, let line = proxy.last("cookie", "appsession")?.used() {
-            let (isOwn, isSecure) = (line.arguments.contains("insert"), line.arguments.contains("secure"))
-            if !isOwn { line.report("the gateway sets a cookie of its own, instead of using the application's") }
-            settings["sticky"] = isOwn ? ["cookie": .text(line.value), "secure": isSecure ? true : nil] : true
+    private func timeouts(_ connection: HAProxyConnection) -> Members {
+        var timeouts: Members = ["connect": proxy.timeout("connect")?.timeout]
+        guard proxy.isHTTP else { return timeouts }
+        timeouts["response"] = proxy.timeout("server")?.timeout
+        timeouts["idle"] = timeouts["response"]
+        if connection.httpVersion == nil, let option = proxy.closingOption ?? closingOptionOfFrontend {
+            option.used()
+            timeouts["keepAlive"] = "0s"
+        } else if let reuse = proxy.last("http-reuse"), reuse.value == "never" {
+            reuse.report("clients share connections, except with NTLM; `timeouts.keepAlive: \"0s\"` prevents that")
         }
-        return settings
+        return timeouts
+    }
+
+    private var retries: Setting? {
+        if proxy.last("retry-on")?.value == "none" { return 0 }
+        return proxy.all(["retries"]).suffix(1).converted { Setting.number(min(try Int(word: $0.value), 10)) }.first
+    }
+
+    private func useResolvers(named name: String) {
+        guard let section = context.section("resolvers", named: name) else { return }
+        // Docker's name server is the one in the container's resolv.conf, and exists nowhere else.
+        let lines = section.all("nameserver").filter {
+            $0.arguments.count > 1 && !$0.arguments[1].hasPrefix("127.0.0.11:")
+        }
+        guard !lines.isEmpty else { return section.drop("the gateway asks the name servers of /etc/resolv.conf") }
+        for line in section.used().children { line.drop(Note.connections) }
+        let addresses = lines.map { $0.used().arguments[1] }
+        let known = context.draft.setup.nodeSettings["nameServers"]?.allTexts ?? addresses
+        guard known == addresses, addresses.count <= 8, addresses.allSatisfy({ IPAddress(Endpoint($0).host) != nil })
+        else {
+            return section.report("put the IP addresses of name servers that know all backends into `nameServers`")
+        }
+        context.draft.setup.nodeSettings["nameServers"] = .texts(addresses)
+        section.report("with `nameServers` in the node files, these servers resolve the names of all backends")
     }
 }

@@ -1,4 +1,4 @@
-import HTTP
+import Posix
 
 /// Translates the kind of health check that a backend has.
 struct HAProxyHealthCheck {
@@ -6,81 +6,74 @@ struct HAProxyHealthCheck {
     let draft: Draft
 
     var kind: Members {
-        let kinds = "httpchk tcp-check mysql-check pgsql-check redis-check".words.map { "option \($0)" }
-        guard let line = proxy.all(kinds).last?.used() else { return [:] }
-        let user = line.argument(after: "user").map(Setting.text)
-        switch line.name {
-        case "option httpchk": return http(line)
-        case "option mysql-check": return ["type": "mysql", "user": user]
+        let rules = HAProxyCheckRules(proxy)
+        guard let option = rules.option?.used() else { return [:] }
+        let user = option.argument(after: "user").map(Setting.text)
+        switch option.name {
+        case "option httpchk":
+            proxy.last("http-check disable-on-404")?.report("a server that answers 404 also loses its sticky clients")
+            proxy.last("http-check send-state")?.report("checks have no X-Haproxy-Server-State header")
+            return HAProxyHTTPCheck(option: option, rules: rules, draft: draft).members
+        case "option tcp-check": return ["send": request(of: rules), "expect": reply(of: rules)]
+        case "option mysql-check" where user != nil: return ["type": "mysql", "user": user]
         case "option pgsql-check": return ["type": "postgresql", "user": user]
         case "option redis-check": return ["send": "PING\r\n", "expect": "+PONG"]
-        default: return sendAndExpect()
+        case "option external-check": return program(for: option)
+        case "option smtpchk":
+            option.report("the check waits for the greeting, but sends no HELO")
+            return ["expect": "220"]
+        default:
+            option.report("the check only connects; for others, see docs/traffic/health-checks.md")
+            return [:]
         }
     }
 
-    private func http(_ line: Directive) -> Members {
-        let words = line.arguments.prefix(2).prefix { !$0.hasPrefix("HTTP/") }
-        var (method, path, source) = (words.count == 2 ? words[0] : "OPTIONS", words.last ?? "/", line)
-        // An old spelling puts headers after the version.
-        var headers = line.arguments.dropFirst(words.count).joined(separator: " ").split(whereSeparator: \.isNewline)
-            .dropFirst().map { $0.split(separator: ":", maxSplits: 1).map { String($0.drop { $0 == " " }) } }
-        if let connect = proxy.last("http-check connect"), ["", "default"].contains(connect.arguments.joined()) {
-            connect.used()
+    /// The gateway sends everything at once, which fits the usual dialogue that finds the primary of Redis.
+    private func request(of rules: HAProxyCheckRules) -> Setting? {
+        for rule in rules.lines("send-lf", "send-binary-lf") { rule.fail(Note.healthCheck) }
+        let sends = rules.lines("send", "send-binary")
+        guard let first = sends.first else { return nil }
+        if rules.lines("send", "send-binary", "expect").first !== first {
+            first.report("the check sends without waiting for the greeting, which some servers refuse")
         }
-        if let send = proxy.last("http-check send")?.used() {
-            (method, path, source) = (send.argument(after: "meth") ?? method, send.argument(after: "uri") ?? path, send)
-            let starts = send.arguments.indices.filter { send.arguments[$0] == "hdr" }
-            headers += starts.map { Array(send.arguments[$0...].dropFirst().prefix(2)) }
-            if send.argument(after: "body") != nil { send.fail(Note.healthCheck) }
-        }
-        if Setup.isSensitive(String(path.drop { $0 != "?" })) {
-            path = String(path.prefix { $0 != "?" })
-            source.fail("the query may hold a password, so it is not copied; add it to `health.path`")
-        }
-        var check: Members = ["type": "http", "method": method == "GET" ? nil : .text(method), "path": .text(path)]
-        for header in headers where header.count == 2 && header[0].lowercased() != "connection" {
-            let value = draft.setup.hidingSecret(header[1], named: header[0], from: source)
-            if header[0].lowercased() == "host" { check["host"] = value } else { check["headers", header[0]] = value }
-        }
-        return proxy.all(["http-check expect"]).converted(expectation).reduce(check, +)
-    }
-
-    private func expectation(_ line: Directive) throws(Unsupported) -> Members {
-        let isNegated = line.value == "!"
-        if let text = line.argument(after: "string"), !isNegated { return ["expect": .text(text)] }
-        let ranges = line.argument(after: "status")?.split(separator: ",").map {
-            $0.split(separator: "-").compactMap { Int($0) }
-        }
-        let patterns = try line.argument(after: "rstatus").map { text throws(Unsupported) in
-            try SearchExpression(text).patterns()
-        }
-        guard ranges != nil || patterns != nil else { throw Unsupported(Note.healthCheck) }
-        let statuses = (200...599).filter { status in
-            let isListed = ranges?.contains { $0.first ?? .max <= status && status <= $0.last ?? 0 }
-            return (isListed ?? patterns?.contains { $0.automaton.matches("\(status)") }) != isNegated
-        }
-        let firsts = statuses.filter { !statuses.contains($0 - 1) }
-        let texts = zip(firsts, statuses.filter { !statuses.contains($0 + 1) }).map {
-            $0 == $1 ? "\($0)" : "\($0)-\($1)"
-        }
-        return ["statuses": .texts(texts)]
-    }
-
-    /// The gateway sends once and expects once, which fits the usual dialogue that finds the primary of Redis.
-    private func sendAndExpect() -> Members {
-        let (sends, expects) = (proxy.all(["tcp-check send"]), proxy.all(["tcp-check expect"]))
-        if let connect = proxy.all(["tcp-check connect"]).first, connect.arguments.isEmpty { connect.used() }
-        let telling = expects.filter { $0.argument(after: "string")?.isOne(of: "+OK +PONG") != true }
-        let expected = (telling.first ?? expects.first).flatMap {
-            $0.value == "string" ? $0.argument(after: "string") : nil
-        }
-        if expected != nil, telling.count <= 1 { for line in expects { line.used() } }
+        for rule in sends where rule.name != first.name { rule.fail(Note.healthCheck) }
         let text = sends.map { $0.used().value }.joined()
-        let login = sends.first { Setup.isSensitive($0.value) || $0.value.lowercased().contains("login") }
-        login?.report("it may hold a password, so all that the check sends becomes a secret")
-        let secret = login.map {
-            Setting.secret(name: draft.setup.secret(text, named: "\(proxy.name)-check", from: $0))
+        if let login = sends.first(where: { Setup.isSensitive($0.value) || $0.value.lowercased().contains("login") }) {
+            login.report("it may hold a password, so all that the check sends becomes one secret, with its line ends")
+            return .secret(name: draft.setup.secret(text, named: "\(proxy.name)-check", from: login))
         }
-        return ["send": secret ?? (text.isEmpty ? nil : .text(text)), "expect": expected.map(Setting.text)]
+        return first.name == "tcp-check send" ? .text(text) : ["hex": .text(text)]
+    }
+
+    /// The gateway expects one reply, so all others have to be mere acknowledgements.
+    private func reply(of rules: HAProxyCheckRules) -> Setting? {
+        let lines = rules.lines("expect")
+        let replies = lines.converted { try HAProxyExpectation($0).content() }
+        let decisive = replies.filter { $0 != "+OK" && $0 != "+PONG" }
+        if decisive.count > 1 { lines.last?.fail(Note.healthCheck) }
+        return decisive.first ?? replies.first { $0 == "+PONG" } ?? replies.first
+    }
+
+    /// The gateway passes other arguments than HAProxy, so a script stands between it and the command.
+    private func program(for option: Directive) -> Members {
+        let lines = proxy.all(["external-check"])
+        guard let line = lines.last(where: { $0.value == "command" }), let command = line.argument(after: "command")
+        else {
+            option.fail("it has no `external-check command`")
+            return [:]
+        }
+        line.report(
+            "every node needs this program, and runs it in gwnode's sandbox; of HAProxy's variables, it gets only "
+                + "HAPROXY_PROXY_NAME, HAPROXY_SERVER_ADDR and HAPROXY_SERVER_PORT")
+        var script = ["export HAPROXY_PROXY_NAME=\(shellQuoted(proxy.name))"]
+        script.append(#"export HAPROXY_SERVER_ADDR="$1" HAPROXY_SERVER_PORT="$2""#)
+        if let path = lines.last(where: { $0.value == "path" })?.used().argument(after: "path") {
+            script.append("export PATH=\(shellQuoted(path))")
+        }
+        script.append(#"exec \#(shellQuoted(proxy.pathOutsideChroot(command))) NOT_USED NOT_USED "$1" "$2""#)
+        let name = draft.setup.name(for: "external-check \(proxy.name)", like: proxy.name)
+        let path = draft.setup.script("check-\(name)", script)
+        draft.setup.nodeSettings["checks", name] = ["path": path]
+        return ["type": "program", "name": .text(name)]
     }
 }

@@ -6,17 +6,35 @@ struct HAProxyBinds {
         let name: String
         let port: String
         let hasTLS: Bool
+        let isHTTP: Bool
+
+        var isRange: Bool { port.contains("-") }
+        var firstPort: String { String(port.prefix { $0 != "-" }) }
     }
 
-    private typealias Socket = (address: String?, port: String, settings: Members, line: Directive)
+    private struct Socket {
+        let line: Directive
+        /// Nil stands for all addresses.
+        let address: String?
+        let port: String
+        let isOnlyIPv6: Bool
+        let settings: Members
+    }
 
     let frontend: ProxySection
     let isHTTP: Bool
     let draft: Draft
 
-    private static let needless = "name id ciphers ciphersuites curves ssl-max-ver maxconn backlog process thread npn"
-        .words
-    private static let valued = needless + "crt crt-list ca-file crl-file verify alpn proto ssl-min-ver interface".words
+    private static let needlessValued: [String] = """
+        name id guid-prefix label backlog process thread shards nice mss tcp-ut idle-ping ecdhe tls-ticket-keys
+        """.words
+    private static let needlessFlags: [String] = """
+        v4v6 transparent defer-accept tfo prefer-client-ciphers no-ca-names no-strict-sni
+        """.words
+    private static let valued: [String] = """
+        crt-list default-crt proto maxconn interface namespace ca-ignore-err crt-ignore-err ca-verify-file ca-sign-file
+        ca-sign-pass accept-netscaler-cip mode user group uid gid
+        """.words
 
     func convert() -> [Listener] {
         // An old spelling puts the address on the section's own line.
@@ -25,13 +43,22 @@ struct HAProxyBinds {
         if lines.isEmpty { frontend.section.fail("it has no `bind`") }
         let groups = lines.converted(sockets).flatMap(\.self).grouped { [Setting.text($0.port), .object($0.settings)] }
         return groups.map { sockets in
-            let (addresses, port, settings) = (sockets.map(\.address), sockets[0].port, sockets[0].settings)
-            let name = draft.addListener(
-                groups.count == 1 ? frontend.name : "\(frontend.name)-\(port)", port: port, addresses: addresses,
-                settings,
-                sources: sockets.map(\.line) + [frontend.section])
-            return Listener(index: draft.listeners.count - 1, name: name, port: port, hasTLS: settings["tls"] != nil)
+            listener(for: sockets, named: groups.count == 1 ? frontend.name : "\(frontend.name)-\(sockets[0].port)")
         }
+    }
+
+    private func listener(for sockets: [Socket], named name: String) -> Listener {
+        let wildcards = sockets.filter { $0.address == nil }
+        if wildcards.allSatisfy(\.isOnlyIPv6) {
+            wildcards.first?.line.fail("the listener would serve IPv4 too; list its IPv6 `addresses`")
+        }
+        let first = sockets[0]
+        let name = draft.addListener(
+            name, port: first.port, addresses: sockets.map(\.address), first.settings,
+            sources: sockets.map(\.line) + [frontend.section])
+        return Listener(
+            index: draft.listeners.count - 1, name: name, port: first.port, hasTLS: first.settings["tls"] != nil,
+            isHTTP: isHTTP)
     }
 
     private func sockets(of line: Directive) throws(Unsupported) -> [Socket] {
@@ -40,40 +67,29 @@ struct HAProxyBinds {
             line.report(Note.http3)
             return []
         }
-        var options = Keywords(words.dropFirst(), withValues: Self.valued)
-        let tls = tls(&options, of: line)
-        let settings: Members = [
-            "tls": options.has("ssl") ? tls : nil, "http2": options.take("proto") == "h2" ? true : nil,
-            "proxyProtocolFrom": options.has("accept-proxy") ? .anyProxy(for: line) : nil,
-        ]
-        try options.requireNoOthers(than: Self.needless + "v4v6 v6only transparent defer-accept tfo allow-0rtt".words)
-        return try (words.first ?? "").split(separator: ",").map { text throws(Unsupported) in
-            let endpoint = Endpoint(String(text))
-            return (try endpoint.listenAddress(), endpoint.port ?? "", settings, line)
+        let inherited = frontend.all(["ssl-default-bind-options"]).flatMap { $0.used().arguments }
+        var options = Keywords(
+            inherited + words.dropFirst(), withValues: Self.valued + Self.needlessValued + TLSOptions.valued)
+        var settings = try HAProxyBindTLS(line: line, frontend: frontend, isHTTP: isHTTP, draft: draft).take(&options)
+        if options.take("proto") == "h2" { settings["http2"] = true }
+        if options.has("accept-proxy") { settings["proxyProtocolFrom"] = .anyProxy(for: line) }
+        if let limit = try options.number("maxconn") { HAProxyLimits(draft: draft).allowConnections(limit, at: line) }
+        let isOnlyIPv6 = options.has("v6only")
+        var sockets: [Socket] = []
+        for text in (words.first ?? "").split(separator: ",") {
+            let endpoint = Endpoint(haproxy: String(text))
+            sockets.append(
+                Socket(
+                    line: line, address: try endpoint.listenAddress(), port: endpoint.port ?? "",
+                    isOnlyIPv6: isOnlyIPv6 && (endpoint.host == "::" || text.contains("6@")), settings: settings))
         }
+        try options.requireNoOthers(than: Self.needlessValued + Self.needlessFlags + TLSOptions.needless)
+        return sockets
     }
+}
 
-    private func tls(_ options: inout Keywords, of line: Directive) -> Setting {
-        let paths = options.takeAll("crt").map { frontend.path($0, base: "crt-base") }
-        let directory = paths.first { $0.hasSuffix("/") || !$0.baseName.contains(".") || $0.hasSuffix(".d") }
-        // A `bind` line does not tell a certificate's names.
-        for path in paths where path != directory {
-            _ = CertificateRenewal.acmeNames(replacing: path, of: [], at: line)
-        }
-        let files = ["ca-file", "crl-file"].map {
-            options.take($0).map { Setting.text(frontend.path($0, base: "ca-base")) }
-        }
-        let mode = options.take("verify").flatMap { $0 == "none" ? nil : Setting.text($0) }
-        let version =
-            options.take("ssl-min-ver") ?? frontend.last("ssl-default-bind-options")?.argument(after: "ssl-min-ver")
-        let protocols = options.take("alpn")?.split(separator: ",").map(String.init) ?? []
-        return [
-            "certificates": .texts(paths.filter { $0 != directory }.map { draft.setup.certificate([$0]) }),
-            "certificateDirectory": directory.map { .text($0.withoutFinalSlash) },
-            "clientCertificates": mode.map { ["authority": files[0], "mode": $0, "revocationLists": files[1]] },
-            "minimumVersion": version == "TLSv1.3" || options.has("no-tlsv12") || options.has("force-tlsv13")
-                ? "1.3" : nil, "alpn": isHTTP ? nil : .texts(protocols),
-            "unknownServerName": options.has("strict-sni") ? "refuse" : nil,
-        ]
+extension Condition {
+    static func listeners(_ listeners: [HAProxyBinds.Listener]) -> Condition {
+        .test(.listeners(Set(listeners.map(\.name))))
     }
 }

@@ -1,37 +1,48 @@
 import HTTP
 import Posix
 
-/// Translates the conditions of one frontend or backend.
+/// Translates the condition of one rule.
 struct ACLTranslator {
+    let rule: Directive
     let proxy: ProxySection
     let binds: [HAProxyBinds.Listener]
     let context: HAProxyContext
     /// If false, hosts may be read in the way that people mean them, which gives simpler routes.
     let guardsAccess: Bool
 
-    /// Returns the condition that follows `if` or `unless` in a rule.
-    func condition(of rule: Directive) throws(Unsupported) -> Condition {
-        var rest = rule.arguments.dropFirst(rule.wordsBeforeCondition.count)
-        guard let keyword = rest.popFirst() else { return .always }
-        var (alternatives, isNegated): ([[Condition]], Bool) = ([[]], false)
-        while let word = rest.popFirst() {
-            let name = String(word.drop { $0 == "!" })
-            if (word.count - name.count) % 2 == 1 { isNegated.toggle() }
-            if name == "or" || name == "||" { alternatives.append([]) }
-            if ["", "or", "||"].contains(name) { continue }
-            let inline = rest.prefix { $0 != "}" }
-            let term = name == "{" ? try test(Array(inline), at: rule) : try named(name)
-            if name == "{" { rest = rest.dropFirst(inline.count + 1) }
-            alternatives[alternatives.count - 1].append(isNegated ? .not(term) : term)
-            isNegated = false
+    func condition() throws(Unsupported) -> Condition {
+        let expression = ACLExpression(of: rule)
+        let condition = Condition.any(try expression.alternatives.map(all))
+        return expression.isNegated ? .not(condition) : condition
+    }
+
+    func all(_ terms: [ACLExpression.Term]) throws(Unsupported) -> Condition {
+        // Only a ClientHello has a server name, so a test for one adds nothing to a test of the name.
+        let testsServerName = terms.contains { requires("ssl_sni", $0) }
+        var conditions: [Condition] = []
+        for term in terms where !(testsServerName && requires("ssl_hello_type", term)) {
+            let condition =
+                switch term.acl {
+                case .named(let name): try named(name)
+                case .inline(let words): try test(words, at: rule)
+                }
+            conditions.append(term.isNegated ? .not(condition) : condition)
         }
-        let condition = Condition.any(alternatives.map(Condition.all))
-        return keyword == "if" ? condition : .not(condition)
+        return .all(conditions)
+    }
+
+    private func requires(_ fetch: String, _ term: ACLExpression.Term) -> Bool {
+        let samples: [String] =
+            switch term.acl {
+            case .named(let name): proxy.acls(named: name).flatMap { $0.arguments.dropFirst().prefix(1) }
+            case .inline(let words): Array(words.prefix(1))
+            }
+        return !term.isNegated && !samples.isEmpty && samples.allSatisfy { $0.contains(fetch) }
     }
 
     private func named(_ name: String) throws(Unsupported) -> Condition {
         var alternatives: [Condition] = []
-        for line in (proxy.inherited + [proxy.section]).flatMap({ $0.all("acl", withValue: name) }) {
+        for line in proxy.acls(named: name) {
             do throws(Unsupported) {
                 alternatives.append(try test(Array(line.used().arguments.dropFirst()), at: line))
             } catch {
@@ -42,37 +53,82 @@ struct ACLTranslator {
         if !alternatives.isEmpty { return .any(alternatives) }
         if let verb = name.removing(prefix: "METH_") { return .methods(verb == "GET" ? ["GET", "HEAD"] : [verb]) }
         if name == "LOCALHOST" { return .clients(try ["127.0.0.0/8", "::1"].map(IPNetwork.init(lenient:))) }
+        if name == "HTTP", proxy.isHTTP { return .always }
         if name == "TRUE" || name == "FALSE" { return name == "TRUE" ? .always : .not(.always) }
         throw Unsupported("the ACL \(printable(name)) is not defined, or has no equivalent")
     }
 
     private func test(_ words: [String], at source: Directive) throws(Unsupported) -> Condition {
-        let sample = try Sample(words, at: source.line, context.draft.reader)
+        let expanded = words.prefix(1).map { proxy.expandingVariable(in: $0, for: rule) } + words.dropFirst()
+        let sample = try Sample(expanded, at: source.line, context.draft.reader)
         let (values, name) = (sample.values, sample.argument.lowercased())
         let isPlain = sample.converters.isEmpty && sample.method.isOne(of: "str ip")
         switch sample.fetch.replacing("req_", with: "req.") {
-        case "ssl_fc" where values.isEmpty: return .test(.listeners(Set(binds.filter(\.hasTLS).map(\.name))))
-        case "dst_port" where (values + binds.map(\.port)).allSatisfy({ Int($0) != nil }):
-            return .test(.listeners(Set(binds.filter { values.contains($0.port) }.map(\.name))))
+        case "always_true": return .always
+        case "always_false": return .not(.always)
+        case "ssl_fc" where values.isEmpty && sample.converters.isEmpty: return .listeners(binds.filter(\.hasTLS))
+        case "ssl_fc" where values.isEmpty && sample.converters == ["not"]:
+            return .listeners(binds.filter { !$0.hasTLS })
+        case "dst_port" where (values.drop { $0 == "eq" } + binds.map(\.port)).allSatisfy({ Int($0) != nil }):
+            return .listeners(binds.filter { values.contains($0.port) })
         case "src" where isPlain: return .clients(try values.map(IPNetwork.init(lenient:)))
         case "method" where isPlain: return .methods(Set(values.map { $0.uppercased() }))
         case "http_auth", "http_auth_group": return .test(.group(try context.group(values, in: sample.argument)))
-        case "req.ssl_hello_type" where !guardsAccess: return .always
-        case "req.ssl_sni" where !proxy.isHTTP, "ssl_fc_sni" where proxy.isHTTP && !guardsAccess:
+        case "req.ssl_hello_type":
+            throw Unsupported("a listener tells TLS from other protocols only by server names; see docs/traffic/tcp.md")
+        case "req.ssl_sni" where binds.allSatisfy({ !$0.isHTTP && !$0.hasTLS }),
+            "ssl_fc_sni" where proxy.isHTTP && !guardsAccess:
             return try host(sample)
         case "path": return try path(sample)
         case "url" where sample.method == "beg" && !values.contains { $0.contains("?") }: return try path(sample)
         case "hdr", "req.hdr", "req.fhdr":
-            if name == "host" { return try host(sample) }
-            guard !name.hasPrefix("x-forwarded-"), !name.isOne(of: "x-real-ip forwarded") else {
-                throw Unsupported("the gateway replaces this header; set `clients.trustedProxies`, and write a `match`")
-            }
+            if name == "host" { return try hostHeader(sample) }
             let isList = sample.fetch != "req.fhdr" && (guardsAccess || name == "connection")
-            return try field(Field(kind: .headers, name: name), sample, isList: isList, at: source)
+            return try field(header(name), sample, isList: isList, at: source)
+        case "hdr_cnt", "req.hdr_cnt":
+            let isPresent = Condition.test(.field(try header(name), .present))
+            if values.joined().isOne(of: "0 eq0 lt1") { return .not(isPresent) }
+            guard values.joined().isOne(of: "gt0 ge1") else { throw .match }
+            return isPresent
+        case "nbsrv", "srv_is_up":
+            throw Unsupported("routes do not depend on health; list the other servers as backups, or see `errors`")
+        case let fetch where fetch.hasPrefix("sc") || fetch.hasPrefix("src_"):
+            throw Unsupported(
+                "of stick tables, only a refusal by `http_req_rate` is converted; see `rateLimits` and "
+                    + "`clients.limits.connectionsPerAddress`")
         case "cook", "req.cook": return try field(Field(kind: .cookies, name: sample.argument), sample, at: source)
         case "urlp", "url_param": return try field(Field(kind: .query, name: sample.argument), sample, at: source)
         default: throw Unsupported("no route has this test of `\(printable(sample.fetch))`; see docs/traffic/routes.md")
         }
+    }
+
+    private func header(_ name: String) throws(Unsupported) -> Field {
+        guard !name.hasPrefix("x-forwarded-"), !name.isOne(of: "x-real-ip forwarded") else {
+            throw Unsupported("the gateway replaces this header; set `clients.trustedProxies`, and write a `match`")
+        }
+        return Field(kind: .headers, name: name)
+    }
+
+    /// Routes ignore the port in Host, so the listener has to tell `example.org:8080` from `example.org:8081`.
+    private func hostHeader(_ sample: Sample) throws(Unsupported) -> Condition {
+        guard binds.allSatisfy(\.isHTTP) else {
+            throw Unsupported("a TCP listener cannot read Host; use `mode http`, or choose by `req.ssl_sni`")
+        }
+        guard sample.method == "str", sample.converters.isEmpty, binds.count > 1 else { return try host(sample) }
+        var conditions: [Condition] = []
+        var others = sample
+        others.values = []
+        for value in sample.values {
+            let endpoint = Endpoint(value.lowercased())
+            let listeners = binds.filter { $0.port == endpoint.port }
+            // Any listener accepts such a Host, so an access rule must hold on all of them.
+            if guardsAccess || listeners.isEmpty || sample.values.contains(endpoint.host) {
+                others.values.append(value)
+            } else {
+                conditions.append(.all([.listeners(listeners), .hosts([endpoint.host])]))
+            }
+        }
+        return .any(conditions + [try host(others)])
     }
 
     private func path(_ sample: Sample) throws(Unsupported) -> Condition {

@@ -7,7 +7,7 @@ struct Sample {
     var converters: [String]
     private(set) var method: String
     var ignoresCase: Bool
-    private(set) var values: [String] = []
+    var values: [String] = []
 
     init(_ words: [String], at line: SourceLine, _ reader: SourceReader) throws(Unsupported) {
         var (parts, depth): ([String], Int) = ([""], 0)
@@ -25,6 +25,7 @@ struct Sample {
         while let flag = rest.first, flag.hasPrefix("-"), rest.removeFirst() != "--" {
             switch flag {
             case "-i": ignoresCase = true
+            case "-n": break
             case "-m": method = rest.popFirst() ?? ""
             case "-f": values += try reader.list(rest.popFirst() ?? "", at: line)
             default: throw .arguments

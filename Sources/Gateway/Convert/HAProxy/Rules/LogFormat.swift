@@ -1,0 +1,48 @@
+/// Translates the log formats of header values, bodies and redirects into templates.
+struct LogFormat {
+    /// The template for the request's Host header.
+    var host: String = "{header}[host]"
+    /// HAProxy no longer has the request's headers when it runs the rules for responses.
+    var seesRequestHeaders: Bool = true
+    /// Returns the sample expression that a variable holds.
+    var expandingVariable: (String) -> String = { $0 }
+
+    private static let aliases: [String: String] = [
+        "ci": "{client}", "fp": "{port}", "ID": "{requestId}", "HPO": "{path}", "HQ": "{query}",
+    ]
+    private static let samples: [String: String] = [
+        "src": "{client}", "dst_port": "{port}", "path": "{path}", "pathq": "{path}{query}", "url": "{path}{query}",
+        "capture.req.uri": "{path}{query}", "ssl_fc,iif(https,http)": "{scheme}", "unique-id": "{requestId}",
+        "uuid": "{requestId}", "uuid()": "{requestId}", "ssl_c_der,base64": "{clientCertificate}",
+        "ssl_c_chain_der,base64": "{clientCertificateChain}",
+    ]
+
+    /// Returns nil if the format has a variable for which there is no placeholder.
+    func template(_ format: String) -> String? {
+        replacingVariables(in: format, startingWith: "%") { rest in
+            if rest.hasPrefix("%") { return ("%", 1) }
+            guard rest.hasPrefix("[") else {
+                let alias = String(rest.prefix(while: \.isLetter))
+                return Self.aliases[alias].map { ($0, alias.count) }
+            }
+            guard let end = rest.firstIndex(of: "]") else { return nil }
+            let sample = String(rest[..<end].dropFirst())
+            return placeholder(for: expandingVariable(sample)).map { ($0, sample.count + 2) }
+        }
+    }
+
+    private func placeholder(for sample: String) -> String? {
+        if let placeholder = Self.samples[sample] { return placeholder }
+        guard seesRequestHeaders, let fetch = ["hdr(", "req.hdr(", "req.fhdr("].first(where: sample.hasPrefix) else {
+            return nil
+        }
+        let name = sample.dropFirst(fetch.count).prefix { $0 != ")" }.lowercased()
+        let converters = sample.dropFirst(fetch.count + name.count + 1)
+        guard name == "host" else { return converters.isEmpty && !name.contains(",") ? "{header}[\(name)]" : nil }
+        switch converters.replacing(",lower", with: "") {
+        case "": return host
+        case ",field(1,:)", ",word(1,:)", ",host_only": return "{host}"
+        default: return nil
+        }
+    }
+}

@@ -6,7 +6,7 @@ extension DefaultsTable {
             Row(.upstream, "health.type", "none", "only requests show that a backend has failed"),
             Row(
                 .httpUpstream, "timeouts.keepAlive", "0s",
-                "backend connections are not reused; most backends are faster without it"),
+                "each request gets a new connection; remove the key to reuse them"),
             Row(.proxyRoute, "retryPolicy.statuses", .list([]), "a backend's errors are passed on"),
             Row(.proxyRoute, "buffering", true, "backends get complete requests with a Content-Length"),
             Row(.proxyRoute, "limits.bodyBytes", "1m", "larger uploads get 413"),

@@ -29,6 +29,9 @@ struct NginxConverter {
         for choice in NginxServerOrder(servers).choices {
             draft.addRoutes(for: rules[choice.server], in: choice.match)
         }
+        for server in servers {
+            draft.showDefaultHosts(server.names.filter { $0 != "localhost" }, on: server.defaultFor)
+        }
     }
 
     private func convertStream() {

@@ -30,6 +30,8 @@ final class Draft {
     var proxies: TrustedProxies = TrustedProxies()
     private(set) var upstreams: [Entry] = []
     private(set) var routes: [Route] = []
+    /// For some listeners, what to write as the `host` of the routes that take any host.
+    private(set) var defaultHosts: [String: [String]] = [:]
     private(set) var rateLimits: [Entry] = []
     private(set) var explanationOfDefaults: [String] = []
     private var finished: Finished = Finished()
@@ -59,6 +61,15 @@ final class Draft {
 
     func addRoutes(for rules: [Rule], in match: Match) {
         if !match.listeners.isEmpty { routes += compiler.routes(for: rules, in: match) }
+    }
+
+    /// Shows the names of a default server in its routes, unless they would then compete with other routes for these names.
+    func showDefaultHosts(_ names: [String], on listeners: Set<String>) {
+        // A longer list would hide the rest of each route.
+        guard 1...4 ~= names.count, !listeners.isEmpty else { return }
+        let named = Match(listeners: listeners, hosts: names)
+        if routes.contains(where: { $0.match.hosts != nil && $0.match.overlaps(named) }) { return }
+        for listener in listeners { defaultHosts[listener] = names + ["*"] }
     }
 
     /// Returns the same name for the same line and settings, so that its routes share one count.

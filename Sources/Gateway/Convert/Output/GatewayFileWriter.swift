@@ -12,7 +12,9 @@ struct GatewayFileWriter {
     init(_ draft: Draft, sharesSettings: Bool) {
         let httpListeners = draft.listeners.count { $0.value["forwardTo"] == nil }
         let routes = RouteOrder.arrange(draft.routes).map { route, path, priority in
-            var value = Self.selection(route.match, path, namesListeners: route.match.listeners.count < httpListeners)
+            var match = route.match
+            match.hosts = match.hosts ?? match.listeners.first.flatMap { draft.defaultHosts[$0] }
+            var value = Self.selection(match, path, namesListeners: route.match.listeners.count < httpListeners)
             value["priority"] = priority == 0 ? nil : .number(priority)
             value += Self.behavior(of: route, at: path)
             return Entry(value: value, sources: [route.source])
@@ -120,6 +122,14 @@ struct GatewayFileWriter {
         ]
     }
 
+    /// The gateway translates responses by default only if it changes the request, and the originals never do.
+    private static func completing(rewrite: Members) -> Setting? {
+        guard ["path", "replacePrefix", "host"].contains(where: { rewrite[$0] != nil }) else {
+            return Members(rewrite.pairs.filter { $0.value != false }.map { ($0.name, $0.value) }).unlessEmpty
+        }
+        return .object(rewrite + ["cookies": rewrite["cookies"] ?? false])
+    }
+
     private static func behavior(of route: Route, at path: RoutePath) -> Members {
         let action = route.action
         var value = action.access.members + action.settings
@@ -160,10 +170,13 @@ struct GatewayFileWriter {
         if value["upstream"] == nil {
             value["rewrite"] = nil
         } else {
-            // The originals pass on a backend's cookies as they are.
-            if value["rewrite"] != nil, value["rewrite", "cookies"] == nil { value["rewrite", "cookies"] = false }
-            if ["path", "replacePrefix", "host"].allSatisfy({ value["rewrite", $0] == nil }) { value["rewrite"] = nil }
-            value["requestHeaders"] = action.requestHeaders.value
+            value["rewrite"] = value.object("rewrite").flatMap(completing)
+            var headers = action.requestHeaders
+            // Many frameworks obey this header, which the originals do not send by themselves.
+            if value["rewrite", "replacePrefix"] != nil, path.depth > 0, !headers.contains("X-Forwarded-Prefix") {
+                headers.apply(.remove, "X-Forwarded-Prefix")
+            }
+            value["requestHeaders"] = headers.value
         }
         value["responseHeaders"] = action.responseHeaders.value
         return value

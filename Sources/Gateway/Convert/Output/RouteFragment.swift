@@ -9,13 +9,13 @@ struct RouteFragment: Hashable {
         "requestHeaders": "request-headers", "responseHeaders": "headers", "timeouts": "timeouts", "retries": "retries",
         "retryPolicy": "retries", "buffering": "buffering", "limits": "limits", "rateLimits": "limits",
         "compression": "compression", "cache": "cache", "cors": "cors", "errors": "errors", "allow": "access",
-        "deny": "access",
+        "deny": "access", "rewrite": "rewrite",
     ]
 
     var topic: String { Self.topics[path[0], default: path[0]] }
     var isAccessRule: Bool { topic == "access" }
     /// Whether only the routes with an upstream inherit it.
-    var needsBackend: Bool { path[0].isOne(of: "timeouts retries retryPolicy requestHeaders buffering") }
+    var needsBackend: Bool { path[0].isOne(of: "timeouts retries retryPolicy requestHeaders buffering rewrite") }
 
     var members: Members {
         let nested = path.dropFirst().reversed().reduce(value) { inner, name in [name: inner] }
@@ -24,6 +24,10 @@ struct RouteFragment: Hashable {
 
     static func all(in route: Members) -> [RouteFragment] {
         route.pairs.filter { topics[$0.name] != nil }.flatMap { key, value in
+            // The new path and host say what a route is for, so they stay in it.
+            if key == "rewrite" {
+                return route[key, "locations"].map { [RouteFragment(path: [key, "locations"], value: $0)] } ?? []
+            }
             guard key.hasSuffix("Headers"), let edits = route.object(key), namesEachHeaderOnce(edits) else {
                 return [RouteFragment(path: [key], value: value)]
             }

@@ -18,6 +18,8 @@ struct NginxProxyTests {
         ("", #"keepAlive: "0s""#), ("", #"remove: ["Server", "X-Accel-*"]"#), ("", #"locations: "backend""#),
         ("proxy_pass_header Server;", #"remove: ["X-Accel-*"]"#),
         ("proxy_redirect off;", "locations: false"),
+        ("proxy_set_header Host $host; proxy_cookie_flags ~ secure;", "cookies: { secure: true }"),
+        ("rewrite ^/a/(.*) /$1 break;", #"remove: ["X-Forwarded-Prefix"]"#),
         ("proxy_buffer_size 128k;", #"responseHeadBytes: "128KiB""#),
         ("proxy_read_timeout 1d;", #"tunnel: "24h""#), ("proxy_send_timeout 300;", #"idle: "5m""#),
         ("client_body_timeout 300;", #"body: "5m""#),

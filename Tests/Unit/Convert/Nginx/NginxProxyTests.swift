@@ -81,6 +81,18 @@ struct NginxProxyTests {
         #expect(try !convert("set $b a; \(doublings)", target: "http://$b").conversion.isComplete)
     }
 
+    @Test func aRequestThatTimesOutGoesToAnotherBackend() throws {
+        let site = "upstream a { server a:1; server b:1; } server { location / { proxy_pass http://a; } }"
+        let converted = try Converted("proxy_read_timeout 5; \(site)")
+        #expect(converted.compact.contains(#"tryTimeout: "5s""#) && converted.problems.isEmpty)
+        #expect(try !Converted("proxy_next_upstream error; \(site)").text.contains("tryTimeout"))
+    }
+
+    @Test func redirectsToABackendsNameAreReportedUnlessItIsTheHost() throws {
+        #expect(try convert("proxy_set_header Host $host;", target: "http://app:81").lines(.reported) == [3])
+        #expect(try convert("", target: "http://app:81").lines(.reported).isEmpty)
+    }
+
     @Test func largeUploadsGetDiskSpace() throws {
         #expect(try convert("client_max_body_size 20g;").everything.contains(#"diskBytes: "40GiB""#))
         #expect(try convert("client_max_body_size 20g; proxy_request_buffering off;").conversion.nodeFileKeys.isEmpty)

@@ -46,6 +46,7 @@ struct NginxRealIP {
         guard let first = lines.first, let header = Self.header(in: scope) else { return }
         let networks = Self.networks(lines)
         draft.trustProxies(networks, header: header, from: first)
+        first.report("X-Forwarded-For ends with the proxy's address, not the client's; let backends read X-Real-IP")
         guard header.lowercased() == "x-forwarded-for", !scope.isOn("real_ip_recursive") else { return }
         if networks.contains(where: { $0.prefixLength == 0 }) {
             first.fail(

@@ -27,8 +27,19 @@ struct NginxBackendSettings {
         return requests ? nil : false
     }
 
+    /// Whether a request that has timed out goes to another backend, which the gateway does only with `tryTimeout`.
+    private var retriesAfterTimeout: Bool {
+        guard scope.last("\(prefix)_next_upstream")?.arguments.contains("timeout") ?? true,
+            let line = scope.last("\(prefix)_pass"), let target = try? NginxProxyTarget(line, in: scope)
+        else { return false }
+        return scope.blocks[0].all("upstream", withValue: target.authority).contains { $0.all("server").count > 1 }
+    }
+
     private func retries() -> Members {
         var settings = Members()
+        if retriesAfterTimeout {
+            settings["retryPolicy", "tryTimeout"] = scope.timeout("\(prefix)_read_timeout") ?? "1m"
+        }
         if let line = scope.last("\(prefix)_next_upstream_tries")?.used(), let tries = Int(line.value), tries > 0 {
             settings["retries"] = .number(min(tries - 1, 10))
         }

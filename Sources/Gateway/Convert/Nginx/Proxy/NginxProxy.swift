@@ -24,15 +24,26 @@ struct NginxProxy {
         let upstream = try server.upstreams.upstream(
             for: target.authority, defaultPort: target.defaultPort, variant, from: line)
         action.settings = ["upstream": .text(upstream)] + action.settings
-        if target.hasVariables, server.upstreams.block(named: target.authority) == nil { reportResolver() }
+        let isGroup = server.upstreams.block(named: target.authority) != nil
+        if target.hasVariables, !isGroup { reportResolver() }
         guard prefix == "proxy" else { return }
         NginxReverseRewrite(location: location, target: target).add(to: &action)
+        if !isGroup, missesRedirects(to: target, in: action) {
+            line.report("if the backend ignores Host and redirects to its own name, clients get that URL unchanged")
+        }
         action.settings["cache"] = NginxCache(scope: scope).setting()
     }
 
     /// - Parameter prefix: The start of the directives' names, such as `proxy` or `fastcgi`.
     static func backendSettings(in scope: NginxScope, prefix: String) -> Members {
         NginxBackendSettings(scope: scope, prefix: prefix).members()
+    }
+
+    /// The gateway recognises a backend's URLs only by its address and by the `Host` that it got.
+    private func missesRedirects(to target: NginxProxyTarget, in action: Action) -> Bool {
+        let hasName = !target.authority.hasPrefix("unix:") && IPAddress(Endpoint(target.authority).host) == nil
+        return hasName && action.settings["rewrite", "locations"] != false
+            && action.settings["rewrite", "host"] != .text(target.host)
     }
 
     /// The resolvers of Docker and systemd are also the ones in /etc/resolv.conf.

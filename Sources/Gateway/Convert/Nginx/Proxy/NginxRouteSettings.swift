@@ -31,6 +31,9 @@ struct NginxRouteSettings {
             return
         }
         action.requestHeaders.apply(.set, "Authorization", "{header}[Authorization]")
+        for line in scope.all(["satisfy"]).filter({ $0.value == "any" }) + scope.block.all("limit_except") {
+            line.used().report("if a client is admitted without a password, backends get an empty Authorization header")
+        }
     }
 
     /// nginx counts a request only in the first location that has a limit.

@@ -192,7 +192,12 @@ SYSTEM = [
     namespaced("interfaces", python("System/Addresses/networks.py"), requires=NAMESPACE_TOOLS, cores=0.3),
     system("switching", python("System/Switching/main.py"), requires=[Requirement("curl", "setup-test")], cores=0.2),
     namespaced("convert", python("System/Convert/main.py"), requires=ORIGINALS, cores=0.7),
-    namespaced("cutover", python("System/Convert/cutover.py"), requires=ORIGINALS, cores=0.5),
+    namespaced(
+        "cutover",
+        python("System/Convert/cutover.py"),
+        requires=[*ORIGINALS, Requirement("arping", "setup-test")],
+        cores=0.5,
+    ),
     system("php", python("System/PHP/main.py"), requires=[Requirement("nginx", "setup-test")], cores=0.3),
     system("plans", python("System/Plans/main.py"), cores=0.3),
     lifecycle("lifecycle", arguments=["--seed 1"]),

@@ -4,7 +4,6 @@ The `gwnode` commands are read from the manual. Its `systemctl` lines start and 
 """
 
 import argparse
-import contextlib
 import http.client
 import itertools
 import os
@@ -18,10 +17,11 @@ from lab import ROOT
 from lab.checks import check
 from lab.network import CLIENT, VIP, Network, addresses_of, enter_namespaces, launcher
 from lab.process import run, spawn, stop
-from lab.waiting import wait_for
+from lab.waiting import TIMEOUT, wait_for
 from traffic import Backend, Echo
 
 SPARE = "10.78.0.99"
+SLOW_PAGE_SECONDS = 2
 MACHINES = {"lb1": "gw1", "lb2": "gw2"}
 HAPROXY = f"""defaults
     mode http
@@ -59,22 +59,29 @@ vrrp_instance www {{
 
 
 class Load:
-    """Half of the clients keep their connection, and the others open one for each request."""
+    """Half of the clients keep their connection, and the others open one for each request.
+
+    One more asks for a slow page, so that a request is in flight whenever the address changes hands.
+    """
 
     def __init__(self, count=8):
         self.results, self.is_running = [[] for _ in range(count)], True
-        for index in range(count):
-            threading.Thread(target=self.send, args=(self.results[index], index % 2), daemon=True).start()
+        self.slow_results, self.stalls = [], 0
+        clients = [(results, index % 2, "/") for index, results in enumerate(self.results)]
+        for client in [*clients, (self.slow_results, False, "/slow")]:
+            threading.Thread(target=self.send, args=client, daemon=True).start()
 
-    def send(self, results, keeps_connection):
-        connection = http.client.HTTPConnection(VIP, timeout=2)
+    def send(self, results, keeps_connection, path):
+        connection = http.client.HTTPConnection(VIP, timeout=TIMEOUT / 2)
         while self.is_running:
             server = None
-            with contextlib.suppress(OSError, http.client.HTTPException):
-                connection.request("GET", "/")
+            try:
+                connection.request("GET", path)
                 with connection.getresponse() as response:
                     response.read()
                     server = response.status == 200 and ("gwnode" if response.getheader("Via") else "haproxy")
+            except (OSError, http.client.HTTPException) as error:
+                self.stalls += isinstance(error, TimeoutError)
             results.append((time.monotonic(), server))
             if not (server and keeps_connection):
                 connection.close()
@@ -92,6 +99,8 @@ class Load:
             )
 
         wait_for(f"clients that {server} serves", is_steady)
+        wait_for("the slow page", lambda: self.slow_results and self.slow_results[-1][1] == server)
+        check(f"{what}: every request gets a response or a reset", holds=self.stalls == 0)
         recent = [[result for result in results if result[0] >= since] for results in self.results]
         gap = max(
             later - earlier
@@ -105,6 +114,11 @@ class Load:
 
 
 class KeepAlive(Echo):
+    def send_response(self, *status):
+        if self.path == "/slow":
+            time.sleep(SLOW_PAGE_SECONDS)
+        super().send_response(*status)
+
     def send_header(self, keyword, value):
         if keyword != "Connection":
             super().send_header(keyword, value)
@@ -113,6 +127,7 @@ class KeepAlive(Echo):
 class Pair:
     def __init__(self, binary, folder):
         self.binary, self.folder, self.processes, self.token = binary, folder, {}, ""
+        self.jobs = []
         (folder / "haproxy.cfg").write_text(HAPROXY)
         for name, state, priority in (("lb1", "MASTER", 150), ("lb2", "BACKUP", 100)):
             (folder / f"{name}.conf").write_text(
@@ -173,6 +188,8 @@ class Pair:
         elif words[:2] == ["systemctl", "disable"]:
             for service in words[3:]:
                 stop(self.processes.pop((name, service)))
+        elif words[-1] == "&":
+            self.jobs.append(spawn([*launcher(MACHINES[name]), *words[:-1]], self.folder / "job.log"))
         elif words[0] in ("curl", "ip") or words[:2] == ["gwnode", "status"]:
             wait_for(
                 command,
@@ -211,6 +228,8 @@ def main():
                         lambda: "held by lb1" in pair.shell("lb2", "gwnode status", check=False).stdout,
                     )
                 load.report(heading, server, began)
+                stop(*pair.jobs)
+                pair.jobs.clear()
                 refusal = pair.shell(
                     "lb2", f"curl -s -o /dev/null -w '%{{http_code}}' http://{VIP}/administrator"
                 ).stdout

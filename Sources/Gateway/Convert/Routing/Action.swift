@@ -13,6 +13,7 @@ struct Action: Equatable {
     var access = AccessList()
 
     var refuses: Bool { if case .number(400...) = settings["respond", "status"] { true } else { false } }
+    var restrictsAccess: Bool { refuses || access != AccessList() || settings["auth"] != nil }
     var isForbidden: Bool { settings["respond"] == ["status": 403] }
 }
 

@@ -19,7 +19,10 @@ struct RouteOrder {
             for later in rivals[index] where order.routes[later] != nil {
                 let wins = isMoreSpecific(
                     (routes[index].match, paths[index]), than: (routes[later].match, paths[later]))
-                priorities[index] = max(priorities[index], priorities[later] + (wins ? 0 : 1))
+                // `validate` asks for a priority where a route takes requests from an access rule with an expression.
+                let needsConfirmation =
+                    paths[later].regex != nil && routes[later].action.restrictsAccess && !routes[index].action.refuses
+                priorities[index] = max(priorities[index], priorities[later] + (wins && !needsConfirmation ? 0 : 1))
             }
         }
         return routes.indices.compactMap { index in order.routes[index].map { ($0, paths[index], priorities[index]) } }

@@ -253,7 +253,8 @@ struct SearchExpression {
         // A class that tells encoded characters from "%" would treat a path differently.
         let encoded = " \"#<>?[\\]^`{|}".map { members.matches(String($0)) }
         guard !isDecoded || members.matches("%") || !encoded.contains(true) else { throw Self.unsupported }
-        return .set(source)
+        // A route that ignores letter case takes a letter if the class has either of its spellings.
+        return .set(ignoresCase && source.hasPrefix("[^") ? Self.folded(source) : source)
     }
 
     private mutating func group(depth: Int) throws(Unsupported) -> [Node] {
@@ -266,16 +267,18 @@ struct SearchExpression {
         let options = try alternatives(depth: depth + 1)
         guard skip(")") else { throw Self.unsupported }
         guard isNegativeLookahead else { return [.group(options, isCapturing: isCapturing)] }
-        // A final lookahead for plain text, as in `/\.(?!well-known)`, can be spelled out. It ignores letter case, because
-        // the gateway would refuse the exception if its uppercase spelling were denied.
+        // A final lookahead for plain text, as in `/\.(?!well-known)`, can be spelled out. For HAProxy it ignores letter
+        // case, because the default `pathReadings` would refuse the exception if its uppercase spelling were denied.
         let (text, tail) = Self.leadingText(of: options[0])
         guard depth == 0, options.count == 1, tail.isEmpty, 1...24 ~= text.utf8.count,
             rest.isEmpty || skip(".*") && (rest.isEmpty || skip("$") && rest.isEmpty)
         else { throw Self.unsupported }
         let others = text.utf8.reversed().reduce([Node]()) { inner, byte in
-            let letter = String(word: [byte]).lowercased()
-            let cases = Self.escaping(letter == letter.uppercased() ? letter : letter + letter.uppercased())
-            let options: [[Node]] = [[.set("[^\(cases)]"), .anything], [.set("[\(cases)]")] + inner]
+            let letter = String(word: [byte])
+            let spellings = isDecoded && !ignoresCase ? [letter] : [letter.lowercased(), letter.uppercased()].distinct
+            let cases = Self.escaping(spellings.joined())
+            let same: Node = spellings.count == 1 ? .literal(byte) : .set("[\(cases)]")
+            let options: [[Node]] = [[.set("[^\(cases)]"), .anything], [same] + inner]
             return [.repeated(.group(options.dropLast(inner.isEmpty ? 1 : 0)), quantifier: "?")]
         }
         return others + [.end]

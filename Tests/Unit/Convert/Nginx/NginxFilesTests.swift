@@ -14,7 +14,8 @@ struct NginxFilesTests {
         ("default_type text/plain;", #""*": "text/plain""#),
         ("charset koi8-r;", #"html: "text/html; charset=koi8-r""#),
         ("try_files $uri =404;", "index: []"),
-        ("error_page 404 /404.html;", #"notFound: "/404.html""#),
+        ("location /b { alias /srv/c; }", #"path: "/b", priority: 1"#),
+        (#"location ~ /\.(?!ab) { deny all; }"#, "([^a].*|a([^b].*)?)?"),
         ("location /b/ { alias /srv/c/; try_files $uri /b/index.html; }", #"fallback: "/index.html""#),
         ("location ~ ^/b/(.*)$ { alias /srv/c/$1; }", #"root: "/srv/c""#),
         ("index index.html index.php; \(php)", #"index: ["index.html", "index.php"]"#),
@@ -40,6 +41,8 @@ struct NginxFilesTests {
 
     @Test(arguments: [
         ("location /b/ { internal; } location / { proxy_pass http://a; }", "X-Accel-Redirect"),
+        ("if ($request_uri = /index.php) { return 301 /; }", "also tests the query"),
+        ("if (!-e $request_filename) { return 404; } location / { proxy_pass http://a; }", "other content"),
         ("autoindex on;", "lists no directories"),
         ("location /.hidden/ { }", "start with a dot"),
         ("try_files $uri /index.php;", "takes its script"),
@@ -58,6 +61,7 @@ struct NginxFilesTests {
 
     @Test(arguments: [
         ("if (-f $document_root/maintenance.html) { return 503; }", "to maintenance"),
+        ("error_page 404 /404.html;", "/srv/a/404.html cannot be read"),
         ("try_files $uri /index.html;", "only pages get the fallback"),
         (#"location ~ \.php$ { fastcgi_pass php:9000; }"#, "each node needs the .php files in /srv/a"),
         ("location /b { proxy_pass http://b/c; }", "/b-x get 404"),
@@ -81,6 +85,12 @@ struct NginxFilesTests {
         #expect(converted.conversion.isComplete)
         #expect(converted.compact.contains(#""502": { body: "${file:/srv/errors/50x.html}", type: "text/html""#))
         #expect(converted.compact.contains("backends: true") == (flag == "on"))
+    }
+
+    @Test func aPageForMissingFilesIsServedFromTheRoot() throws {
+        let converted = try Converted(
+            "server { root /srv; error_page 404 /404.html; }", files: ["/srv/404.html": "Gone"])
+        #expect(converted.compact.contains(#"notFound: "/404.html""#))
     }
 
     @Test func copiesNoPasswordFromACondition() throws {

@@ -31,7 +31,8 @@ struct NginxFileSearch {
         source = scope.block
         if scope.block.all("try_files").converted({ try read(tryFiles: $0) }).isEmpty { addIndexes() }
         // An `if` runs before `try_files`, and the server's before the location's, so their fallbacks win.
-        let tests = (scope.block.all("if") + server.scope.block.all("if")).filter(NginxCondition.testsForMissingFile)
+        let owner = scope.blocks.last { $0.name != "if" } ?? scope.block
+        let tests = (owner.all("if") + server.scope.block.all("if")).filter(NginxCondition.testsForMissingFile)
         _ = tests.converted { try read(test: $0) }
         if case .notFound = fallback, scope.block.all("fastcgi_pass").isEmpty {
             let pages = NginxErrorPage.all(in: scope).filter(\.isFallback).map(\.line)
@@ -93,9 +94,6 @@ struct NginxFileSearch {
     }
 
     private mutating func read(test: Directive) throws(Unsupported) {
-        if server.scope.block.children.contains(where: { $0 === test }), !server.servesOnlyItsRoot {
-            throw Unsupported("it also takes requests from locations with other content; move it into `location /`")
-        }
         source = test
         fallback = try handling(by: scope.entering(test))
         if NginxCondition.words(of: test).first == "!-f" { indexes = [] }
@@ -132,7 +130,7 @@ struct NginxFileSearch {
         let block = handler.block.used()
         if !block.all("proxy_pass", "fastcgi_pass").isEmpty { return .backend(handler) }
         for line in block.all("break") { line.used() }
-        let lines = block.all("rewrite", "return", "if", "try_files")
+        let lines = block.all("rewrite", "return", "if", "try_files", "root")
         guard let line = lines.first, lines.count == 1 else { throw Self.unsupported }
         if line.name == "return", line.arguments == ["404"] {
             line.used()

@@ -113,6 +113,7 @@ struct NginxFiles {
         var files = options.members(for: root)
         if location.matchesDirectories {
             options.accountForListings()
+            reportIndexScriptsOfExpression()
             let pages = search.indexes.filter { !$0.hasSuffix(".php") }.distinct
             files["index"] = pages == ["index.html"] ? nil : .list(pages.map(Setting.text))
         }
@@ -120,6 +121,13 @@ struct NginxFiles {
         var target = NginxTarget(["files": .object(files)], handler: scope)
         target.action.base = root.base
         return target
+    }
+
+    private func reportIndexScriptsOfExpression() {
+        guard location.expression?.contains("well-known") == false, server.hasBackends,
+            search.indexes.contains(where: { $0.hasSuffix(".php") })
+        else { return }
+        scope.block.report("its directories do not run their index script; give those that have one a route")
     }
 
     private func scriptedSite(in root: NginxRoot, _ files: NginxTarget, front: NginxScriptCall?) throws(Unsupported)

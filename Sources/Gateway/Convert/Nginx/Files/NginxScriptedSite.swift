@@ -43,7 +43,9 @@ struct NginxScriptedSite {
         guard let indexScript, let directory = location.directory, fastCGI.fixedScript == nil else { return false }
         let isSameScript = fastCGI.script(for: indexScript) == root.name(of: root.file(for: indexScript))
         let runner = server.location(for: "\(directory)other/\(indexScript.baseName)")
-        return isSameScript && runner.scope.block === fastCGI.location.scope.block
+        let getsScripts = server.location(for: "\(directory)other.php").scope.block === location.scope.block
+        return isSameScript && !getsScripts && !runner.isRemainder
+            && runner.scope.block === fastCGI.location.scope.block
     }
 
     func targets() throws(Unsupported) -> [NginxTarget] {

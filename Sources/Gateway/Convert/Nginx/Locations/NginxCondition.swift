@@ -68,6 +68,11 @@ struct NginxCondition {
 
     private var refuses: Bool { line.all("return").contains { Int($0.value) ?? 0 >= 400 } }
 
+    private var testsExtension: Bool {
+        let text = Self.words(of: line).last ?? ""
+        return text.hasSuffix("$") && text.contains("\\.") && !text.contains("/")
+    }
+
     func cases() throws(Unsupported) -> [Case] {
         let words = Self.words(of: line)
         if words.count == 1 { return [Case(condition: .not(try test(words[0], .matches("^0?$", ignoresCase: false))))] }
@@ -101,7 +106,11 @@ struct NginxCondition {
             return try listeners(comparison) { $0["tls"] == nil ? "" : "TLS" }
         case "$server_port": return try listeners(comparison) { $0["port"]?.written() ?? "" }
         case "$host", "$http_host": return .hosts(try hosts(comparison))
-        case "$uri" where !isPathChanged: return try path(comparison)
+        case "$uri" where !isPathChanged, "$request_filename" where !isPathChanged && testsExtension:
+            if !line.all("add_header", "expires").isEmpty {
+                line.report("it tests the requested path, so an index or a fallback does not get these headers")
+            }
+            return try path(comparison)
         case "$request_uri": return try requestTarget(comparison)
         case "$remote_addr":
             guard case .equal(let address) = comparison else { throw Self.unsupported }
@@ -147,9 +156,12 @@ struct NginxCondition {
     /// `$request_uri` has the path as it was sent, and the query, neither of which a route's expression sees.
     private func requestTarget(_ comparison: Comparison) throws(Unsupported) -> Condition {
         let text = Self.words(of: line).last ?? ""
-        guard !["\\?", "=", "%", "//", "\\.\\."].contains(where: text.contains),
-            !refuses || text.hasPrefix("^/") || text.hasSuffix("$")
-        else { throw Self.unsupported }
+        guard !["\\?", "=", "%", "//", "\\.\\."].contains(where: text.contains) else { throw Self.unsupported }
+        if text.hasPrefix("^/"), !text.contains(where: "$*+".contains) { return try path(comparison) }
+        // A query could change whether nginx refuses or redirects the request.
+        guard line.children.allSatisfy({ $0.name.isOne(of: "add_header expires access_log") }) else {
+            throw Unsupported("it also tests the query; write a route with `match.path` and `match.query`")
+        }
         line.report("it tests the path without the query")
         return try path(comparison)
     }

@@ -33,7 +33,7 @@ struct NginxContent {
         }
         guard let targets = [block].converted({ _ in try findTargets() }).first else {
             location.dropContent()
-            return [refusal, Rule(block, .respond(403))]
+            return [refusal, finish(NginxTarget(["respond": ["status": 403]], handler: location.scope), in: branch)]
         }
         return [refusal] + targets.map { Rule(block, if: condition(of: $0), .jump(rules(for: $0))) } + [notFound]
     }
@@ -75,8 +75,11 @@ struct NginxContent {
     private func rules(for target: NginxTarget) -> [Rule] {
         let handler = target.handler
         if handler.block === block || handler.block === branch { return [finish(target, in: branch)] }
-        let hasOwnRules = ["allow", "deny", "auth_basic", "if"].contains { !handler.block.all($0).isEmpty }
-        if hasOwnRules, target.action.settings["files"] != nil {
+        let hasOtherAccess = ["allow", "deny", "auth_basic"].contains { name in
+            handler.last(name) != nil && handler.last(name) !== scope.last(name)
+        }
+        let hasConditions = !handler.block.all("if").allSatisfy(NginxCondition.testsForMissingFile)
+        if hasOtherAccess || hasConditions, target.action.settings["files"] != nil {
             block.report("the rules of the location in line \(handler.block.line.number) apply to its files too")
         }
         let rewrites = NginxRewrites(

@@ -58,7 +58,8 @@ struct NginxErrorPages {
         if page.isFallback || action.settings["files", "fallback"] != nil { return true }
         // The gateway would not send a file whose own path is refused.
         guard page.newStatus == nil, action.base == nil, let found = try? server.page(at: page.target),
-            !found.owner.isInternal, let name = (try? NginxRoot(scope))?.name(of: found.file)
+            !found.owner.isInternal, server.draft.reader.access.read(found.file) != nil,
+            let name = (try? NginxRoot(scope))?.name(of: found.file)
         else { return false }
         page.line.used()
         action.settings["files", "notFound"] = .text(name)

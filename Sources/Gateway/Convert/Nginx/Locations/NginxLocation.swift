@@ -9,8 +9,10 @@ struct NginxLocation {
     private(set) var condition: Condition = .always
     /// Whether every path that it matches has `.php` in it.
     private(set) var matchesOnlyScripts: Bool = false
-    /// The paths that nginx would run as scripts, if `condition` has only those of them with the extension `.php`.
-    private(set) var allScripts: Condition?
+    /// All the paths that it matches, if `condition` has only the scripts among them that are to run.
+    private var widerCondition: Condition?
+    /// Whether it stands for the other ones.
+    private(set) var isRemainder: Bool = false
 
     var isPrefix: Bool { modifier == "" || modifier == "^~" }
     var isExact: Bool { modifier == "=" }
@@ -46,12 +48,31 @@ struct NginxLocation {
         }
         expression = source
         var search = try SearchExpression(source, ignoresCase: modifier == "~*", isDecoded: true)
-        if !block.all("fastcgi_pass").isEmpty, let narrowed = search.narrowed(toExtension: "php") {
-            allScripts = try search.pathCondition()
+        if let narrowed = try runnableScripts(among: search, source) {
+            widerCondition = try search.pathCondition()
             search = narrowed
         }
         condition = try search.pathCondition()
         matchesOnlyScripts = search.requires(".php")
+    }
+
+    /// A route has only one expression, so the scripts that run need another one than the location's other paths.
+    private func runnableScripts(among search: SearchExpression, _ source: String) throws(Unsupported)
+        -> SearchExpression?
+    {
+        guard let allowlist = NginxScriptAllowlist(in: block) else {
+            return block.all("fastcgi_pass").isEmpty ? nil : search.narrowed(toExtension: "php")
+        }
+        guard modifier == "~", source.hasPrefix("\\.php") else { throw .rewrite }
+        return try SearchExpression(allowlist.allowedStart + ".*" + source, isDecoded: true)
+    }
+
+    var remainder: NginxLocation? {
+        guard let widerCondition else { return nil }
+        var location = self
+        location.condition = widerCondition
+        location.isRemainder = true
+        return location
     }
 
     func entering(_ branch: Directive?) -> NginxLocation {
@@ -74,11 +95,24 @@ struct NginxLocation {
             account(forInternal: line.used(), in: server)
             return [Rule(block, .respond(404))]
         }
+        if isRemainder { return remainderRules(in: server) }
         if block.name == "server" { return NginxContent(location: self, server: server).rules() }
         let rules = NginxRewrites(location: self, server: server).rules { branch in
             NginxContent(location: self, server: server, branch: branch).rules()
         }
         return limitedMethodRules(in: server) + rules
+    }
+
+    private func remainderRules(in server: NginxServer) -> [Rule] {
+        guard let allowlist = NginxScriptAllowlist(in: block) else {
+            block.report("only .php files are run; the other paths that it matches get 403")
+            return [Rule(block, .respond(403))]
+        }
+        return NginxRewrites(location: self, server: server).rules { branch in
+            NginxContent(location: self, server: server, branch: branch).rules { () throws(Unsupported) in
+                [try allowlist.targetOfOthers(in: server)]
+            }
+        }
     }
 
     /// For the methods that `limit_except` does not list, nginx runs none of the location's `return`, `rewrite` and `if`.
@@ -95,8 +129,8 @@ struct NginxLocation {
     private func account(forInternal line: Directive, in server: NginxServer) {
         let isReferenced = server.redirectsInternally(to: self)
         dropContent()
-        if !isReferenced || block.all("fastcgi_pass").isEmpty {
-            for child in block.children { child.drop("clients cannot reach an internal location") }
+        for child in isReferenced ? block.all("return", "rewrite") : block.children {
+            child.drop("clients cannot reach an internal location")
         }
         guard !isReferenced, !path.hasSuffix(".html") else { return }
         let advice = "X-Accel-Redirect has no effect; let the application send these files itself"

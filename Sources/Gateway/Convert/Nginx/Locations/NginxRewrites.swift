@@ -21,11 +21,19 @@ struct NginxRewrites {
 
     private var block: Directive { location.scope.block }
 
+    private var searchesForFiles: Bool {
+        if !block.all("return").isEmpty { return false }
+        if block.name == "server" { return server.servesOnlyItsRoot }
+        return !location.hasBackend || !location.isProxy && (location.matchesOnlyScripts || changedPath != nil)
+    }
+
     /// - Parameter onBreak: Serves the requests that `rewrite … break` has changed, in place of the block's own content.
     func rules(onBreak: BreakHandler? = nil, then next: Continuation) -> [Rule] {
         var rules: [Rule] = []
         var branches: [Branch] = []
         var remaining = block.all(Self.names)[...]
+        // The location's own condition stands for such a line.
+        if NginxScriptAllowlist(in: block) != nil { remaining.removeFirst().used() }
         defer { for line in remaining { line.drop("an earlier line ends the block") } }
         while let line = remaining.popFirst() {
             do throws(Unsupported) {
@@ -59,7 +67,10 @@ struct NginxRewrites {
     }
 
     private func rules(forIf line: Directive, _ branches: inout [Branch]) throws(Unsupported) -> [Rule] {
-        if NginxCondition.testsForMissingFile(line), !location.isProxy {
+        if NginxCondition.testsForMissingFile(line) {
+            guard searchesForFiles else {
+                throw Unsupported("it takes requests from other content than files; use `try_files` in a location")
+            }
             // It is part of the search for files, which gives it a better outcome if it takes place.
             line.drop(Note.unused)
             return []

@@ -126,9 +126,8 @@ struct NginxServer {
         for location in prefixes.filter(isEarly) + regexes + outerRegexes + prefixes.filter({ !isEarly($0) }) {
             let later = isEarly(location) ? (location.modifier == "^~" ? [] : regexes) + outerRegexes : []
             list(in: location, when: .all([outer, location.condition]), outerRegexes: later)
-            if let scripts = location.allScripts {
-                location.scope.block.report("only .php files are run; its other extensions get 403")
-                choices.append(Choice(condition: .all([outer, scripts]), location: location, effect: .respond(403)))
+            if let remainder = location.remainder {
+                choices.append(Choice(condition: .all([outer, remainder.condition]), location: remainder))
             }
         }
         choices.append(Choice(condition: outer, location: parent))

@@ -12,7 +12,7 @@ from lab.waiting import TIMEOUT
 
 WORKING, FAILING, CLOSED = "127.0.0.1:9011", "127.0.0.1:9012", "127.0.0.1:9013"
 NGINX = f"""
-upstream mixed {{ server {WORKING}; server {FAILING}; }}
+upstream mixed {{ server {WORKING} max_fails=0; server {FAILING} max_fails=0; }}
 upstream standby {{ server {FAILING}; server {WORKING} backup; }}
 upstream half {{ server {CLOSED}; server {WORKING}; }}
 upstream replaced {{ server {CLOSED}; server {WORKING} backup; }}

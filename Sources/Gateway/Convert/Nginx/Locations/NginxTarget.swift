@@ -20,7 +20,8 @@ struct NginxTarget {
         NginxTypes(scope: location.scope).reportCharsetOfBackends()
         let lines = location.scope.block.all("proxy_pass", "grpc_pass").suffix(1)
         if lines.converted({ try NginxProxy(location: location).add($0, to: &action, in: server) }).isEmpty {
-            action.settings = ["respond": ["status": 502]]
+            // Only a route with a backend can keep its headers and timeouts. This name never resolves (RFC 6761).
+            action.settings["upstream"] = "unconverted.invalid:80"
         }
     }
 

@@ -48,7 +48,7 @@ final class NginxUpstreams {
             "backends": .list(lines.converted(Self.backend)),
         ]
         settings["limits", "requestsPerBackend"] = Self.connectionLimit(of: lines)
-        if lines.count > 1 { settings["ejection"] = Self.ejection(of: block) }
+        if lines.count > 1 { settings["ejection"] = ejection(of: block) }
         return settings
     }
 
@@ -62,16 +62,18 @@ final class NginxUpstreams {
     }
 
     /// `max_fails` does not become `consecutiveFailures`, because one page with status 500 would then bring in the backups.
-    private static func ejection(of block: Directive) -> Setting? {
+    private func ejection(of block: Directive) -> Setting? {
         let servers = block.all("server")
         if servers.allSatisfy({ $0.parameter("max_fails") == "0" || $0.parameter("fail_timeout") == "0" }) {
             return ["maximumPercent": 0]
         }
-        if servers.contains(where: { $0.parameter("max_fails") != nil || $0.parameter("fail_timeout") != nil }) {
-            block.report(
-                "instead of `max_fails` and `fail_timeout`, a backend is avoided for 5 s after a failed connection, and "
-                    + "ejected after 5 failed requests; see docs/traffic/health-checks.md")
+        let avoidance =
+            "instead of `max_fails` and `fail_timeout`, a backend is avoided for 5 s after a failed connection"
+        if context.name == "stream" {
+            block.report(avoidance)
+            return nil
         }
+        block.report("\(avoidance), and ejected after 5 timeouts or 5xx responses; see docs/traffic/health-checks.md")
         if servers.contains(where: { $0.arguments.contains("backup") }) || !block.all("ip_hash", "hash").isEmpty {
             block.report("a backend that accepts connections but does not respond keeps its clients; add `health`")
         }

@@ -11,8 +11,8 @@ extension DefaultsTable {
             Row(.httpUpstream, "timeouts.response", "168h", noTimeout),
             Row(.httpUpstream, "timeouts.idle", "168h", noTimeout),
             Row(.upstream, "health", ["type": "none"], "only servers with `check` are checked"),
-            Row(.checkedUpstream, "health.interval", "2s", checkTiming),
-            Row(.checkedUpstream, "health.fall", 3, checkTiming),
+            Row(.checkedUpstream, "health.interval", "2s", "checks are 2 s apart"),
+            Row(.checkedUpstream, "health.fall", 3, "a server is down after three failed checks"),
             Row(.checkedUpstream, "health.lastResort", false, "a server that is down gets no traffic"),
             Row(.balancedUpstream, "ejection.maximumPercent", 0, "failed requests take no server out"),
             Row(.tcpUpstream, "algorithm", "round-robin", "servers take turns"),
@@ -21,5 +21,4 @@ extension DefaultsTable {
         ])
 
     private static let noTimeout: String = "a timeout that is not set never expires"
-    private static let checkTiming: String = "a server is down after three checks, 2 s apart"
 }

@@ -35,7 +35,7 @@ extension DirectiveTable {
           backlog option:http-server-close option:httpclose option:forceclose option:forward* option:abortonclose
           compression* errorfile errorfiles http-error http-errors ca-base crt-base key-base unique-id-header 51degrees-*
           deviceatlas-* wurfl-* jwt.* h1-case-adjust* mailers cache filter:cache http-response:cache-store acme.*
-          http-send-name-header crt-store fcgi-app
+          http-send-name-header crt-store fcgi-app server server-template
         reported: \(Note.cache)
           http-request:cache-use
         reported: \(Note.responses)

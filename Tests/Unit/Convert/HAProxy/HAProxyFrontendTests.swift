@@ -13,6 +13,7 @@ struct HAProxyFrontendTests {
         ("bind :81\n http-request redirect location http://%[hdr(host)]/a", "http://{host}:{port}/a"),
         ("unique-id-format %ci\n unique-id-header X-ID", #""X-ID": "{requestId}""#),
         ("http-request set-header X-Cert %[ssl_c_der,base64]", #""X-Cert": "{clientCertificate}""#),
+        ("http-request set-header X-Port %[dst_port]", #""X-Port": "80""#),
         ("http-request set-header Host a.org", "locations: false"),
         (#"http-response replace-header Set-Cookie (.*) "\1; Secure""#, "cookies: { secure: true }"),
         ("stats uri /stats/\n stats http-request deny", "status: 404"),

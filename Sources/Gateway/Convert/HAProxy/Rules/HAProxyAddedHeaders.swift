@@ -1,20 +1,20 @@
 /// Translates the options that add a header to requests.
 struct HAProxyAddedHeaders {
-    let proxy: ProxySection
+    let frontend: ProxySection
+    let backend: ProxySection
     let draft: Draft
 
     var rules: [Rule] {
-        var rules: [Rule?] = []
-        if let line = proxy.option("forwardfor") { rules.append(forwardFor(line)) }
-        if let line = proxy.option("forwarded") {
+        var rules = [forwardFor]
+        if let line = backend.option("forwarded") {
             if !line.arguments.isEmpty { line.report("Forwarded has only the parameters `proto` and `for`") }
-            rules.append(rule(setting: "Forwarded", to: "proto={scheme};for={client}", at: line))
+            rules.append(rule(.set, "Forwarded", "proto={scheme};for={client}", at: line))
         }
-        if let line = proxy.last("unique-id-header"), proxy.last("unique-id-format") != nil {
+        if let line = frontend.last("unique-id-header"), frontend.last("unique-id-format") != nil {
             Self.useOwnIDs(draft, at: line)
-            rules.append(rule(setting: line.value, to: "{requestId}", at: line))
+            rules.append(rule(.set, line.value, "{requestId}", at: line))
         }
-        if let line = proxy.last("http-send-name-header") { rules.append(rule(setting: line.value, to: nil, at: line)) }
+        if let line = backend.last("http-send-name-header") { rules.append(rule(.set, line.value, nil, at: line)) }
         return rules.compactMap(\.self)
     }
 
@@ -24,20 +24,22 @@ struct HAProxyAddedHeaders {
         line.report("backends get the gateway's request ID, which has another format")
     }
 
-    private func forwardFor(_ line: Directive) -> Rule? {
-        if line.arguments.contains("if-none") || line.arguments.contains("except") {
-            line.report(
-                "if another proxy is in front, list it in `clients.trustedProxies`, or backends get its address and "
-                    + "scheme in place of the client's")
+    /// HAProxy passes on the headers of an earlier proxy, with or without this option, `except` and `if-none`.
+    private var forwardFor: Rule? {
+        guard let line = backend.option("forwardfor") ?? frontend.option("forwardfor") else {
+            draft.noteForwardedChain(frontend.section)
+            return nil
         }
-        if let name = line.argument(after: "header"), name.lowercased() != "x-forwarded-for" {
-            return rule(setting: name, to: "{client}", at: line)
-        }
-        if line.outcome != .reported { draft.noteForwardedChain(line) }
-        return nil
+        draft.noteForwardedChain(line)
+        let lines = [backend, frontend].compactMap { $0.option("forwardfor") }
+        guard let naming = lines.first(where: { $0.arguments.contains("header") }),
+            let name = naming.argument(after: "header")
+        else { return nil }
+        return rule(.add, name, "{client}", at: naming)
     }
 
-    private func rule(setting name: String, to template: String?, at line: Directive) -> Rule? {
-        draft.requestHeaderEdit(.set, name, template, from: line).map { Rule(line, .edit($0)) }
+    private func rule(_ change: HeaderChanges.Change, _ name: String, _ template: String?, at line: Directive) -> Rule?
+    {
+        draft.requestHeaderEdit(change, name, template, from: line).map { Rule(line, .edit($0)) }
     }
 }

@@ -5,16 +5,14 @@ extension HAProxyRules {
         let settings = ["upstream": .text(upstream)] + HAProxyRouteSettings(frontend: frontend, backend: proxy).members
         let last = Rule.Effect.finish { action in
             action.settings += settings
-            // HAProxy neither translates a backend's URLs back, nor tells it about a prefix that it has removed.
+            // HAProxy does not translate a backend's URLs back.
             if action.pathChange != nil || action.settings["rewrite", "host"] != nil {
                 action.settings["rewrite", "locations"] = false
             }
-            if action.pathChange?.prefix != nil, !action.requestHeaders.contains("X-Forwarded-Prefix") {
-                action.requestHeaders.apply(.remove, "X-Forwarded-Prefix")
-            }
         }
         let edits = responseEdits("http-response", oldNames: "rspadd rspdel rspidel rsprep rspirep".words)
-        return .jump(edits + responseEdits("http-after-response") + [Rule(proxy.section, last)])
+        let added = HAProxyAddedHeaders(frontend: frontend, backend: proxy, draft: context.draft).rules
+        return .jump(added + edits + responseEdits("http-after-response") + [Rule(proxy.section, last)])
     }
 
     func respond(_ status: Int, at line: Directive) -> Rule.Effect {

@@ -21,7 +21,9 @@ struct HAProxyRules {
     }
 
     func format(for line: Directive) -> LogFormat {
-        LogFormat(expandingVariable: { proxy.expandingVariable(in: $0, for: line) })
+        var format = LogFormat(expandingVariable: { proxy.expandingVariable(in: $0, for: line) })
+        if binds.count == 1, !binds[0].isRange { format.port = binds[0].port }
+        return format
     }
 
     func condition(of line: Directive, guardsAccess: Bool = false) throws(Unsupported) -> Condition {
@@ -64,9 +66,12 @@ struct HAProxyRules {
     /// The rules for requests, followed by `next`.
     func requestRules(before next: [Rule]) -> [Rule] {
         var later = proxy.all(["reqadd", "reqdel", "reqidel", "reqrep", "reqirep"]).converted(requestRule)
-        later += HAProxyStatistics(proxy: proxy).rules
+        // The frontend has already answered for a page that both sections inherit.
+        let statistics = ["stats uri", "stats enable", "stats auth", "stats http-request"]
+        if isFrontend || !proxy.all(statistics).elementsEqual(frontend.all(statistics), by: ===) {
+            later += HAProxyStatistics(proxy: proxy).rules
+        }
         later += proxy.all(["redirect"]).converted(requestRule)
-        later += HAProxyAddedHeaders(proxy: proxy, draft: context.draft).rules
         later += next
 
         let errors = errorPages.setting

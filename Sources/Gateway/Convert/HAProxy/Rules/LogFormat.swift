@@ -2,16 +2,18 @@
 struct LogFormat {
     /// The template for the request's Host header.
     var host: String = "{header}[host]"
+    /// The template for the listener's port. The placeholder gives the one in Host, which differs behind NAT.
+    var port: String = "{port}"
     /// HAProxy no longer has the request's headers when it runs the rules for responses.
     var seesRequestHeaders: Bool = true
     /// Returns the sample expression that a variable holds.
     var expandingVariable: (String) -> String = { $0 }
 
     private static let aliases: [String: String] = [
-        "ci": "{client}", "fp": "{port}", "ID": "{requestId}", "HPO": "{path}", "HQ": "{query}",
+        "ci": "src", "fp": "dst_port", "ID": "unique-id", "HPO": "path",
     ]
     private static let samples: [String: String] = [
-        "src": "{client}", "dst_port": "{port}", "path": "{path}", "pathq": "{path}{query}", "url": "{path}{query}",
+        "src": "{client}", "path": "{path}", "pathq": "{path}{query}", "url": "{path}{query}",
         "capture.req.uri": "{path}{query}", "ssl_fc,iif(https,http)": "{scheme}", "unique-id": "{requestId}",
         "uuid": "{requestId}", "uuid()": "{requestId}", "ssl_c_der,base64": "{clientCertificate}",
         "ssl_c_chain_der,base64": "{clientCertificateChain}",
@@ -23,7 +25,8 @@ struct LogFormat {
             if rest.hasPrefix("%") { return ("%", 1) }
             guard rest.hasPrefix("[") else {
                 let alias = String(rest.prefix(while: \.isLetter))
-                return Self.aliases[alias].map { ($0, alias.count) }
+                if alias == "HQ" { return ("{query}", alias.count) }
+                return Self.aliases[alias].flatMap(placeholder).map { ($0, alias.count) }
             }
             guard let end = rest.firstIndex(of: "]") else { return nil }
             let sample = String(rest[..<end].dropFirst())
@@ -32,6 +35,7 @@ struct LogFormat {
     }
 
     private func placeholder(for sample: String) -> String? {
+        if sample == "dst_port" { return port }
         if let placeholder = Self.samples[sample] { return placeholder }
         guard seesRequestHeaders, let fetch = ["hdr(", "req.hdr(", "req.fhdr("].first(where: sample.hasPrefix) else {
             return nil

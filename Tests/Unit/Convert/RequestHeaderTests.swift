@@ -30,6 +30,11 @@ struct RequestHeaderTests {
         #expect(converted.problems.isEmpty)
     }
 
+    @Test func aValueThatMayBeEmptyIsReported() throws {
+        #expect(try convert("X-Tenant $http_x_customer").lines(.reported).contains(3))
+        #expect(try convert("X-Site $http_host").lines(.converted).contains(3))
+    }
+
     @Test func aConditionalSchemeOverridesAFixedOne() throws {
         let rule = "http-request set-header X-Forwarded-Proto"
         let converted = try Converted.haproxy("bind :443 ssl crt /a.pem\n\(rule) http\n\(rule) https if { ssl_fc }")

@@ -20,6 +20,7 @@ extension Draft {
         case .restore where !editedRequestHeaders.contains(name.lowercased()): source.drop(Note.sentAnyway)
         case .restore: return { action in _ = action.requestHeaders.remove(name.lowercased()) }
         case .edit(let change, let template):
+            Self.reportEmptyValue(of: template, at: source)
             editedRequestHeaders.insert(name.lowercased())
             let setting = setup.hidingSecret(template, named: name, from: source.used())
             return { action in action.requestHeaders.apply(change, name, setting) }
@@ -32,6 +33,14 @@ extension Draft {
             return { action in action.requestHeaders.apply(.remove, name) }
         }
         return nil
+    }
+
+    /// nginx omits a header whose value is empty, whereas HAProxy and the gateway send it.
+    private static func reportEmptyValue(of template: String, at source: Directive) {
+        guard source.name.hasSuffix("_set_header"), template.hasSuffix("]"), template.lowercased() != "{header}[host]",
+            ["{header}[", "{arg}[", "{cookie}["].contains(where: template.hasPrefix)
+        else { return }
+        source.report("if the request lacks the value, backends get an empty header instead of none")
     }
 
     /// Accounts for a line that appends the client's address to those from earlier proxies.

@@ -15,6 +15,14 @@ struct Action: Equatable {
     var refuses: Bool { if case .number(400...) = settings["respond", "status"] { true } else { false } }
     var restrictsAccess: Bool { refuses || access != AccessList() || settings["auth"] != nil }
     var isForbidden: Bool { settings["respond"] == ["status": 403] }
+
+    mutating func requirePassword(of group: String) {
+        settings += ["auth": "basic", "consumers": .texts(["group:\(group)"])]
+        // The gateway removes the password that it has checked, whereas the originals let the backend see it.
+        if !requestHeaders.contains("Authorization") {
+            requestHeaders.apply(.set, "Authorization", "{header}[Authorization]")
+        }
+    }
 }
 
 /// A change of the path that backends get.

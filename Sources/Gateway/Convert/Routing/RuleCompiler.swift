@@ -91,9 +91,7 @@ struct RuleCompiler {
                     continue
                 case .finish(let finish):
                     finish(&action)
-                    if let group = match.group {
-                        action.settings += ["auth": "basic", "consumers": .texts(["group:\(group)"])]
-                    }
+                    if let group = match.group { action.requirePassword(of: group) }
                     match.group = nil
                     let source = action.settings["upstream"] == nil ? rule.source : cause ?? rule.source
                     return joined(branches, Route(match: match, action: action, source: source))

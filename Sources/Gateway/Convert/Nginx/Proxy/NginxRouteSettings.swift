@@ -9,9 +9,8 @@ struct NginxRouteSettings {
         let settings = NginxRouteSettings(scope: scope, handler: handler, draft: server.draft)
         action.settings["rateLimits"] = .texts(["limit_req", "limit_conn"].flatMap(settings.rateLimits))
         if ["gzip", "brotli", "zstd"].contains(where: { scope.isOn($0) }) { action.settings["compression"] = true }
-        guard action.settings["upstream"] != nil || action.settings["files"] == nil else { return }
+        guard action.settings["upstream"] != nil else { return }
         settings.limitBodies(of: &action)
-        settings.passPassword(in: &action)
     }
 
     private func limitBodies(of action: inout Action) {
@@ -22,18 +21,6 @@ struct NginxRouteSettings {
         // Responses may take half of the space.
         let most = SharedLimit.bufferedBytes.range.upperBound
         draft.raise(.bufferedBytes, to: bytes == 0 ? most : min(2 * bytes, most), from: line)
-    }
-
-    /// The gateway removes the password that it has checked, whereas nginx lets the backend see it.
-    private func passPassword(in action: inout Action) {
-        let scopes = [scope, handler] + scope.block.all("limit_except").map(scope.entering)
-        guard scopes.contains(where: { $0.isOn("auth_basic") }), !action.requestHeaders.contains("Authorization") else {
-            return
-        }
-        action.requestHeaders.apply(.set, "Authorization", "{header}[Authorization]")
-        for line in scope.all(["satisfy"]).filter({ $0.value == "any" }) + scope.block.all("limit_except") {
-            line.used().report("if a client is admitted without a password, backends get an empty Authorization header")
-        }
     }
 
     /// nginx counts a request only in the first location that has a limit.

@@ -102,8 +102,6 @@ def judge(text, request, originals, converted):
     verdicts = {
         "same": converted == original,
         "the backend gets methods that files do not allow": usual.status == 405 and "try_files" in text,
-        "the exception of a lookahead ignores letter case": "(?!well-known)" in text
-        and path.startswith("/.WELL-KNOWN"),
         None: converted.is_admitted and original.is_refusal and usual.is_refusal,
         "a backend might read the path as a protected one": converted.status == 400
         and (usual.is_refusal or re.search("shop|[A-Z]|[.]php", target)),

@@ -65,7 +65,7 @@ struct Match: Equatable {
             result.path = common
             if common != path, let pattern, let narrowing = result.require(pattern) { return narrowing }
         case .pathPattern(let pattern):
-            if pattern != self.pattern, let narrowing = result.require(pattern) { return narrowing }
+            if self.pattern.map(pattern.includes) != true, let narrowing = result.require(pattern) { return narrowing }
         }
         let isEmpty = [
             result.listeners.isEmpty, result.hosts?.isEmpty, result.methods?.isEmpty, result.clients?.isEmpty,
@@ -82,7 +82,9 @@ struct Match: Equatable {
         }
         if isComparable, new.automaton.example(startingWith: path.text) == nil { return .never }
         // The route's only expression is then taken, so nothing could exclude the bare path.
-        if pattern ?? new != new || path.bare.map({ new.automaton.matches($0.text) }) == true { return .inexpressible }
+        if pattern?.includes(new) == false || path.bare.map({ new.automaton.matches($0.text) }) == true {
+            return .inexpressible
+        }
         pattern = new
         return nil
     }

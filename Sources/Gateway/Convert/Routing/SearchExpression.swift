@@ -9,6 +9,15 @@ struct Pattern: Hashable {
 
     var ignoresCase: Bool { source != caseSensitiveSource }
 
+    /// Recognises only that a choice of extensions includes one of them. In doubt, it returns false.
+    func includes(_ other: Pattern) -> Bool {
+        if self == other { return true }
+        guard source.hasPrefix(".*"), ignoresCase || !other.ignoresCase,
+            let suffix = other.source.removing(prefix: #".*\."#)
+        else { return false }
+        return suffix.utf8.allSatisfy(\.isASCIILetterOrDigit) && automaton.matches("." + suffix)
+    }
+
     static func == (left: Self, right: Self) -> Bool { left.caseSensitiveSource == right.caseSensitiveSource }
     func hash(into hasher: inout Hasher) { hasher.combine(caseSensitiveSource) }
 }

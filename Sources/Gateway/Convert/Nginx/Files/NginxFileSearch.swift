@@ -140,7 +140,7 @@ struct NginxFileSearch {
         let rewrite = try NginxRewrite(line)
         let location = try scope.block.name == "location" ? NginxLocation(parsing: scope) : NginxLocation(scope: scope)
         guard rewrite.flag == .last || rewrite.flag == .proceed || rewrite.replacement.hasSuffix(".html"),
-            !rewrite.redirects, try rewrite.matchesEverything(below: location.path)
+            !rewrite.redirects, !rewrite.replacement.hasPrefix("@"), try rewrite.matchesEverything(below: location.path)
         else { throw Self.unsupported }
         line.used()
         return try redirect(to: rewrite.target(), keepsQuery: rewrite.keepsQuery)

@@ -88,8 +88,13 @@ struct NginxFiles {
     private func namesSingleFile(_ root: NginxRoot) -> Bool {
         guard root.base != nil, location.expression == nil else { return false }
         if location.isExact { return !root.line.value.hasSuffix("/") || root.base != location.path }
-        let hasExtensions = [location.path, root.directory].allSatisfy { $0.baseName.dropFirst().contains(".") }
-        return hasExtensions && !root.line.value.hasSuffix("/")
+        if root.line.value.hasSuffix("/") { return false }
+        // Directories are often named after a domain or a version, so a dot alone tells nothing.
+        let suffix = String(root.directory.baseName.split(separator: ".").last ?? "")
+        let isKnownFile =
+            root.directory.hasSuffix("." + suffix) && suffix.isOne(of: "html txt json xml ico png svg pdf")
+        let isInPath = location.path.hasSuffix("." + suffix) && suffix.first?.isLetter == true && suffix != "well-known"
+        return isKnownFile || isInPath || suffix == "apple-app-site-association"
     }
 
     /// An exact route serves its index.

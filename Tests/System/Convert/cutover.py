@@ -190,6 +190,10 @@ class Pair:
                 stop(self.processes.pop((name, service)))
         elif words[-1] == "&":
             self.jobs.append(spawn([*launcher(MACHINES[name]), *words[:-1]], self.folder / "job.log"))
+        elif words[1] == "members":
+            wait_for(
+                "a cluster that can spare the member", lambda: self.shell(name, command, check=False).returncode == 0
+            )
         elif words[0] in ("curl", "ip") or words[:2] == ["gwnode", "status"]:
             wait_for(
                 command,

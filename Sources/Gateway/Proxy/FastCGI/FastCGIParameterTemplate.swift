@@ -38,7 +38,11 @@ struct FastCGIParameterTemplate {
     private func write(path: UnsafeRawBufferPointer, to output: inout HeadWriter) {
         guard isQuery else { return Self.write(decoding: path, to: &output) }
         for byte in path {
-            if byte == UInt8(ascii: "&") { output.write("%26") } else { output.write(byte) }
+            switch byte {
+            case UInt8(ascii: "&"): output.write("%26")
+            case UInt8(ascii: "+"): output.write("%2B")
+            case _: output.write(byte)
+            }
         }
     }
 

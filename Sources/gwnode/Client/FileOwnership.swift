@@ -11,6 +11,7 @@ struct FileOwnership {
     private let client: ClusterAdminClient
     /// The given main file, unless it is in force already.
     private let newMainFile: ConfigurationFile?
+    private let workingDirectory: String = (try? canonicalPath(".")) ?? ""
     private let grantedNow: Set<String>
     private let granted: Set<String>
     private let directoriesNow: GrantedDirectories
@@ -26,7 +27,6 @@ struct FileOwnership {
         let old: [String: ReferenceConfinement] = ReferenceConfinement.byPart(inMainFile: inForce)
         let new: [String: ReferenceConfinement] =
             given.map { ReferenceConfinement.byPart(inMainFile: Array($0.source.utf8)) } ?? old
-        let workingDirectory: String = (try? canonicalPath(".")) ?? ""
         self.files = files
         self.client = client
         newMainFile = given
@@ -45,7 +45,7 @@ struct FileOwnership {
 
     /// Treats it as a harmful change if the paths leave open who has written a file.
     func confirm(with approval: ChangeApproval) throws(CommandError) {
-        let advice: String = "name the teams' directories in parts[].directory"
+        let advice: String = "give each team a directory of its own in parts[].directory"
         if let main = newMainFile {
             let name: String = ConfigurationFileArguments.partName(of: main.displayName)
             guard !grantedNow.contains(name) else {
@@ -54,9 +54,11 @@ struct FileOwnership {
                     "\(main.displayName) would replace the main file, but is named after the part \(name); "
                         + "use --part \(name), or rename it if it is the main file")
             }
-            if let doubt = check(of: grantedNow, beyond: directoriesNow).doubtAboutMainFile() {
+            if let doubt = check(of: grantedNow, beyond: directoriesNow).doubtAboutMainFile(
+                workingDirectory: workingDirectory)
+            {
                 try approval.approve(
-                    despite: "\(doubt); if it is yours, run the command in its directory, or \(advice)",
+                    despite: "\(doubt); if it is yours, apply it alone with --part main, or \(advice)",
                     as: "Replace the main file")
             }
         }
@@ -65,10 +67,7 @@ struct FileOwnership {
         }
     }
 
-    /// Returns the check for the parts whose directories have to be inferred.
     private func check(of parts: Set<String>, beyond named: GrantedDirectories) -> TeamDirectoryCheck {
-        TeamDirectoryCheck(
-            files.filter { !named.namesDirectory(of: $0.name) }, granted: parts.filter { !named.namesDirectory(of: $0) }
-        )
+        TeamDirectoryCheck(files, granted: parts, withDirectory: named.parts)
     }
 }

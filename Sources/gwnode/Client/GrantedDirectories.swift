@@ -1,4 +1,5 @@
 import Configuration
+import Model
 import Node
 import Posix
 
@@ -12,7 +13,7 @@ package struct GrantedDirectories {
         self.workingDirectory = workingDirectory
     }
 
-    func namesDirectory(of part: String) -> Bool { byPart[part] != nil }
+    var parts: Set<String> { Set(byPart.keys) }
 
     package func check(_ file: ConfigurationFile) throws(CommandError) {
         let location: [Substring] = directory(of: file.displayName)
@@ -22,6 +23,12 @@ package struct GrantedDirectories {
         for (part, directory) in byPart.sorted(by: { $0.key < $1.key }) {
             let components: [Substring] = directory.split(separator: "/")
             let isInside: Bool = location.indices.contains { location[$0...].starts(with: components) }
+            if isInside, file.name == PartName.main {
+                throw CommandError(
+                    .failure,
+                    "\(file.displayName) would replace the main file, but is in the directory of the part \(part); "
+                        + "give a part with --part NAME, and keep the main file outside \(printable(directory))")
+            }
             if isInside, components != own {
                 throw CommandError(
                     .failure,

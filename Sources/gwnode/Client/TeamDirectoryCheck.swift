@@ -8,22 +8,25 @@ import Posix
 package struct TeamDirectoryCheck {
     private let files: [(file: ConfigurationFile, directory: [Substring])]
     private let granted: Set<String>
+    /// The parts whose grants name no directory.
+    private let inferred: Set<String>
     private let exists: (String) -> Bool
 
     package init(
-        _ files: [ConfigurationFile], granted: Set<String>,
+        _ files: [ConfigurationFile], granted: Set<String>, withDirectory named: Set<String> = [],
         exists: @escaping (String) -> Bool = { (try? fileStatus($0)) != nil }
     ) {
         self.files = files.map { file in
             (file, file.displayName.split(separator: "/").dropLast().filter { $0 != "." })
         }
         self.granted = granted
+        inferred = granted.subtracting(named)
         self.exists = exists
     }
 
     /// - Parameter known: The parts that the operator has accepted before.
     package func refuseStrayFiles(known: Set<String>) throws(CommandError) {
-        for (file, directory) in files {
+        for (file, directory) in files where inferred.contains(file.name) || !granted.contains(file.name) {
             guard let owner = otherOwner(of: file, in: directory, isKnown: known.contains(file.name)) else { continue }
             throw CommandError(
                 .failure,
@@ -33,11 +36,14 @@ package struct TeamDirectoryCheck {
     }
 
     /// Returns why the main file might be a team's, if the paths do not rule that out.
-    package func doubtAboutMainFile() -> String? {
-        guard let main = files.first(where: { $0.file.name == PartName.main }), !main.directory.isEmpty else {
-            return nil
-        }
+    package func doubtAboutMainFile(workingDirectory: String) -> String? {
+        guard !inferred.isEmpty, let main = files.first(where: { $0.file.name == PartName.main }) else { return nil }
         let subject: String = "\(main.file.displayName) replaces the main file, but"
+        if main.directory.isEmpty {
+            let name: String = String(workingDirectory.split(separator: "/").last ?? "")
+            let isTeams: Bool = inferred.contains(name) && granted.contains { $0 != name && exists("../\($0)") }
+            return isTeams ? "\(subject) this is the directory of the part \(name)" : nil
+        }
         if let team = possibleTeam { return "\(subject) its directory is named after the part \(team)" }
         // A pattern matches paths of one depth. A part that is higher up stems from another argument, or from `**`.
         let peer = files.first {
@@ -50,7 +56,8 @@ package struct TeamDirectoryCheck {
     package func doubtAboutParts() -> String? {
         let parts = files.filter { granted.contains($0.file.name) }
         let haveDirectories: Bool = Set(parts.map(\.directory)).count > 1
-        for (file, directory) in parts where !directory.isEmpty && !hasMainFile(directory) {
+        for (file, directory) in parts
+        where inferred.contains(file.name) && !directory.isEmpty && !hasMainFile(directory) {
             let depth: Int? =
                 teamDepth(of: file, in: directory)
                 ?? directory.indices.suffix(1).first { granted.contains(String(directory[$0])) }
@@ -67,7 +74,7 @@ package struct TeamDirectoryCheck {
         guard let directory = files.first?.directory, files.allSatisfy({ $0.directory == directory }) else {
             return nil
         }
-        return directory.suffix(files.count > 1 ? 2 : 1).map { String($0) }.first(where: granted.contains)
+        return directory.suffix(files.count > 1 ? 2 : 1).map { String($0) }.first(where: inferred.contains)
     }
 
     private func otherOwner(of file: ConfigurationFile, in directory: [Substring], isKnown: Bool) -> String? {
@@ -90,7 +97,7 @@ package struct TeamDirectoryCheck {
     private func teamDepth(of file: ConfigurationFile, in directory: [Substring]) -> Int? {
         directory.indices.first { depth in
             let name: String = String(directory[depth])
-            guard granted.contains(name) else { return false }
+            guard inferred.contains(name) else { return false }
             let isShared: Bool = files.allSatisfy { $0.directory.starts(with: directory[...depth]) }
             return !isShared
                 || granted.contains { part in part != name && hasDirectory(part, in: directory[..<depth], of: file) }

@@ -34,7 +34,7 @@ import gwnode
     ])
     func aMainFileAmongTheTeamsIsDoubted(paths: String, isDoubted: Bool) {
         let check = TeamDirectoryCheck(files(paths), granted: ["shop", "blog"]) { _ in false }
-        #expect((check.doubtAboutMainFile() != nil) == isDoubted)
+        #expect((check.doubtAboutMainFile(workingDirectory: "/shop") != nil) == isDoubted)
     }
 
     @Test(arguments: [
@@ -55,5 +55,15 @@ import gwnode
         let directories = GrantedDirectories(
             ["shop": "t/a", "cart": "t/a/", "blog": "t/b"], workingDirectory: "/repo/t/a")
         #expect(((try? directories.check(files(path)[0])) == nil) == isRefused)
+    }
+
+    @Test(arguments: [(["shop"], true), (["shop", "blog"], false)] as [(Set<String>, Bool)])
+    func doubtRemainsUntilEveryGrantHasADirectory(named: Set<String>, isDoubted: Bool) {
+        for paths in ["t/a/shop t/b/main", "main blog"] {
+            let check = TeamDirectoryCheck(files(paths), granted: ["shop", "blog"], withDirectory: named) {
+                $0 == "../shop"
+            }
+            #expect((check.doubtAboutMainFile(workingDirectory: "/t/blog") != nil) == isDoubted, "\(paths)")
+        }
     }
 }

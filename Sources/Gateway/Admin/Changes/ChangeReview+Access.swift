@@ -53,8 +53,8 @@ extension ChangeReview {
         }
     }
 
-    /// Finds new routes such as `/admin` that take requests from a protected `/{tenant}/users`. Neither path encloses the
-    /// other, so `RouteChange` does not pair them.
+    /// Finds new routes such as `/admin` that take requests from a protected `/{tenant}/users` in another file. Neither
+    /// path encloses the other, so `RouteChange` does not pair them.
     mutating func judgeParameterOverlaps(_ difference: ConfigurationDifference) {
         let takeovers: [RouteChange] = difference.routes.filter { !$0.wasNamed }
         if takeovers.isEmpty { return }
@@ -74,7 +74,7 @@ extension ChangeReview {
                 let isExact: Versions<Bool> = Versions(other.pathType == .exact, requests.isExact)
                 guard path.takesRequests(from: pattern, isExact: isExact), !new.excludes(other),
                     new.everyHost || other.hosts.contains(where: { $0 == .any || $0.covers(requests.host) }),
-                    new.part != other.part || new.priority >= other.priority
+                    new.part != other.part
                 else { continue }
                 let wasFallback: Bool =
                     change.old?.hosts == [.any] && change.old?.everyHost == false && other.hosts != [.any]

@@ -35,7 +35,7 @@ extension ChangeReview {
             if old.action == new.action { judgeReach(route, change.requests, configuration) }
         }
         judgeParameterOverlaps(difference)
-        judgePriorities(difference)
+        judgePrecedence(difference)
         judgeNewHosts(newRoutes, configuration)
     }
 

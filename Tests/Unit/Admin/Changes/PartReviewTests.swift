@@ -98,4 +98,22 @@ import Testing
         #expect(try isRefused(files(protected: 0, other: 0), files(protected: -1, other: 0)) == isHarmful)
         #expect(try !isRefused(files(protected: 0, other: 5), files(protected: 0, other: 6)))
     }
+
+    @Test(arguments: [
+        ("path: '/admin', AUTH, priority: 5; host: 'a.test'", "path: '/admin', AUTH; host: 'a.test'", true),
+        ("path: '/admin', AUTH, everyHost: true; host: 'a.test'", "path: '/admin', AUTH; host: 'a.test'", true),
+        ("path: '/a', AUTH, match: { methods: ['POST'] }; path: '/a'", "OLD; path: '/a/b'", true),
+        ("path: '/{x}/u', AUTH", "OLD; path: '/{x:[a-z]+}/u'", true),
+        ("path: '/a', allow: ['10.1.0.0/16']", "OLD; path: '/{x}', allow: ['10.0.0.0/8'], priority: 1", true),
+        ("path: '/a', AUTH; path: '/a/b'", "path: '/a', AUTH; path: '/a/b', priority: 1", false),
+    ])
+    func precedenceIsComparedBeforeAndAfter(old: String, new: String, isHarmful: Bool) throws {
+        let files = [old, new.replacing("OLD", with: old)].map { text in
+            let routes = text.replacing("AUTH", with: "auth: ['key']").split(separator: ";")
+            return ["main": main(routes.map { "{ upstream: 'app', \($0) }" }.joined(separator: ", "))]
+        }
+        let difference = try ChangedCluster(files[0]).difference(files[1])
+        let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
+        #expect(harms.contains { $0.contains("lacks the access rules") } == isHarmful)
+    }
 }

@@ -54,7 +54,7 @@ extension Schema where Value == RetryPolicy {
         .optional(
             "tryTimeout", Schema<Nanoseconds>.longTimeout(releasedMaximum: .seconds(3600)), parts: .allowed,
             "Timeout for one attempt, after which the request is retried on another backend if possible. "
-                + "Default: timeouts.response.")
+                + "Default: none, so an attempt that exceeds timeouts.response is not retried.")
     }
 
     private static func delayField(

@@ -9,13 +9,20 @@ struct RouteFragment: Hashable {
         "requestHeaders": "request-headers", "responseHeaders": "headers", "timeouts": "timeouts", "retries": "retries",
         "retryPolicy": "retries", "buffering": "buffering", "limits": "limits", "rateLimits": "limits",
         "compression": "compression", "cache": "cache", "cors": "cors", "errors": "errors", "allow": "access",
-        "deny": "access", "rewrite": "rewrite",
+        "deny": "access", "rewrite": "rewrite", "pathReadings": "paths",
     ]
 
     var topic: String { Self.topics[path[0], default: path[0]] }
     var isAccessRule: Bool { topic == "access" }
-    /// Whether only the routes with an upstream inherit it.
-    var needsBackend: Bool { path[0].isOne(of: "timeouts retries retryPolicy requestHeaders buffering rewrite") }
+
+    /// A route inherits the fragment only if it has one of these keys.
+    var targets: [String] {
+        switch path[0] {
+        case "timeouts", "retries", "retryPolicy", "requestHeaders", "buffering", "rewrite": ["upstream"]
+        case "pathReadings": ["upstream", "files"]
+        default: ["upstream", "files", "redirect", "respond"]
+        }
+    }
 
     var members: Members {
         let nested = path.dropFirst().reversed().reduce(value) { inner, name in [name: inner] }

@@ -48,11 +48,13 @@ struct SharedSettings {
     private mutating func extractDefaults(among fragments: [RouteFragment], owners: [RouteFragment: [Int]])
         -> [RouteFragment]
     {
-        let all = Array(routes.indices)
-        let proxying = all.filter { routes[$0].value["upstream"] != nil }
+        var heirs: [[String]: [Int]] = [:]
+        for targets in fragments.map(\.targets).distinct {
+            heirs[targets] = routes.indices.filter { index in targets.contains { routes[index].value[$0] != nil } }
+        }
         var others: [RouteFragment] = []
         for fragment in fragments {
-            let heirs = fragment.needsBackend ? proxying : all
+            let heirs = heirs[fragment.targets, default: []]
             // An access rule stays visible in each route, at least by its policy's name.
             guard owners[fragment] == heirs, !fragment.isAccessRule else {
                 others.append(fragment)

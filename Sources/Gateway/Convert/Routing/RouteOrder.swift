@@ -12,6 +12,7 @@ struct RouteOrder {
             return routes.enumerated().map { ($1, RoutePath($1.match, includesBarePath: false), routes.count - 1 - $0) }
         }
         var order = RouteOrder(routes: routes, rivals: rivals)
+        order.removeUnreachable()
         order.removeNeedless()
         let paths = order.paths()
         var priorities = routes.map { _ in 0 }
@@ -49,13 +50,21 @@ struct RouteOrder {
         return rivals.reversed()
     }
 
-    private mutating func removeNeedless() {
+    /// Several earlier routes may each take some of a route's hosts, as certbot's redirects do.
+    private mutating func removeUnreachable() {
+        var remainingHosts = routes.map { $0?.match.hosts ?? ["*"] }
         for index in routes.indices {
-            guard let match = routes[index]?.match else { continue }
+            guard var match = routes[index]?.match else { continue }
+            let hosts = match.hosts ?? ["*"]
+            match.hosts = nil
             for later in rivals[index] where routes[later].map({ match.covers($0.match) }) == true {
-                routes[later] = nil
+                remainingHosts[later].removeAll { host in hosts.contains { Match.host($0, covers: host) } }
+                if remainingHosts[later].isEmpty { routes[later] = nil }
             }
         }
+    }
+
+    private mutating func removeNeedless() {
         for index in routes.indices.reversed() {
             guard let route = routes[index] else { continue }
             let later = rivals[index].lazy.compactMap { [routes] in routes[$0] }.filter {

@@ -22,6 +22,11 @@ struct NginxErrorPages {
             guard let body = body(of: page, status: status) else { continue }
             errors["\(status)"] = .object(body + ["backends": intercepts ? true : nil])
         }
+        // Between its attempts to reach a dead backend, the gateway responds with 503 where nginx has 502.
+        if var page = errors.object("502"), errors["503", "backends"] == nil {
+            page["backends"] = nil
+            errors["503"] = .object(page)
+        }
         action.settings["errors"] = errors.unlessEmpty
     }
 

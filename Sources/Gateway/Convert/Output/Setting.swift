@@ -11,7 +11,7 @@ indirect enum Setting: Hashable, Sendable {
     case file(path: String)
     case list([Setting])
     case object(Members)
-    /// An element of a list, with a comment at the end of its line.
+    /// An element of a list, with a comment at the end of its line, or a member with a comment above it.
     case commented(Setting, String)
 
     static func texts(_ texts: [String]) -> Setting? { texts.isEmpty ? nil : .list(texts.map(Setting.text)) }
@@ -46,7 +46,8 @@ indirect enum Setting: Hashable, Sendable {
             var lines: [String] = []
             for (name, value) in members.pairs {
                 let key = Self.key(name)
-                let text = "\(key): \(value.written(column: inner.count + key.count + 2, indent: inner)),"
+                var text = "\(key): \(value.written(column: inner.count + key.count + 2, indent: inner)),"
+                if case .commented(_, let comment) = value { text = "// \(Self.comment(comment))\n\(inner)\(text)" }
                 let fits =
                     lines.last.map { !$0.utf8.contains(.lineFeed) && $0.utf8.count + text.utf8.count < 119 } == true
                 if fits, !text.utf8.contains(.lineFeed) {

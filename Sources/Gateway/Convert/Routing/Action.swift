@@ -73,6 +73,12 @@ struct HeaderChanges: Equatable {
 
     private var entries: [Entry] = []
 
+    var forErrors: HeaderChanges {
+        var changes = self
+        changes.entries.removeAll { $0.skipsErrors || $0.change == .remove }
+        return changes
+    }
+
     func contains(_ name: String) -> Bool { entries.contains { $0.name.lowercased() == name.lowercased() } }
 
     mutating func remove(_ name: String) -> Setting? {

@@ -41,6 +41,7 @@ struct SearchExpression {
     private let isDecoded: Bool
     private var rest: ArraySlice<UInt8>
 
+    private static let maxStarts = 64
     private static let unsupported = Unsupported("a route cannot have this regular expression; write a simpler one")
 
     init(_ source: String, ignoresCase: Bool = false, isDecoded: Bool = false) throws(Unsupported) {
@@ -69,6 +70,26 @@ struct SearchExpression {
 
     /// Whether every text in which the expression is found contains this one.
     func requires(_ text: String) -> Bool { Self.anchored(nodes).contains(text.utf8.map(Node.literal)) }
+
+    /// The text of each alternative up to its first wildcard, such as `/a/` and `/b/` for `^/(a|b)/.*`.
+    var literalStarts: [String] {
+        var starts: [String] = []
+        var pending: [[Node]] = [Array(nodes.drop { $0 == .start || $0 == .anything })]
+        while starts.count < Self.maxStarts, let next = pending.popLast() {
+            let (text, tail) = Self.leadingText(of: next.drop { $0 == .start })
+            let options: [[Node]]
+            switch tail.first {
+            case .group(let alternatives, _): options = alternatives
+            case .repeated(let node, quantifier: "?"): options = [[node], []]
+            case .literal, .set, .start, .end, .repeated, nil:
+                starts.append(text)
+                continue
+            }
+            let head = text.utf8.map(Node.literal)
+            pending += options.prefix(Self.maxStarts).reversed().map { head + $0 + tail.dropFirst() }
+        }
+        return starts
+    }
 
     /// For an expression such as `^/api/(v[12].*)$`, the text before the group that takes all the rest.
     var textBeforeOnlyGroup: String? {

@@ -6,11 +6,11 @@ struct NginxFilesTests {
 
     @Test(arguments: [
         ("", "followLinks: true, precompressed: false"),
-        ("gzip_static on;", "followLinks: true }"),
+        ("gzip_static on; charset utf-8;", "followLinks: true }"),
         ("disable_symlinks on;", #"root: "/srv/a", precompressed"#),
         ("types { text/plain html; }", #"html: "text/plain""#),
         ("types { }", #"svg: "application/octet-stream""#),
-        ("include mime.types; types { model/obj obj; }", #"types: { obj: "model/obj" }"#),
+        ("charset utf-8; include mime.types; types { model/obj obj; }", #"types: { obj: "model/obj" }"#),
         ("error_page 404 =200 /index.html;", #"fallback: "/index.html""#),
         ("location /up { alias /srv/up.json; }", #"index: "up.json""#),
         ("location /v1.0 { alias /srv/v1.0; }", #"root: "/srv/v1.0""#),
@@ -25,6 +25,19 @@ struct NginxFilesTests {
         ("index index.html index.php; \(php)", #"index: ["index.html", "index.php"]"#),
         ("try_files $uri /index.php?$args; \(php)", "onlyScript: true"),
         ("try_files $uri $uri.php?$args; \(php)", #"extensions: ["php"]"#),
+        ("", "types: { htm: text/html, html: text/html }"),
+        ("charset koi8-r;", "css: text/css"),
+        (#"index index.php; location ~ ^/(b|c)/.+\.php$ { fastcgi_pass 127.0.0.1:1; }"#, "path: /c, pathType: exact"),
+        ("index index.php; location = /b/index.php { fastcgi_pass 127.0.0.1:1; }", "path: /b/, pathType: exact"),
+        (
+            #"index index.php; try_files $uri $uri/ /index.php; location ~ \.php$ { internal; fastcgi_pass a:1; }"#,
+            "pathReadings: []"
+        ),
+        (#"try_files $uri $uri.html =404; location ~ \.html$ { deny all; }"#, "pathReadings: []"),
+        (#"location ~ \.html$ { internal; } location ~ /\. { deny all; }"#, "pathReadings: []"),
+        ("location /b/ { deny all; add_header A b always; }", "403 }, responseHeaders"),
+        ("gzip on; location /b/ { try_files /dev/null =404; }", "respond: { status: 404 } }"),
+        (#"index index.php; location ~ ^/b/.+\.php$ { fastcgi_pass 127.0.0.1:1; }"#, "[^.p])*/"),
         (php, "ignoreHtaccess: true"),
         ("fastcgi_param SERVER_PORT 443; \(php)", #"SERVER_PORT: "443""#),
         ("fastcgi_param HTTP_HOST $host; \(php)", #"HTTP_HOST: "{host}""#),
@@ -48,6 +61,7 @@ struct NginxFilesTests {
         ("if ($request_uri = /index.php) { return 301 /; }", "also tests the query"),
         ("if (!-e $request_filename) { return 404; } location / { proxy_pass http://a; }", "other content"),
         ("try_files $uri @b; location @b { rewrite ^ @b last; }", "one fallback"),
+        (#"location ~ \.html$ { internal; } location = /b/index.html { deny all; }"#, "also restricts the files"),
         ("autoindex on;", "lists no directories"),
         ("location /.hidden/ { }", "start with a dot"),
         ("try_files $uri /index.php;", "takes its script"),
@@ -66,6 +80,10 @@ struct NginxFilesTests {
 
     @Test(arguments: [
         ("if (-f $document_root/maintenance.html) { return 503; }", "to maintenance"),
+        ("underscores_in_headers on; \(php)", "such as api_key"),
+        ("try_files $uri.html $uri =404;", "the exact name wins"),
+        ("try_files $uri /index.html;", "adds the final slash"),
+        (php, "It must not exist"),
         ("error_page 404 /404.html;", "/srv/a/404.html cannot be read"),
         ("try_files $uri /index.html;", "only pages get the fallback"),
         (#"location ~ \.php$ { fastcgi_pass php:9000; }"#, "each node needs the .php files in /srv/a"),
@@ -90,6 +108,21 @@ struct NginxFilesTests {
         #expect(converted.conversion.isComplete)
         #expect(converted.compact.contains(#""502": { body: "${file:/srv/errors/50x.html}", type: "text/html""#))
         #expect(converted.compact.contains("backends: true") == (flag == "on"))
+        #expect(converted.compact.contains(#""503": { body: "${file:/srv/errors/50x.html}", type: "text/html" }"#))
+    }
+
+    @Test func stockTypesAreNotListedOneByOne() throws {
+        let converted = try Converted(
+            "server { root /srv; include /etc/mime.types; }", files: ["/etc/mime.types": "types { image/png png; }"])
+        #expect(converted.conversion.directives.first { $0.name == "image/png" }?.followsItsBlock == true)
+    }
+
+    @Test(arguments: ["a b", "a b c"])
+    func aRouteIsLeftOutIfEarlierOnesTakeAllItsHosts(names: String) throws {
+        let redirects = "if ($host = a) { return 301 /a; } if ($host = b) { return 301 /b; }"
+        let converted = try Converted(
+            "server { return 204; } server { server_name \(names); \(redirects) return 404; }")
+        #expect(converted.compact.contains("status: 404") == names.contains("c"))
     }
 
     @Test func aPageForMissingFilesIsServedFromTheRoot() throws {

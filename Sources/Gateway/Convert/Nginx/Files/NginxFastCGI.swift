@@ -23,6 +23,7 @@ struct NginxFastCGI {
             split.fail("the gateway splits paths only after .php; set PATH_INFO in `parameters`")
         }
         if let filename = parameters.line("SCRIPT_FILENAME") { try read(filename: filename.used()) }
+        reportDroppedHeaders()
     }
 
     private var parameters: NginxFastCGIParameters { NginxFastCGIParameters(scope: location.scope, root: root) }
@@ -60,7 +61,7 @@ struct NginxFastCGI {
         let variant: Members = [
             "protocol": "fastcgi",
             "root": directory == filesRoot ? nil : .text(directory),
-            "script": script == "/index.php" ? nil : .text(script),
+            "script": Self.setting(forScript: script),
             "onlyScript": runsOthers ? nil : true,
             "parameters": (added + parameters.members(server.draft)).unlessEmpty,
         ]
@@ -73,6 +74,22 @@ struct NginxFastCGI {
         line.report(
             "unlike nginx, the gateway runs only scripts that it finds itself; each node needs the .php files in "
                 + Setting.comment(directory))
+    }
+
+    private static func setting(forScript script: String) -> Setting? {
+        if script == missingScript {
+            return .commented(
+                .text(script), "Paths without a file go to this script. It must not exist, so that they get 404.")
+        }
+        return script == "/index.php" ? nil : .text(script)
+    }
+
+    private func reportDroppedHeaders() {
+        for (name, value) in [("underscores_in_headers", "on"), ("ignore_invalid_headers", "off")] {
+            guard let line = location.scope.last(name), line.value == value else { continue }
+            line.report(
+                "scripts do not get headers such as api_key; clients must send api-key, which is HTTP_API_KEY too")
+        }
     }
 
     private mutating func read(filename: Directive) throws(Unsupported) {

@@ -29,7 +29,7 @@ struct NginxFastCGIParameters {
         for lines in scope.all(["fastcgi_param"]).grouped(by: \.value) {
             guard let line = lines.last, line.value != "SCRIPT_FILENAME" else { continue }
             if isStandard(line) {
-                line.drop("the gateway or php-fpm sets this variable itself")
+                line.drop("the gateway or php-fpm sets the standard CGI variables, such as QUERY_STRING, itself")
             } else if let template = template(of: line) {
                 members[line.value] = draft.setup.hidingSecret(template, named: line.value, from: line.used())
             } else {

@@ -14,6 +14,8 @@ struct NginxFileSearch {
     private(set) var triesPath: Bool = true
     private(set) var extensions: [String] = []
     private(set) var indexes: [String] = []
+    /// Whether the indexes come from `index`, for which nginx chooses a location again.
+    private(set) var redirectsToIndex: Bool = false
     private(set) var fallback: Fallback = .notFound
     /// The line that names the fallback.
     private(set) var source: Directive
@@ -40,7 +42,14 @@ struct NginxFileSearch {
         }
     }
 
+    /// The value of `files.index` on a route that runs PHP. Unless it is listed, the gateway tries index.php first.
+    var indexesWithScripts: Setting? {
+        let names = (indexes + ["index.php"]).distinct
+        return names == ["index.php", "index.html"] ? nil : .texts(names)
+    }
+
     private mutating func addIndexes() {
+        redirectsToIndex = true
         let lines = scope.all(["index"])
         if lines.isEmpty { indexes.append("index.html") }
         for line in lines {
@@ -83,6 +92,9 @@ struct NginxFileSearch {
         } else if let name = word.removing(prefix: "$uri/"), !name.hasSuffix(".php") {
             indexes.append(name)
         } else if let suffix = word.removing(prefix: "$uri."), suffix != "php" {
+            if !triesPath || !indexes.isEmpty {
+                source.report("if several exist, the exact name wins, then an added extension, and then a directory")
+            }
             extensions.append(suffix)
         } else if word.contains("maintenance"), !triesPath, source.arguments.count > 2 {
             source.report(Self.maintenanceNote)

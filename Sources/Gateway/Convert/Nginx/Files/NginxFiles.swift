@@ -21,6 +21,13 @@ struct NginxFiles {
         }
         try refuseHiddenPath(in: root)
         let files = filesTarget(in: root)
+        let scripts = NginxSubdirectoryScripts(
+            location: location, server: server, root: root, search: search, files: files)
+        let targets = try scripts.targets() + targets(files, root)
+        return NginxIndirectFiles(location: location, server: server, search: search).admitting(targets)
+    }
+
+    private func targets(_ files: NginxTarget, _ root: NginxRoot) throws(Unsupported) -> [NginxTarget] {
         if search.extensions.contains("php"), try scriptedSite(in: root, files, front: nil) == nil { throw .noScript }
         switch search.fallback {
         case .notFound:
@@ -151,7 +158,11 @@ struct NginxFiles {
             search.source.report("its fallback lies outside the location's directory, so missing files get 404")
             return [files]
         }
-        search.source.report("only pages get the fallback; missing scripts, images and data get 404")
+        search.source.report(
+            "only pages get the fallback; missing scripts, images, data and names that start with a dot get 404")
+        if search.indexes.isEmpty {
+            search.source.report("the path of a directory gets the fallback after a redirect that adds the final slash")
+        }
         var target = files
         target.action.settings["files", "fallback"] = .text(name)
         target.headers = owner.scope

@@ -88,9 +88,7 @@ struct NginxScriptedSite {
         target.handlerPath = front?.samplePath ?? indexScript
         target.action.base = root.base
         if location.matchesDirectories {
-            // Unless it is listed, the gateway tries index.php first.
-            let indexes = (search.indexes + ["index.php"]).distinct
-            target.action.settings["files", "index"] = indexes == ["index.php", "index.html"] ? nil : .texts(indexes)
+            target.action.settings["files", "index"] = search.indexesWithScripts
         }
         target.action.settings["files", "ignoreHtaccess"] = true
         var parameters = parameters

@@ -20,12 +20,22 @@ struct NginxTypes {
 
     private var defaultType: String? { scope.last("default_type")?.used().value }
 
+    private var mayServePages: Bool {
+        guard scope.block.name == "location", let location = try? NginxLocation(parsing: scope) else { return true }
+        let name = location.expression ?? location.path
+        return location.matchesDirectories || name.contains("htm") || !name.contains(".")
+    }
+
     /// The value of `files.types`.
     func members() -> Members {
         var types = listedTypes()
         if let line = scope.last("charset")?.used(), !line.value.lowercased().isOne(of: "utf-8 utf8") {
             let parameter = line.value == "off" ? "" : "; charset=\(line.value)"
             types.merge(Self.textTypes.mapValues { $0 + parameter }) { listed, _ in listed }
+            types["css"] = types["css"] ?? "text/css"
+        } else if scope.last("charset") == nil, mayServePages {
+            // The gateway's own type names UTF-8, which would override the encoding that a page declares.
+            types.merge(Self.textTypes.filter { $0.value == "text/html" }) { listed, _ in listed }
         }
         scope.last("source_charset")?.report("files are sent as they are, without recoding")
         if let defaultType, defaultType != Self.binary { types["*"] = defaultType }
@@ -53,6 +63,7 @@ struct NginxTypes {
                     !suffix.contains(".") && !(Self.isFullList(block) && Self.stockExtensions.contains(suffix))
                 }
                 entry.drop("the gateway has its own content types")
+                entry.followsItsBlock = suffixes.isEmpty
                 for suffix in suffixes { types[suffix] = entry.used().name }
             }
         }

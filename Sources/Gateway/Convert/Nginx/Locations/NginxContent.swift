@@ -67,7 +67,14 @@ struct NginxContent {
         let refusal = NginxAccess.refusal(in: scope, server.draft)
         guard scope.last("deny", "limit_except") != nil else { return refusal }
         let errors = NginxErrorPages(scope: scope, server: server).setting(forOwn: 403)
-        let page = Rule(refusal.source, .edit { $0.settings["errors"] = errors })
+        var headers = scope.responseHeaders.forErrors
+        _ = headers.remove("content-type")
+        let page = Rule(
+            refusal.source,
+            .edit { [headers] action in
+                action.settings["errors"] = errors
+                action.responseHeaders = headers
+            })
         return Rule(refusal.source, if: refusal.condition, .jump([page, Rule(refusal.source, refusal.effect)]))
     }
 
@@ -79,7 +86,7 @@ struct NginxContent {
             handler.last(name) != nil && handler.last(name) !== scope.last(name)
         }
         let hasConditions = !handler.block.all("if").allSatisfy(NginxCondition.testsForMissingFile)
-        if hasOtherAccess || hasConditions, target.action.settings["files"] != nil {
+        if hasOtherAccess || hasConditions, target.action.settings["files"] != nil, !target.isOnlyForDirectories {
             block.report("the rules of the location in line \(handler.block.line.number) apply to its files too")
         }
         let rewrites = NginxRewrites(
@@ -104,7 +111,9 @@ struct NginxContent {
         }
         NginxErrorPages(scope: target.handler, server: server).add(to: &action)
         if action.settings["upstream"] != nil || action.settings["files"] != nil {
-            action.settings["pathReadings"] = server.pathReadings
+            action.settings["pathReadings"] = action.settings["pathReadings"] ?? server.pathReadings
+        } else {
+            action.settings["compression"] = nil
         }
         return Rule(
             block,

@@ -19,12 +19,23 @@ struct NginxLocation {
     var isInternal: Bool { scope.last("internal") != nil }
     var isProxy: Bool { !block.all("proxy_pass", "grpc_pass").isEmpty }
     var hasBackend: Bool { isProxy || !block.all("fastcgi_pass").isEmpty }
+    var runsScripts: Bool { !isRemainder && !block.all("fastcgi_pass").isEmpty }
     private var block: Directive { scope.block }
 
     /// The path of the directory that it names, with a final slash.
     var directory: String? {
         if path.hasSuffix("/") { return path }
         return isPrefix && !path.baseName.contains(".") ? path + "/" : nil
+    }
+
+    /// The directories that its path or expression spells out, each with a final slash.
+    var namedDirectories: [String] {
+        let starts = expression.flatMap { try? SearchExpression($0, isDecoded: true).literalStarts } ?? [path]
+        return starts.map { start in
+            var segments = start.split(separator: "/")
+            if !start.hasSuffix("/"), segments.last?.contains(".") == true { segments.removeLast() }
+            return "/" + segments.map { $0 + "/" }.joined()
+        }.distinct
     }
 
     /// An expression for extensions is taken to match no directory.

@@ -15,6 +15,10 @@ struct NginxServer {
     let servesOnlyItsRoot: Bool
     /// The ways in which nginx reads a path, if that matters. The gateway's others would refuse paths that nginx serves.
     let pathReadings: Setting?
+    /// The directories that locations with `fastcgi_pass` name, the deepest first.
+    private(set) var scriptDirectories: [String] = []
+    /// The locations that have access rules of their own.
+    private(set) var restrictedLocations: [NginxLocation] = []
     private var choices: [Choice] = []
     /// The locations to which a directive sends requests.
     private var redirectTargets: Set<ObjectIdentifier> = []
@@ -32,6 +36,9 @@ struct NginxServer {
         }
         pathReadings = lines.contains(where: Self.restrictsAccess) ? .texts(["slashes", "newline"]) : nil
         list(in: NginxLocation(scope: scope), when: .always, outerRegexes: [])
+        let locations = choices.map(\.location).filter { $0.scope.block !== scope.block }
+        scriptDirectories = locations.filter(\.runsScripts).flatMap(\.namedDirectories).distinct.sorted(by: >)
+        restrictedLocations = locations.filter { $0.scope.block.withDescendants.contains(where: Self.restrictsAccess) }
         if lines.contains(where: { $0.name == "internal" }) {
             let paths = Set(lines.compactMap(Self.redirectTarget))
             redirectTargets = Set(paths.map { ObjectIdentifier(location(for: $0).scope.block) })
@@ -39,6 +46,17 @@ struct NginxServer {
     }
 
     var names: [String] { scope.block.all("server_name").flatMap(\.arguments).map { $0.lowercased() } }
+
+    /// Whether no location restricts access, except as `internal` or for names that start with a dot.
+    var restrictsOnlyInternalAndHiddenPaths: Bool {
+        let outerLines = scope.all(["deny", "auth_basic"]) + scope.block.all("if").flatMap(\.children)
+        if outerLines.contains(where: Self.restrictsAccess) { return false }
+        return restrictedLocations.allSatisfy { location in
+            let isHidden = location.expression.flatMap { try? SearchExpression($0).requires("/.") } == true
+            let lines = location.scope.block.withDescendants.filter(Self.restrictsAccess)
+            return isHidden || lines.allSatisfy { $0.name == "internal" }
+        }
+    }
 
     var rules: [Rule] {
         if !scope.block.all("return").isEmpty {

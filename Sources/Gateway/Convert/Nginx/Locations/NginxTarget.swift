@@ -8,6 +8,7 @@ struct NginxTarget {
     var handlerPath: String?
     /// The block whose response headers apply.
     var headers: NginxScope
+    var isOnlyForDirectories: Bool = false
 
     init(_ settings: Members, handler: NginxScope) {
         action.settings = settings

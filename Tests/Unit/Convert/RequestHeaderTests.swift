@@ -41,6 +41,24 @@ struct RequestHeaderTests {
         #expect(converted.conversion.isComplete && !converted.compact.contains("X-Forwarded-Proto"))
     }
 
+    @Test(arguments: [
+        ("server { location / { proxy_pass http://a; } }", 1),
+        (
+            "server { location / { proxy_pass http://a; proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; } }",
+            1
+        ),
+        ("server { location / { fastcgi_pass a:1; fastcgi_param SCRIPT_FILENAME /srv/index.php; } }", 1),
+        ("listen a\n mode http\n bind :80\n server a a:1", 1),
+        ("listen a\n mode tcp\n bind :80\n server a a:1", 0),
+        ("server { set_real_ip_from 10.0.0.1; location / { proxy_pass http://a; } }", 0),
+        ("server { root /srv; }", 0),
+    ])
+    func aProxyInFrontIsMentionedOnceIfBackendsWouldLoseItsHeaders(file: String, count: Int) throws {
+        let conversion = try Converted(file).conversion
+        let notes = conversion.reminders + conversion.directives.flatMap(\.notes)
+        #expect(notes.count { $0.contains("another proxy is in front") } == count)
+    }
+
     @Test func theChainNeedsANoteOnlyWithoutTrustedProxies() throws {
         let header = "X-Forwarded-For $proxy_add_x_forwarded_for"
         #expect(try convert(header).everything.contains("`clients.trustedProxies`"))

@@ -26,6 +26,8 @@ struct Prerequisites {
 
     var reminders: [String] {
         var lines: [String] = []
+        let hasBackends = draft.routes.contains { $0.action.settings["upstream"] != nil }
+        if hasBackends, let reminder = draft.proxies.reminder { lines.append(reminder) }
         if !files.isEmpty { lines.append("On each node, the user gwnode must be able to read \(Self.list(files)).") }
         if !sockets.isEmpty {
             lines.append(

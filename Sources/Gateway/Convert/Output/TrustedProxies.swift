@@ -9,6 +9,10 @@ struct TrustedProxies {
     private var networks: [IPNetwork] = []
     private var header: String?
 
+    private static let advice: String =
+        "a CDN or another proxy is in front, list it in `clients.trustedProxies`; otherwise backends get its address "
+        + "and scheme instead of the client's, and none of its X-Forwarded headers"
+
     mutating func add(_ more: [IPNetwork], header: String, from source: Directive) {
         if let known = self.header, known.lowercased() != header.lowercased() {
             source.fail("other proxies use another header; give each listener its own `clients`")
@@ -29,11 +33,15 @@ struct TrustedProxies {
         return header.lowercased() == "forwarded" ? "forwarded" : .text("header:\(header)")
     }
 
+    /// The originals pass on an earlier proxy's headers by default, so there may be no line that has the note.
+    var reminder: String? {
+        guard networks.isEmpty, !linesThatKeepTheChain.contains(where: { $0.outcome == .reported }) else { return nil }
+        return "If \(Self.advice)."
+    }
+
     func reportDifferences() {
         for line in linesThatKeepTheChain where networks.isEmpty {
-            line.report(
-                "if a CDN or another proxy is in front, list it in `clients.trustedProxies`; otherwise backends get "
-                    + "its address and scheme instead of the client's")
+            line.report("if \(Self.advice)")
         }
         for line in linesThatReplaceTheChain where !networks.isEmpty && forwardedField == nil {
             line.report("backends get the whole chain, whose start a client can choose; let them read X-Real-IP")

@@ -8,7 +8,6 @@ struct NginxTuning {
     let draft: Draft
 
     private static let clientTimeouts: [String: ClientTimeout] = [
-        "client_header_timeout": ClientTimeout(key: "head", defaultSeconds: 10),
         "client_body_timeout": ClientTimeout(key: "body", defaultSeconds: 60),
         "send_timeout": ClientTimeout(key: "write", defaultSeconds: 60),
         "keepalive_timeout": ClientTimeout(key: "keepAlive", defaultSeconds: 75),
@@ -47,7 +46,16 @@ struct NginxTuning {
             line.drop("the gateway behaves like this anyway")
         }
         if let timeout = Self.clientTimeouts[line.name] { try raise(timeout, from: line) }
+        if Self.needsOwnRequestID(line), draft.settings["tracing", "requestId"] == nil {
+            draft.settings["tracing", "requestId"] = "create"
+        }
         switch line.name {
+        case "client_header_timeout":
+            // Even a short one replaces nginx's default, but it does not lower the gateway's.
+            let time = try Milliseconds(line.value, unit: "s")
+            let shortest = try Milliseconds("10", unit: "s")
+            if time >= shortest { line.used() }
+            draft.raiseClientTimeout("head", to: max(time, shortest))
         case "large_client_header_buffers":
             let size = try Int(size: line.arguments.last ?? "")
             let count = min(try Int(word: line.value), 1024)
@@ -66,6 +74,15 @@ struct NginxTuning {
         case "set" where line.value == "$limit_rate": line.report("the gateway does not limit the rate of transfers")
         default: break
         }
+    }
+
+    /// Whether the line relies on an ID that no client can choose.
+    private static func needsOwnRequestID(_ line: Directive) -> Bool {
+        let variables = line.arguments.flatMap(NginxVariable.names)
+        if line.name.hasSuffix("_set_header"), line.value.lowercased() == "x-request-id" {
+            return variables != ["http_x_request_id"]
+        }
+        return line.name != "log_format" && variables.contains("request_id")
     }
 
     /// A shorter timeout is left out, because it would apply to the clients of all servers.

@@ -10,6 +10,8 @@ struct DefaultsTable: Sendable {
         case checkedUpstream
         /// An upstream with several backends.
         case balancedUpstream
+        /// An upstream with one backend.
+        case singleUpstream
         case proxyRoute, filesRoute
     }
 
@@ -65,7 +67,9 @@ extension Set<DefaultsTable.Place> {
         self = [.upstream, isTCP ? .tcpUpstream : .httpUpstream]
         if upstream["protocol"] == "fastcgi" { insert(.fastCGIUpstream) }
         if upstream["health"] != nil, upstream["health", "type"] != "none" { insert(.checkedUpstream) }
-        if case .list(let backends) = upstream["backends"], backends.count > 1 { insert(.balancedUpstream) }
+        if case .list(let backends) = upstream["backends"] {
+            insert(backends.count > 1 ? .balancedUpstream : .singleUpstream)
+        }
     }
 
     init(route: Members) {

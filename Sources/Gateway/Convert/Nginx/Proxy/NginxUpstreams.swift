@@ -1,3 +1,5 @@
+import Posix
+
 /// Makes an upstream for each target of nginx and each way of talking to it, which nginx sets for each location.
 final class NginxUpstreams {
     private let context: Directive
@@ -30,8 +32,10 @@ final class NginxUpstreams {
         if block?.all("keepalive").last?.used() != nil || variant["protocol"] == "http2" {
             value["timeouts", "keepAlive"] = block?.all("keepalive_timeout").last?.duration(unit: "s")?.timeout ?? "30s"
         }
+        value += variant
+        if context.name != "stream" { value["retries"] = .number(Self.retries(for: value)) }
         let name = draft.addUpstream(
-            target.baseName.removing(suffix: ".sock") ?? target, value + variant, source: block ?? source)
+            target.baseName.removing(suffix: ".sock") ?? target, value, source: block ?? source)
         names[key] = name
         return name
     }
@@ -49,7 +53,19 @@ final class NginxUpstreams {
         ]
         settings["limits", "requestsPerBackend"] = Self.connectionLimit(of: lines)
         if lines.count > 1 { settings["ejection"] = ejection(of: block) }
+        block.all("ip_hash").last?.report(
+            "clients are assigned anew, and by their whole address, so one that moves within a /24 may change its backend"
+        )
         return settings
+    }
+
+    /// nginx tries each address once, and does not count an attempt on a connection that it has reused.
+    private static func retries(for upstream: Members) -> Int {
+        let backends = upstream["backends"]?.allTexts ?? []
+        let mayHaveMoreAddresses = backends.contains { !$0.hasPrefix("unix:") && IPAddress(Endpoint($0).host) == nil }
+        let reusesConnections = upstream["timeouts", "keepAlive"] != nil
+        let otherBackends = max(backends.count - 1, mayHaveMoreAddresses ? 1 : 0)
+        return min(otherBackends + (reusesConnections ? 1 : 0), 10)
     }
 
     private static func connectionLimit(of servers: [Directive]) -> Setting? {
@@ -68,7 +84,8 @@ final class NginxUpstreams {
             return ["maximumPercent": 0]
         }
         let avoidance =
-            "instead of `max_fails` and `fail_timeout`, a backend is avoided for 5 s after a failed connection"
+            "instead of `max_fails` and `fail_timeout`, a backend is avoided for 5 s after a connection has failed "
+            + "or timed out (by default in 1.5 s)"
         if context.name == "stream" {
             block.report(avoidance)
             return nil

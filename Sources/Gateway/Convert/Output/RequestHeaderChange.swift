@@ -40,6 +40,8 @@ struct RequestHeaderChange {
         case .unknown, .dropped: return isCopy ? .needless : ordinaryHeader
         case .upgrade where change == .remove:
             return .differs("the gateway lets clients open WebSockets if the backend accepts them")
+        case .upgrade where value?.contains("{") == false:
+            return .differs("backends get Upgrade only if the client sends it, so a proxy in front must pass it on")
         case .upgrade, .connection, .keepAlive, .proxyConnection, .http2Settings, .te, .trailer, .contentLength,
             .transferEncoding:
             return .needless

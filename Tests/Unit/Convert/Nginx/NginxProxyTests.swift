@@ -52,6 +52,8 @@ struct NginxProxyTests {
     @Test(arguments: [
         "proxy_next_upstream http_404;", "proxy_ignore_client_abort on;", "limit_req zone=rate burst=4;", "expires $a;",
         "proxy_redirect http:// https://;", "proxy_cookie_flags ~ samesite=lax;", "proxy_set_header A $args;",
+        "proxy_set_header A $remote_user;", "proxy_set_header Upgrade websocket;", "client_max_body_size 0;",
+        "proxy_set_header X-Sendfile-Type X-Accel-Redirect;",
     ])
     func reports(line: String) throws { #expect(try convert(line).lines(.reported).contains(2)) }
 
@@ -91,6 +93,11 @@ struct NginxProxyTests {
     @Test func redirectsToABackendsNameAreReportedUnlessItIsTheHost() throws {
         #expect(try convert("proxy_set_header Host $host;", target: "http://app:81").lines(.reported) == [3])
         #expect(try convert("", target: "http://app:81").lines(.reported).isEmpty)
+    }
+
+    @Test(arguments: [("/a/", [3]), ("/", [3]), ("$uri$is_args$args", [3]), ("$request_uri", []), ("", [])])
+    func aPathThatNginxNormalizesIsReported(uri: String, lines: [Int]) throws {
+        #expect(try convert("", target: "http://10.0.0.1\(uri)").lines(.reported) == lines)
     }
 
     @Test func largeUploadsGetDiskSpace() throws {

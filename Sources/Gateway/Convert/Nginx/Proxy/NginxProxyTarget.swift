@@ -37,10 +37,18 @@ struct NginxProxyTarget {
 
     func pathChange(in location: NginxLocation) throws(Unsupported) -> PathChange? {
         if uri.isEmpty { return nil }
+        if passesNormalizedPath(in: location) {
+            line.report("backends get `//` and `%2F` as the client sent them, whereas nginx makes both a `/` here")
+        }
         if hasVariables { return try wholePathChange(in: location.scope) }
         if uri == location.path { return nil }
         guard !location.path.isEmpty, !uri.contains("?") else { throw .rewrite }
         return try PathChange(prefix: location.isPrefix ? location.path : nil, replacement: uri)
+    }
+
+    private func passesNormalizedPath(in location: NginxLocation) -> Bool {
+        guard hasVariables else { return location.isPrefix }
+        return NginxVariable.names(in: uri).contains { $0.isOne(of: "uri document_uri 1") }
     }
 
     /// With variables, the URI replaces the whole path and query, and not only the location's prefix.

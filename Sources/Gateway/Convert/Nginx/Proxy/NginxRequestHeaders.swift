@@ -24,6 +24,14 @@ struct NginxRequestHeaders {
         if value == nil, text.contains("ssl_client_"), scope.isOn("ssl_verify_client") {
             line.fail("backends can get only the subject, or the certificate as Base64; see docs/security/tls.md")
         }
+        if value?.contains("{consumer}") == true, !scope.isOn("auth_basic") {
+            line.report(
+                "the user's name is empty where the gateway checks no password; let backends read Authorization")
+        }
+        if line.value.lowercased() == "x-sendfile-type" {
+            line.report("it is removed so that the application sends files itself; X-Accel-Redirect has no effect")
+            return draft.requestHeaderEdit(.remove, line.value, "", from: line)
+        }
         return draft.requestHeaderEdit(value == "" ? .remove : .set, line.value, value, from: line)
     }
 }

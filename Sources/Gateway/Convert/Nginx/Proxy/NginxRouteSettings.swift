@@ -20,7 +20,12 @@ struct NginxRouteSettings {
         guard action.settings["buffering"] != false, action.settings["buffering", "requests"] != false else { return }
         // Responses may take half of the space.
         let most = SharedLimit.bufferedBytes.range.upperBound
-        draft.raise(.bufferedBytes, to: bytes == 0 ? most : min(2 * bytes, most), from: line)
+        let space = bytes == 0 ? most : min(2 * bytes, most)
+        draft.raise(.bufferedBytes, to: space, from: line)
+        guard space > SharedLimit.bufferedBytes.range.lowerBound else { return }
+        line.report(
+            "uploads are buffered in /var/tmp, and get 503 beyond the node's `buffering.diskBytes`; lower the "
+                + "suggested value to what the disk can spare")
     }
 
     /// nginx counts a request only in the first location that has a limit.

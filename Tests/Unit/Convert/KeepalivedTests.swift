@@ -98,4 +98,24 @@ struct KeepalivedTests {
         #expect(converted.everything.contains(#""held 10.0.0.9" ]; then /all INSTANCE a MASTER 100;"#))
         #expect(converted.everything.contains(#""released 10.0.0.9" ]; then /state backup;"#))
     }
+
+    @Test(arguments: ["`virtualAddress.probe`", "move its files"])
+    func saysWhatWouldLeaveAnAddressWithoutAHolder(advice: String) throws {
+        let converted = try Converted(
+            """
+            vrrp_script alive {
+                script /root/alive.sh
+            }
+            vrrp_instance a {
+                interface eth1
+                virtual_ipaddress {
+                    192.0.2.10
+                }
+                track_script {
+                    alive
+                }
+            }
+            """)
+        #expect(converted.everything.contains(advice))
+    }
 }

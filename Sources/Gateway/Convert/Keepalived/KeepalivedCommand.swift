@@ -45,6 +45,11 @@ struct KeepalivedCommand {
         line.report(
             "it runs as the user gwnode, without root's rights and without seeing other users' processes; see "
                 + "docs/operate/service.md")
+        if ([program] + arguments).contains(where: { $0.hasPrefix("/root/") || $0.hasPrefix("/home/") }) {
+            line.report(
+                "it fails if the home directory is closed to other users, as /root is; move its files, for example to "
+                    + "/usr/local/bin, and change the path in the commands")
+        }
         if isCopied { return ([program] + arguments).map(shellQuoted).joined(separator: " ") }
         line.report("it may hold a password, so it is not copied; complete the script that the commands write")
         return "COMMAND_FROM_LINE_\(line.line.number)"

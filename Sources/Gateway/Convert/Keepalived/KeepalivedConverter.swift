@@ -98,6 +98,10 @@ struct KeepalivedConverter {
             return instance.report("addresses are held only while a majority of the nodes is up; see `withoutQuorum`")
         }
         draft.settings["withoutQuorum"] = "hold"
-        instance.report("`withoutQuorum` lets two machines fail over; with three, remove it to rule out split brain")
+        instance.report(
+            "if either of two machines fails, the other holds an address only while a router answers on its interface; "
+                + "where that has no default gateway, put a third host of its network into `virtualAddress.probe` in "
+                + "the node files")
+        instance.report("with three machines, remove `withoutQuorum` to rule out split brain")
     }
 }

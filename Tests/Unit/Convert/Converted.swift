@@ -41,6 +41,8 @@ struct Converted {
             separator: "\n")
     }
 
+    var nodeFileKeysExceptListen: [String] { conversion.nodeFileKeys.filter { !$0.hasPrefix("listen:") } }
+
     func lines(_ outcome: Directive.Outcome) -> [Int] {
         conversion.directives.filter { $0.outcome == outcome }.map(\.line.number)
     }

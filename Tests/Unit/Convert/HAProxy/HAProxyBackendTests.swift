@@ -83,7 +83,7 @@ struct HAProxyBackendTests {
     func resolversBecomeNameServers(address: String, keys: [String]) throws {
         let converted = try Converted(
             "resolvers r\n nameserver a \(address)\n hold valid 1s\nlisten a\n bind :1\n server a app:1 resolvers r")
-        #expect(converted.conversion.nodeFileKeys == keys)
+        #expect(converted.nodeFileKeysExceptListen == keys)
         #expect(converted.conversion.isComplete)
     }
 }

@@ -52,7 +52,7 @@ struct HAProxyFrontendTests {
         let converted = try Converted(
             "global\n tune.bufsize 65536\n maxconn 100000\n no strict-limits\nfrontend a\n mode http\n bind :80")
         #expect(converted.compact.contains(#"headBytes: "64KiB", responseHeadBytes: "64KiB""#))
-        #expect(converted.conversion.nodeFileKeys == ["limits: { connections: 100000 },"])
+        #expect(converted.nodeFileKeysExceptListen == ["limits: { connections: 100000 },"])
         #expect(converted.conversion.isComplete)
     }
 

@@ -102,7 +102,7 @@ struct NginxProxyTests {
 
     @Test func largeUploadsGetDiskSpace() throws {
         #expect(try convert("client_max_body_size 20g;").everything.contains(#"diskBytes: "40GiB""#))
-        #expect(try convert("client_max_body_size 20g; proxy_request_buffering off;").conversion.nodeFileKeys.isEmpty)
+        #expect(try convert("client_max_body_size 20g; proxy_request_buffering off;").nodeFileKeysExceptListen.isEmpty)
     }
 
     @Test func aBackendGetsTheOnlyNameOfItsServer() throws {

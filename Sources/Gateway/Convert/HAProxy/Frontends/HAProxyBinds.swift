@@ -7,8 +7,11 @@ struct HAProxyBinds {
         let port: String
         let hasTLS: Bool
         let isHTTP: Bool
+        let acceptsProxy: Bool
 
         var isRange: Bool { port.contains("-") }
+        /// The value of `dst_port`, if all connections have the same.
+        var destinationPort: String? { isRange || acceptsProxy ? nil : port }
         var firstPort: String { String(port.prefix { $0 != "-" }) }
     }
 
@@ -17,6 +20,7 @@ struct HAProxyBinds {
         /// Nil stands for all addresses.
         let address: String?
         let port: String
+        let isIPv6: Bool
         let isOnlyIPv6: Bool
         let settings: Members
     }
@@ -56,9 +60,16 @@ struct HAProxyBinds {
         let name = draft.addListener(
             name, port: first.port, addresses: sockets.map(\.address), first.settings,
             sources: sockets.map(\.line) + [frontend.section])
+        if !wildcards.isEmpty, !wildcards.contains(where: \.isIPv6) {
+            if let single = sockets.first(where: \.isIPv6) {
+                single.line.report("the port is now open on all IPv6 addresses; to limit that, list its `addresses`")
+            } else {
+                draft.restrictToIPv4(listener: name, port: first.port)
+            }
+        }
         return Listener(
             index: draft.listeners.count - 1, name: name, port: first.port, hasTLS: first.settings["tls"] != nil,
-            isHTTP: isHTTP)
+            isHTTP: isHTTP, acceptsProxy: first.settings["proxyProtocolFrom"] != nil)
     }
 
     private func sockets(of line: Directive) throws(Unsupported) -> [Socket] {
@@ -78,10 +89,11 @@ struct HAProxyBinds {
         var sockets: [Socket] = []
         for text in (words.first ?? "").split(separator: ",") {
             let endpoint = Endpoint(haproxy: String(text))
+            let isIPv6 = endpoint.host.contains(":") || text.contains("6@")
             sockets.append(
                 Socket(
                     line: line, address: try endpoint.listenAddress(), port: endpoint.port ?? "",
-                    isOnlyIPv6: isOnlyIPv6 && (endpoint.host == "::" || text.contains("6@")), settings: settings))
+                    isIPv6: isIPv6, isOnlyIPv6: isOnlyIPv6 && isIPv6, settings: settings))
         }
         try options.requireNoOthers(than: Self.needlessValued + Self.needlessFlags + TLSOptions.needless)
         return sockets

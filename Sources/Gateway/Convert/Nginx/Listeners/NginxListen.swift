@@ -35,5 +35,7 @@ struct NginxListen {
         return Endpoint(isPort ? ":" + line.value : line.value)
     }
 
+    var isIPv6: Bool { line.value.hasPrefix("[") }
+
     func has(_ flag: String) -> Bool { line.arguments.contains(flag) }
 }

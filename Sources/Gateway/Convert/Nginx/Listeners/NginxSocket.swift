@@ -47,7 +47,20 @@ struct NginxSocket {
             settings["proxyProtocolFrom"] = NginxRealIP(scopes: servers.map(\.scope)).loadBalancers(for: listen.line)
         }
         let sources = [main.line] + servers.map(\.scope.block)
-        return draft.addListener(name, port: main.port, addresses: [main.address], settings + more, sources: sources)
+        let name = draft.addListener(
+            name, port: main.port, addresses: [main.address], settings + more, sources: sources)
+        if main.address == nil { convertAddressFamilies(of: name) }
+        return name
+    }
+
+    /// nginx has a wildcard socket for each family, with servers of its own, whereas a listener has one for both.
+    private func convertAddressFamilies(of name: String) {
+        guard listens.contains(where: \.isIPv6) else { return draft.restrictToIPv4(listener: name, port: main.port) }
+        if listens.contains(where: { $0.has("ipv6only=off") }) { return }
+        for own in listens.grouped(by: { ObjectIdentifier($0.server) }) where Set(own.map(\.isIPv6)).count == 1 {
+            let family = own[0].isIPv6 ? "IPv4" : "IPv6"
+            own[0].line.report("this server now answers over \(family) too; check your firewall and access rules")
+        }
     }
 
     private var http2: Setting? {

@@ -19,6 +19,7 @@ struct HAProxyConverter {
         let names = open.contains { $0.value.contains("%") } ? sections.map(\.value) : open.map(\.value)
         for name in names { _ = converter.upstream(for: name, port: nil) }
         converter.convertAbortOnClose()
+        HAProxyAffinity.reportShared(among: converter.backends.values.filter(\.section.wasConverted))
         draft.applyDefaults(.haproxy)
     }
 

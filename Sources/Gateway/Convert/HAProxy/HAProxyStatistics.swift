@@ -3,7 +3,8 @@ struct HAProxyStatistics {
     let proxy: ProxySection
 
     static let note: String =
-        "this page is gone; point people and monitoring to the dashboard and /metrics at each node's admin address"
+        "HAProxy's statistics are gone; point people and monitoring to the dashboard and /metrics at each node's "
+        + "admin address"
 
     /// Whether the frontend serves nothing else.
     var isWholeSection: Bool {
@@ -15,7 +16,7 @@ struct HAProxyStatistics {
 
     func leaveOutSection() {
         proxy.section.report(Self.note)
-        for line in proxy.section.children { line.drop(Note.statistics) }
+        for line in proxy.section.children { line.drop("its section serves only statistics") }
     }
 
     /// The page is gone, but its path must not become open if it had a password.

@@ -5,6 +5,8 @@ struct HAProxyBalancing {
 
     private static let noFailback: String =
         "one server gets all traffic, which does not return to the first by itself; see docs/traffic/primaries.md"
+    private static let noSharedTable: String =
+        "no table is shared, so a client may get another machine in each upstream"
     private static let ownCookie: String =
         "the gateway sets a cookie of its own in place of the application's, so clients must keep all cookies, and "
         + "sessions from before the cutover may end"
@@ -20,6 +22,7 @@ struct HAProxyBalancing {
         let learned = stickRules { $0.contains("cook") } + proxy.all(["appsession"])
         for line in learned { line.used() }
         learned.first?.report(Self.ownCookie)
+        learned.first { $0.arguments.contains("table") }?.report(Self.noSharedTable)
         // Without values for the servers, HAProxy sets no cookie.
         if let line = proxy.last("cookie"), servers.contains(where: \.hasCookie) || line.arguments.contains("dynamic") {
             return [line].converted(cookie).first
@@ -39,7 +42,7 @@ struct HAProxyBalancing {
         if let line = byClient.first {
             line.report("a hash of the address chooses the server, so clients move back when theirs recovers")
             if line.arguments.contains("table") {
-                line.report("no table is shared, so a client may get another machine in each upstream")
+                line.report(Self.noSharedTable)
             }
             return "ip-hash"
         }
@@ -83,7 +86,7 @@ struct HAProxyBalancing {
         }
         if hasOrder { backup.line.report("all backups share the load") }
         if endsSessions { backup.line.report("connections to a backup stay open when another server returns") }
-        if hasLimit || !proxy.isHTTP {
+        if servers.count > backups.count {
             backup.line.report(
                 "a backup also gets the clients that the others refuse or have no room for, before any check has "
                     + "failed; for servers that store data, use the algorithm \"failover\"")
@@ -114,7 +117,10 @@ struct HAProxyBalancing {
         if options.has("preserve") {
             line.report("if the application sets this cookie too, give `sticky.cookie` another name")
         }
-        try options.requireNoOthers(than: "indirect nocache postonly httponly dynamic".words)
+        for keyword in ["nocache", "postonly"] where options.has(keyword) {
+            line.report("responses that set the cookie stay cacheable, so a CDN in front may give it to other clients")
+        }
+        try options.requireNoOthers(than: "indirect httponly dynamic".words)
         return .object(sticky)
     }
 }

@@ -22,9 +22,17 @@ struct HAProxyBindTLS {
             "sessionTickets": options.has("no-tls-tickets") ? false : nil,
         ]
         guard usesTLS else { return [:] }
+        reportOldCiphers(options.take("ciphers"))
         let certificates = try certificates(at: paths.map { frontend.path($0, base: "crt-base") }.distinct)
         let refusesHTTP2 = isHTTP && protocols?.contains("h2") == false
         return ["tls": .object(certificates + settings), "http2": refusesHTTP2 ? false : nil]
+    }
+
+    private func reportOldCiphers(_ own: String?) {
+        guard let source = own == nil ? frontend.last("ssl-default-bind-ciphers") : line else { return }
+        let added = (own ?? source.value).split(separator: ":").filter { $0.first?.isLetter == true }
+        if added.allSatisfy({ $0.contains("GCM") || $0.contains("CHACHA20") || $0 == "PROFILE=SYSTEM" }) { return }
+        source.report("old clients that have only CBC ciphers can no longer connect")
     }
 
     private func clientCertificates(_ options: inout Keywords) -> Setting? {
@@ -61,7 +69,10 @@ struct HAProxyBindTLS {
         let directories = paths.filter(isDirectory)
         guard directories.count <= 1 else { throw Unsupported("a listener has one directory of certificates") }
         if !directories.isEmpty {
-            line.report("every node needs this directory, readable by gwnode, with files named *.pem or *.crt")
+            line.report(
+                "every node needs this directory, with files named *.pem or *.crt; give those with keys the mode 640 "
+                    + "and the group gwnode-keys (docs/security/tls.md), because a key that all users can read is "
+                    + "refused, and without any the port stays closed")
         }
         let files = paths.filter { !directories.contains($0) }
         return [

@@ -70,6 +70,9 @@ struct ACLTranslator {
         case "ssl_fc" where values.isEmpty && sample.converters == ["not"]:
             return .listeners(binds.filter { !$0.hasTLS })
         case "dst_port" where (values.drop { $0 == "eq" } + binds.map(\.port)).allSatisfy({ Int($0) != nil }):
+            if binds.contains(where: \.acceptsProxy) {
+                throw Unsupported("routes cannot test the port in a PROXY header; give each port a listener")
+            }
             return .listeners(binds.filter { values.contains($0.port) })
         case "src" where isPlain: return .clients(try values.map(IPNetwork.init(lenient:)))
         case "method" where isPlain: return .methods(Set(values.map { $0.uppercased() }))
@@ -156,11 +159,26 @@ struct ACLTranslator {
         if sample.method == "str" { return .hosts(names.filter { !$0.contains("*") }) }
         if sample.method == "end", names.allSatisfy({ $0.hasPrefix(".") }) { return .hosts(names.map { "*\($0)" }) }
         if !guardsAccess, sample.method.isOne(of: "end dom"), names.allSatisfy({ $0.dropFirst().contains(".") }) {
-            return .hosts(names.map { $0.removing(prefix: ".") ?? $0 }.flatMap { [$0, "*.\($0)"] })
+            return domains(names, areSuffixes: sample.method == "end")
         }
         // Unlike Host, this header can be matched, and the gateway gives it the same value.
         sample.ignoresCase = true
         return try patterns(sample, of: Field(kind: .headers, name: "x-forwarded-host"), isList: false)
+    }
+
+    /// Expressions would be exact, but a route cannot combine two of them, and a TCP listener has none.
+    private func domains(_ names: [String], areSuffixes: Bool) -> Condition {
+        let lost = areSuffixes ? "my-NAME" : "NAME.example.org"
+        rule.report(
+            "its test of the host now takes only NAME and *.NAME, no longer \(lost); if you serve such hosts, add them "
+                + "to the ACL in full, and convert again")
+        var hosts: [String] = []
+        for name in names {
+            let domain = name.removing(prefix: ".") ?? name
+            if !areSuffixes || domain == name { hosts.append(domain) }
+            hosts.append("*.\(domain)")
+        }
+        return .hosts(hosts)
     }
 
     private func field(_ field: Field, _ sample: Sample, isList: Bool = false, at source: Directive) throws(Unsupported)

@@ -22,7 +22,7 @@ struct HAProxyRules {
 
     func format(for line: Directive) -> LogFormat {
         var format = LogFormat(expandingVariable: { proxy.expandingVariable(in: $0, for: line) })
-        if binds.count == 1, !binds[0].isRange { format.port = binds[0].port }
+        if binds.count == 1, let port = binds[0].destinationPort { format.port = port }
         return format
     }
 
@@ -38,6 +38,10 @@ struct HAProxyRules {
                 throw Unsupported("a client could hide the value behind another of the same name; decide on a `match`")
             }
             line.report("if a client repeats the header, only the first is tested")
+        }
+        let admitted = condition.tests(toBe: !(guardsAccess && refuses))
+        for case .methods(["CONNECT"]) in admitted {
+            throw Unsupported("the gateway answers CONNECT with 501; reach a forward proxy in `mode tcp`")
         }
         return condition
     }
@@ -65,7 +69,7 @@ struct HAProxyRules {
 
     /// The rules for requests, followed by `next`.
     func requestRules(before next: [Rule]) -> [Rule] {
-        var later = proxy.all(["reqadd", "reqdel", "reqidel", "reqrep", "reqirep"]).converted(requestRule)
+        var later = proxy.all(["reqadd", "reqdel", "reqidel", "reqrep", "reqirep"]).converted(rules).flatMap(\.self)
         // The frontend has already answered for a page that both sections inherit.
         let statistics = ["stats uri", "stats enable", "stats auth", "stats http-request"]
         if isFrontend || !proxy.all(statistics).elementsEqual(frontend.all(statistics), by: ===) {
@@ -75,15 +79,37 @@ struct HAProxyRules {
         later += next
 
         let errors = errorPages.setting
-        var rules = [Rule(proxy.section, .edit { $0.settings["errors"] = errors })]
+        var earlier = [Rule(proxy.section, .edit { $0.settings["errors"] = errors })]
         if isFrontend, let monitor = proxy.last("monitor-uri")?.used() {
-            rules.append(Rule(monitor, if: .path(monitor.value, isExact: true), respond(200, at: monitor)))
+            earlier.append(Rule(monitor, if: .path(monitor.value, isExact: true), respond(200, at: monitor)))
         }
-        rules += (proxy.all(["block"]) + proxy.all(Self.requestVerbs.map { "http-request \($0)" })).converted { line in
-            guard line.name == "http-request allow" else { return try requestRule(line) }
-            return Rule(line, if: try condition(of: line, guardsAccess: true), .jump(later))
+        let lines = proxy.all(["block"]) + proxy.all(Self.requestVerbs.map { "http-request \($0)" })
+        let translated: [[Rule]] = lines.converted { line in
+            guard line.name == "http-request allow" else { return try rules(for: line) }
+            return [Rule(line, if: try condition(of: line, guardsAccess: true), .jump(later))]
         }
-        return connectionRules(before: rules + later)
+        return connectionRules(before: earlier + translated.flatMap(\.self) + later)
+    }
+
+    /// A header with the listener's port needs a rule for each port, because clients choose the value of `{port}`.
+    private func rules(for line: Directive) throws(Unsupported) -> [Rule]? {
+        var format = format(for: line)
+        guard try HAProxyHeaderChange.parse(line, format)?.template?.contains("{port}") == true else {
+            return try requestRule(line).map { [$0] }
+        }
+        var rules: [Rule] = []
+        for listeners in binds.grouped(by: \.destinationPort) {
+            let port = listeners[0].destinationPort
+            if port == nil {
+                line.report("with `accept-proxy` or a range, backends get the port in Host, or else 80 or 443")
+            }
+            format.port = port ?? "{port}"
+            guard let header = try HAProxyHeaderChange.parse(line, format),
+                let rule = try rule(for: header, at: line)
+            else { continue }
+            rules.append(Rule(line, if: .all([.listeners(listeners), rule.condition]), rule.effect))
+        }
+        return rules
     }
 
     private func requestRule(_ line: Directive) throws(Unsupported) -> Rule? {
@@ -132,6 +158,7 @@ struct HAProxyRules {
             line.drop("it leaves the path as it is")
             return nil
         }
+        change.reportUnchangedPaths(at: line)
         let effect = Rule.Effect.edit { action in
             if action.pathChange != nil {
                 line.fail("a route changes the path only once; combine the changes in `rewrite`")

@@ -1,3 +1,5 @@
+import Posix
+
 extension PathChange {
     static let haproxyVerbs: [String] = "set-path set-uri replace-path replace-pathq replace-uri".words
 
@@ -15,6 +17,23 @@ extension PathChange {
             return try replacing(source, with: target, groupsBefore: 1)
         default: return try replacing(words[0], with: words[1], groupsBefore: 0)
         }
+    }
+
+    /// Reports the paths that the line's expression takes besides those that start with the prefix's segments.
+    func reportUnchangedPaths(at line: Directive) {
+        guard let prefix, prefix.count > 1 else { return }
+        let expression = line.value
+        var examples: [String] = []
+        if line.name.hasPrefix("http-request replace-"), !expression.hasPrefix("^") {
+            examples.append("/x\(prefix.withoutFinalSlash)/y")
+        }
+        let endsAtSegment =
+            prefix.hasSuffix("/") || ["(/.*)", "(/.*)$", "(/.*)?$"].contains(where: expression.hasSuffix)
+        if !endsAtSegment { examples.append("\(prefix)x") }
+        guard !examples.isEmpty else { return }
+        line.report(
+            "only whole segments at the start are replaced; if paths such as \(printable(examples.joined(separator: " or "))) "
+                + "reach this rule, give them a route with its own `rewrite`")
     }
 
     /// Recognises `/new%[path]` and `%[path,regsub(^/old/,/new/)]`.

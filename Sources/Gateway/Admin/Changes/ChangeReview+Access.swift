@@ -40,12 +40,10 @@ extension ChangeReview {
         for (requests, site) in added.filter({ $0.requests.path == "/" && !$0.requests.isExact }).prefix(Self.maxLines)
         {
             let routes = configuration.routesByFile.first { $0.name == site.part ?? PartName.main }?.routes ?? []
-            let ownPaths = Set(routes.lazy.filter { $0.hosts.contains(requests.host) }.flatMap(\.paths))
-            for other in routes
-            where !other.everyHost && other.priority <= site.priority && !ownPaths.isSuperset(of: other.paths) {
-                guard other.hosts.contains(where: { $0 == .any || site.hosts.contains($0) }),
-                    Versions(other, site).sharesContent,
-                    Versions(other.behavior, site.behavior).losesProtection
+            let own: [Route] = routes.filter { $0.hosts.contains(requests.host) }
+            for other in routes where other.isProtected && !other.everyHost {
+                let ownPaths = Set(own.lazy.filter { $0.match == other.match || $0.isProtected }.flatMap(\.paths))
+                guard !ownPaths.isSuperset(of: other.paths), Self.guardsOtherNames(other, of: site, among: routes)
                 else { continue }
                 harms.append(
                     "the access rules of \(listing(other.paths)) will not apply to the new host \(requests.host)")
@@ -53,40 +51,15 @@ extension ChangeReview {
         }
     }
 
-    /// Finds new routes such as `/admin` that take requests from a protected `/{tenant}/users` in another file. Neither
-    /// path encloses the other, so `RouteChange` does not pair them.
-    mutating func judgeParameterOverlaps(_ difference: ConfigurationDifference) {
-        let takeovers: [RouteChange] = difference.routes.filter { !$0.wasNamed }
-        if takeovers.isEmpty { return }
-        var candidates: [(route: Route, pattern: PathPattern)] = []
-        for route in difference.configurations.old.routes {
-            for path in route.paths where path.utf8.contains(UInt8(ascii: "{")) {
-                candidates.append((route, PathPattern(path)))
-            }
+    private static func guardsOtherNames(_ rule: Route, of site: Route, among routes: [Route]) -> Bool {
+        let namesAlias: Bool = rule.hosts.contains { $0 != .any && site.hosts.contains($0) }
+        let isOutranked: Bool = rule.hosts.contains(.any) && rule.priority <= site.priority
+        guard namesAlias || isOutranked, !rule.excludes(site) else { return false }
+        guard rule.refusesAll else {
+            return Versions(rule, site).sharesContent && Versions(rule.behavior, site.behavior).losesProtection
         }
-        if candidates.isEmpty { return }
-        let maxComparisons: Int = 200_000
-        for change in takeovers.prefix(maxComparisons / candidates.count) {
-            guard let new = change.new, !new.upstreams.isEmpty || new.files != nil else { continue }
-            let requests: RouteKey = change.requests
-            let path: PathPattern = requests.pattern
-            for (other, pattern) in candidates {
-                let isExact: Versions<Bool> = Versions(other.pathType == .exact, requests.isExact)
-                guard path.takesRequests(from: pattern, isExact: isExact), !new.excludes(other),
-                    new.everyHost || other.hosts.contains(where: { $0 == .any || $0.covers(requests.host) }),
-                    new.part != other.part
-                else { continue }
-                let wasFallback: Bool =
-                    change.old?.hosts == [.any] && change.old?.everyHost == false && other.hosts != [.any]
-                let formerPaths: [String] = wasFallback ? [] : change.old?.paths ?? []
-                if formerPaths.contains(where: { PathPattern($0).takesRequests(from: pattern, isExact: isExact) }) {
-                    continue
-                }
-                guard difference.uncovers(Versions(other, new)) else { continue }
-                harms.append(
-                    "the new route \(requests) lacks the access rules of \(pattern), and takes requests from it")
-                break
-            }
+        return routes.contains { route in
+            route.hosts.contains(where: rule.hosts.contains) && Versions(route, site).sharesContent
         }
     }
 
@@ -198,34 +171,5 @@ extension ChangeReview {
             if matched == pattern.count { (count, matched) = (count + 1, 0) }
         }
         return count
-    }
-}
-
-extension PathPattern {
-    /// Whether some path matches both patterns, and this one wins it with a literal where `old` has a parameter.
-    fileprivate func takesRequests(from old: PathPattern, isExact: Versions<Bool>) -> Bool {
-        guard overlaps(old, isExact: isExact, ignoresCase: false) else { return false }
-        for pair in zip(prefixSegments, old.prefixSegments) {
-            switch pair {
-            case (.literal, .parameter): return true
-            case (.parameter, .literal): return false
-            case (.literal, .literal), (.parameter, .parameter): continue
-            }
-        }
-        return false
-    }
-
-    func overlaps(_ old: PathPattern, isExact: Versions<Bool>, ignoresCase: Bool) -> Bool {
-        let (own, others) = (prefixSegments, old.prefixSegments)
-        if isExact.new && own.count < others.count || isExact.old && others.count < own.count { return false }
-        return zip(own, others).allSatisfy { pair in
-            switch pair {
-            case (.literal(let text), .literal(let other)):
-                ignoresCase ? text.lowercased() == other.lowercased() : text == other
-            case (.literal(let text), .parameter(_, let regex)), (.parameter(_, let regex), .literal(let text)):
-                regex.flatMap { try? LinearRegex($0) }?.matches(text) != false
-            case (.parameter, .parameter): true
-            }
-        }
     }
 }

@@ -34,7 +34,6 @@ extension ChangeReview {
             if route.differ(in: \.behavior.mirror?.upstream) { judgeMirror(of: new, change.requests, difference) }
             if old.action == new.action { judgeReach(route, change.requests, configuration) }
         }
-        judgeParameterOverlaps(difference)
         judgePrecedence(difference)
         judgeNewHosts(newRoutes, configuration)
     }

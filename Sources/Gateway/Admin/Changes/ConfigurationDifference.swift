@@ -37,11 +37,6 @@ package struct ConfigurationDifference: Sendable {
         return route.sharesContent || !Set(old).isDisjoint(with: new)
     }
 
-    /// Whether requests that go from the old route to the new one escape a refusal or an access rule.
-    func uncovers(_ route: Versions<Route>) -> Bool {
-        route.old.refusesAll || route.map(\.behavior).losesProtection && sharesBackends(route)
-    }
-
     /// The listeners whose port stays open.
     package var listeners: [Versions<Listener>] {
         configurations.old.listeners.compactMap { listener in

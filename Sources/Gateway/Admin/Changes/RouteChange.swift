@@ -54,7 +54,7 @@ struct RouteChange: Sendable {
     }
 
     /// Returns the routes between the first and the last difference of each file.
-    private static func editedRoutes(_ configurations: Versions<GatewayConfiguration>) -> Versions<[Route]> {
+    static func editedRoutes(_ configurations: Versions<GatewayConfiguration>) -> Versions<[Route]> {
         let files = configurations.map { configuration in
             Dictionary(configuration.routesByFile.map { ($0.name, $0.routes) }) { first, _ in first }
         }
@@ -79,8 +79,9 @@ struct RouteChange: Sendable {
 }
 
 extension Route {
-    fileprivate func matchesSameRequests(as other: Route) -> Bool {
+    func matchesSameRequests(as other: Route) -> Bool {
         hosts == other.hosts && paths == other.paths && pathType == other.pathType && match == other.match
             && listeners == other.listeners && priority == other.priority && everyHost == other.everyHost
+            && isCaseSensitive == other.isCaseSensitive && part == other.part
     }
 }

@@ -103,6 +103,16 @@ import Testing
         ("path: '/admin', AUTH, priority: 5; host: 'a.test'", "path: '/admin', AUTH; host: 'a.test'", true),
         ("path: '/admin', AUTH, everyHost: true; host: 'a.test'", "path: '/admin', AUTH; host: 'a.test'", true),
         ("path: '/a', AUTH, match: { methods: ['POST'] }; path: '/a'", "OLD; path: '/a/b'", true),
+        ("path: '/', AUTH, match: { path: { regex: '/admin.*' } }", "OLD; path: '/blog'", false),
+        (
+            "path: '/', AUTH, match: { path: { regex: '/a.*' } }", "path: '/', match: { path: { regex: '.*x' } }; OLD",
+            true
+        ),
+        ("path: '/a', AUTH", "OLD; path: '/{x}', auth: ['basic'], priority: 1", true),
+        (
+            "path: '/a', AUTH, priority: 5, match: { methods: ['PUT'] }; host: 'a.test'",
+            "path: '/a', AUTH, match: { methods: ['PUT', 'POST'] }; host: 'a.test'", true
+        ),
         ("path: '/{x}/u', AUTH", "OLD; path: '/{x:[a-z]+}/u'", true),
         ("path: '/a', allow: ['10.1.0.0/16']", "OLD; path: '/{x}', allow: ['10.0.0.0/8'], priority: 1", true),
         ("path: '/a', AUTH; path: '/a/b'", "path: '/a', AUTH; path: '/a/b', priority: 1", false),
@@ -115,5 +125,17 @@ import Testing
         let difference = try ChangedCluster(files[0]).difference(files[1])
         let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
         #expect(harms.contains { $0.contains("lacks the access rules") } == isHarmful)
+    }
+
+    @Test(arguments: [("['a.test']", true), ("['a.test', 'b.test']", false)])
+    func anAliasNeedsTheRefusalsOfItsSite(hosts: String, isHarmful: Bool) throws {
+        let files = [("['a.test']", "['a.test']"), ("['a.test', 'b.test']", hosts)].map { site, rule in
+            let refusal =
+                "{ host: \(rule), match: { path: { regex: '.*[.]sql' } }, priority: 1, respond: { status: 404 } }"
+            return ["main": main("{ host: \(site), upstream: 'app' }, \(refusal)")]
+        }
+        let difference = try ChangedCluster(files[0]).difference(files[1])
+        let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
+        #expect(harms.contains { $0.contains("will not apply to the new host") } == isHarmful)
     }
 }

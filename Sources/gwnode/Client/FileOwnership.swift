@@ -11,7 +11,6 @@ struct FileOwnership {
     private let client: ClusterAdminClient
     /// The given main file, unless it is in force already.
     private let newMainFile: ConfigurationFile?
-    private let workingDirectory: String = (try? canonicalPath(".")) ?? ""
     private let grantedNow: Set<String>
     private let granted: Set<String>
     private let directoriesNow: GrantedDirectories
@@ -27,6 +26,7 @@ struct FileOwnership {
         let old: [String: ReferenceConfinement] = ReferenceConfinement.byPart(inMainFile: inForce)
         let new: [String: ReferenceConfinement] =
             given.map { ReferenceConfinement.byPart(inMainFile: Array($0.source.utf8)) } ?? old
+        let workingDirectory: String = (try? canonicalPath(".")) ?? ""
         self.files = files
         self.client = client
         newMainFile = given
@@ -54,15 +54,16 @@ struct FileOwnership {
                     "\(main.displayName) would replace the main file, but is named after the part \(name); "
                         + "use --part \(name), or rename it if it is the main file")
             }
-            if let doubt = check(of: grantedNow, beyond: directoriesNow).doubtAboutMainFile(
-                workingDirectory: workingDirectory)
-            {
+            if let doubt = check(of: grantedNow, beyond: directoriesNow).doubtAboutMainFile() {
                 try approval.approve(
                     despite: "\(doubt); if it is yours, apply it alone with --part main, or \(advice)",
                     as: "Replace the main file")
             }
         }
-        if let doubt = check(of: granted, beyond: directories).doubtAboutParts() {
+        let doubt: String? =
+            check(of: granted, beyond: directories).doubtAboutParts()
+            ?? directoriesNow.doubtAboutWorkingDirectory(files, granted: grantedNow) { (try? fileStatus($0)) != nil }
+        if let doubt {
             try approval.approve(despite: "\(doubt); \(advice)", as: "Apply it")
         }
     }

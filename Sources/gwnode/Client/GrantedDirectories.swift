@@ -43,6 +43,24 @@ package struct GrantedDirectories {
         }
     }
 
+    /// Returns why a file might be a team's, if the command runs in a directory that is named after one of `granted` and
+    /// is next to that of another part.
+    package func doubtAboutWorkingDirectory(
+        _ files: [ConfigurationFile], granted: Set<String>, exists: (String) -> Bool
+    ) -> String? {
+        let components: [Substring] = workingDirectory.split(separator: "/")
+        let names: [Substring] = granted.map { part in byPart[part]?.split(separator: "/").last ?? part[...] }
+        for (depth, team) in components.enumerated() where granted.subtracting(parts).contains(String(team)) {
+            let parent: String = components[..<depth].map { "/\($0)" }.joined()
+            guard names.contains(where: { $0 != team && exists("\(parent)/\($0)") }) else { continue }
+            let stray: ConfigurationFile? = files.first {
+                $0.name != team && directory(of: $0.displayName).starts(with: components[...depth])
+            }
+            return stray.map { "\($0.displayName) is in the directory of the part \(team), but outside its grant" }
+        }
+        return nil
+    }
+
     /// Links are not resolved, because a team could point one out of its directory.
     private func directory(of path: String) -> [Substring] {
         let absolute: String = path.hasPrefix("/") ? path : "\(workingDirectory)/\(path)"

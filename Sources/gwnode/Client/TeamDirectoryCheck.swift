@@ -31,19 +31,15 @@ package struct TeamDirectoryCheck {
             throw CommandError(
                 .failure,
                 "\(file.displayName) is in the directory of the part \(owner), but outside its grant; if you trust it, "
-                    + "move it, run the command in that directory, or use the file alone with --part \(file.name)")
+                    + "move it, or use the file alone with --part \(file.name)")
         }
     }
 
     /// Returns why the main file might be a team's, if the paths do not rule that out.
-    package func doubtAboutMainFile(workingDirectory: String) -> String? {
+    package func doubtAboutMainFile() -> String? {
         guard !inferred.isEmpty, let main = files.first(where: { $0.file.name == PartName.main }) else { return nil }
         let subject: String = "\(main.file.displayName) replaces the main file, but"
-        if main.directory.isEmpty {
-            let name: String = String(workingDirectory.split(separator: "/").last ?? "")
-            let isTeams: Bool = inferred.contains(name) && granted.contains { $0 != name && exists("../\($0)") }
-            return isTeams ? "\(subject) this is the directory of the part \(name)" : nil
-        }
+        if main.directory.allSatisfy({ $0 == ".." }) { return nil }
         if let team = possibleTeam { return "\(subject) its directory is named after the part \(team)" }
         // A pattern matches paths of one depth. A part that is higher up stems from another argument, or from `**`.
         let peer = files.first {

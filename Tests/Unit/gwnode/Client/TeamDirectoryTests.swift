@@ -30,11 +30,12 @@ import gwnode
     @Test(arguments: [
         ("t/shop/main", true), ("t/shop/d/main t/shop/d/y", true), ("t/a/main t/a/shop", true),
         ("t/a/main t/b/blog", true),
-        ("shop/main shop/t/blog", false), ("main shop", false), ("/etc/main", false), ("ops/main t/shop/shop", false),
+        ("shop/main shop/t/blog", false), ("main shop", false), ("../main shop/shop", false), ("/etc/main", false),
+        ("ops/main t/shop/shop", false),
     ])
     func aMainFileAmongTheTeamsIsDoubted(paths: String, isDoubted: Bool) {
         let check = TeamDirectoryCheck(files(paths), granted: ["shop", "blog"]) { _ in false }
-        #expect((check.doubtAboutMainFile(workingDirectory: "/shop") != nil) == isDoubted)
+        #expect((check.doubtAboutMainFile() != nil) == isDoubted)
     }
 
     @Test(arguments: [
@@ -59,11 +60,19 @@ import gwnode
 
     @Test(arguments: [(["shop"], true), (["shop", "blog"], false)] as [(Set<String>, Bool)])
     func doubtRemainsUntilEveryGrantHasADirectory(named: Set<String>, isDoubted: Bool) {
-        for paths in ["t/a/shop t/b/main", "main blog"] {
-            let check = TeamDirectoryCheck(files(paths), granted: ["shop", "blog"], withDirectory: named) {
-                $0 == "../shop"
-            }
-            #expect((check.doubtAboutMainFile(workingDirectory: "/t/blog") != nil) == isDoubted, "\(paths)")
+        let check = TeamDirectoryCheck(files("t/a/shop t/b/main"), granted: ["shop", "blog"], withDirectory: named) {
+            _ in false
         }
+        #expect((check.doubtAboutMainFile() != nil) == isDoubted)
+    }
+
+    @Test(arguments: [
+        ("/t/blog", "main blog", true), ("/t/blog/prod", "extra blog", true), ("/t/blog", "../../main blog", false),
+        ("/src/blog", "main blog", false),
+    ])
+    func theWorkingDirectoryMayBeATeams(directory: String, paths: String, isDoubted: Bool) {
+        let directories = GrantedDirectories(["shop": "t/sales"], workingDirectory: directory)
+        let doubt = directories.doubtAboutWorkingDirectory(files(paths), granted: ["shop", "blog"]) { $0 == "/t/sales" }
+        #expect((doubt != nil) == isDoubted)
     }
 }

@@ -28,14 +28,18 @@ extension Schema where Value == Listener {
             "with clientCertificates.hosts, clients could reach forwardTo under another name without a certificate",
         hint: "remove hosts"
     ).rule(
+        at: "ipv6", { $0.servesIPv6 || $0.addresses.isEmpty }, message: "has no effect with addresses",
+        hint: "remove it, and list only IPv4 addresses"
+    ).rule(
         at: "tls", { $0.forwarding != nil || $0.tls?.settings.forwardedProtocols.isEmpty != false },
         message: "alpn is for listeners with forwardTo", hint: "remove it; http2 chooses the versions of HTTP")
 
     private static var httpKeys: SchemaFieldGroup<Listener> {
-        SchemaFieldGroup(name, port, addresses, tls, redirectTo, proxyProtocolFrom, http2, clients) {
+        SchemaFieldGroup(name, port, addresses, tls, redirectTo, proxyProtocolFrom, http2, clients, ipv6) {
             var listener = Listener(
                 name: $0, port: $1.lowerBound, tls: $3, redirectTo: $4, proxyProtocolSources: $5, http2: $6)
             (listener.ports, listener.addresses, listener.proxies) = ($1, $2, $7)
+            listener.servesIPv6 = $8
             return listener
         }
     }
@@ -47,6 +51,13 @@ extension Schema where Value == Listener {
 
     private static var port: SchemaField<ClosedRange<UInt16>> {
         .required("port", .ports, parts: .refused, "TCP port of the listener, or a range of them.")
+    }
+
+    private static var ipv6: SchemaField<Bool> {
+        .optional(
+            "ipv6", .boolean, default: true, parts: .refused,
+            "Serve IPv6 too. If false, the port stays closed on IPv6 addresses that no node file names in `listen`."
+        ).since(.fifth).example("false")
     }
 
     private static var addresses: SchemaField<[IPAddress]> {

@@ -18,7 +18,8 @@ extension ChangeReview {
             describeChanges(
                 of: "listener \(listener.new.name)",
                 [
-                    "addresses": listener.differ(in: \.addresses), "tls": listener.differ(in: \.tls),
+                    "addresses": listener.differ(in: \.addresses), "ipv6": listener.differ(in: \.servesIPv6),
+                    "tls": listener.differ(in: \.tls),
                     "redirectTo": listener.differ(in: \.redirectTo), "http2": listener.differ(in: \.http2),
                     "proxyProtocolFrom": listener.differ(in: \.proxyProtocolSources),
                     "clients": listener.differ(in: \.proxies),
@@ -43,11 +44,12 @@ extension ChangeReview {
     private static func closedPort(of listener: Listener, _ configurations: Versions<GatewayConfiguration>) -> String? {
         let virtual = configurations.map(\.virtualAddresses)
         let removed = virtual.removed
-        let addresses = (listener.addresses.isEmpty ? virtual.old : listener.addresses).filter { !removed.contains($0) }
+        let addresses = (listener.addresses.isEmpty ? virtual.old.filter(listener.isServed) : listener.addresses).filter
+        { !removed.contains($0) }
         for port in listener.ports {
             let successors = configurations.new.listeners.filter { $0.ports.contains(port) }
             let unserved = addresses.first { address in
-                !successors.contains { $0.addresses.isEmpty || $0.addresses.contains(address) }
+                !successors.contains { $0.isServed(on: address) }
             }
             guard successors.isEmpty || unserved != nil else { continue }
             let place = successors.isEmpty ? "" : unserved.map { " on \($0)" } ?? ""

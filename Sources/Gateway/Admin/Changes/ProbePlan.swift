@@ -30,6 +30,7 @@ package struct ProbePlan: Sendable {
         hasNewEndpoints = new.listeners.contains { listener in
             !old.listeners.contains {
                 $0.name == listener.name && $0.ports == listener.ports && $0.addresses == listener.addresses
+                    && $0.servesIPv6 == listener.servesIPv6
             }
         }
         hasNewTLSFiles = !configurations.map { $0.listeners.flatMap(\.tlsPaths) }.added.isEmpty

@@ -65,7 +65,7 @@ package struct AddressNeeds: Sendable {
             placements[address]?.needs = Set(rule.needs)
             placements[address]?.isExclusive = rule.isExclusive
             placements[address]?.hasListeners = listeners.contains { listener in
-                listener.addresses.isEmpty || listener.addresses.contains(address)
+                listener.isServed(on: address)
             }
         }
         return placements

@@ -6,6 +6,7 @@ package struct Listener: Equatable, Sendable {
     package var ports: ClosedRange<UInt16>
     /// The only addresses on which it is served. If empty, these are the virtual addresses and each node's own.
     package var addresses: [IPAddress] = []
+    package var servesIPv6: Bool = true
     /// The TLS settings, or nil if the gateway does not terminate TLS.
     package var tls: ListenerTLS?
     /// The name of a TLS listener to which this listener redirects its requests, or nil to serve them.
@@ -42,7 +43,9 @@ package struct Listener: Equatable, Sendable {
 
     package var supportsHTTP2: Bool { http2 ?? (tls != nil && forwarding == nil) }
 
-    package func isServed(on address: IPAddress) -> Bool { addresses.isEmpty || addresses.contains(address) }
+    package func isServed(on address: IPAddress) -> Bool {
+        addresses.isEmpty ? servesIPv6 || address.isIPv4 : addresses.contains(address)
+    }
 
     package func endpoints(on address: IPAddress) -> [SocketAddress] {
         ports.map { SocketAddress(ip: address, port: $0) }

@@ -25,9 +25,12 @@ package struct ListenAddressSet {
                 // Virtual addresses need listeners of their own only with netlink and routed, and only if no wildcard
                 // listener already receives their traffic.
                 let isCovered = first.ip.isUnspecified && first.port == listener.port
-                if node.virtualAddress.guardTarget != nil, !isCovered { addresses = gateway.virtualAddresses }
+                if node.virtualAddress.guardTarget != nil, !isCovered {
+                    addresses = gateway.virtualAddresses.filter(listener.isServed)
+                }
             } else if listener.addresses.isEmpty {
-                for endpoint in listener.endpoints(on: Self.wildcardAddress) { needsFreeBind[endpoint] = false }
+                let wildcard: IPAddress = listener.servesIPv6 ? Self.wildcardAddress : IPAddress(v4: 0)
+                for endpoint in listener.endpoints(on: wildcard) { needsFreeBind[endpoint] = false }
             }
             for endpoint in addresses.flatMap(listener.endpoints) { needsFreeBind[endpoint] = true }
         }

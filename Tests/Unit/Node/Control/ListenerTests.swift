@@ -67,6 +67,19 @@ import VirtualIP
         #expect(try endpoints() == ["127.0.0.100:8080 virtual", "\(node.address)"])
     }
 
+    @Test func withoutIPv6OnlyTheIPv4WildcardIsOpen() throws {
+        let gateway = try GatewayConfiguration(
+            source:
+                "{ virtualAddresses: ['2001:db8::1'], listeners: [{ name: 'old', port: 81, ipv6: false }], routes: [{ path: '/', respond: {} }] }"
+        )
+        node.configuration.virtualAddress = .netlink(interface: "lo")
+        #expect(
+            ListenAddressSet(node: node.configuration, gateway: gateway).endpoints.map { "\($0.address)" } == [
+                "0.0.0.0:81"
+            ])
+        #expect(!gateway.virtualAddresses.contains(where: gateway.listeners[0].isServed))
+    }
+
     @Test func wildcardListenerCoversTheVirtualAddresses() throws {
         node.configuration.virtualAddress = .netlink(interface: "lo")
         node.configuration.listen = ["web": SocketAddress(ip: IPAddress(v4: 0), port: 8080)]

@@ -64,7 +64,7 @@ package struct Conversion {
         nodeFileKeys = draft.setup.nodeFileKeys
         let prerequisites = Prerequisites(draft)
         serviceDropIn = prerequisites.dropIn(group: input.group)
-        reminders = draft.addressFamilyReminders + prerequisites.reminders
+        reminders = prerequisites.reminders
     }
 
     /// The gateway's own validation knows all ranges and limits, so the converters do not repeat them.

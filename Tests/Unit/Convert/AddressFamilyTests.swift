@@ -3,7 +3,7 @@ import Testing
 
 @Suite struct AddressFamilyTests {
     private func isOnlyIPv4(_ converted: Converted) -> Bool {
-        converted.conversion.nodeFileKeys.joined().contains(#""0.0.0.0:80""#)
+        converted.text.contains("ipv6: false")
     }
 
     @Test(arguments: [
@@ -13,7 +13,6 @@ import Testing
     func aBindKeepsItsFamily(bind: String, expected: Bool) throws {
         let converted = try Converted("listen a\n bind \(bind)\n server a 10.0.0.1:81")
         #expect(isOnlyIPv4(converted) == expected)
-        #expect(converted.conversion.reminders.joined().contains("IPv6") == expected)
         #expect(converted.everything.contains("all IPv6 addresses") == bind.contains("db8"))
     }
 

@@ -53,6 +53,11 @@ final class Draft {
         return name
     }
 
+    func restrictToIPv4(listener name: String) {
+        guard let index = listeners.lastIndex(where: { $0.value["name"] == .text(name) }) else { return }
+        listeners[index].value["ipv6"] = false
+    }
+
     func addUpstream(_ name: String, _ more: Members, source: Directive) -> String {
         let name = upstreamNames.unique(name)
         upstreams.append(Entry(value: ["name": .text(name)] + more, sources: [source]))

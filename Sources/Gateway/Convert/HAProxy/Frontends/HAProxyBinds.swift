@@ -64,7 +64,7 @@ struct HAProxyBinds {
             if let single = sockets.first(where: \.isIPv6) {
                 single.line.report("the port is now open on all IPv6 addresses; to limit that, list its `addresses`")
             } else {
-                draft.restrictToIPv4(listener: name, port: first.port)
+                draft.restrictToIPv4(listener: name)
             }
         }
         return Listener(

@@ -55,7 +55,7 @@ struct NginxSocket {
 
     /// nginx has a wildcard socket for each family, with servers of its own, whereas a listener has one for both.
     private func convertAddressFamilies(of name: String) {
-        guard listens.contains(where: \.isIPv6) else { return draft.restrictToIPv4(listener: name, port: main.port) }
+        guard listens.contains(where: \.isIPv6) else { return draft.restrictToIPv4(listener: name) }
         if listens.contains(where: { $0.has("ipv6only=off") }) { return }
         for own in listens.grouped(by: { ObjectIdentifier($0.server) }) where Set(own.map(\.isIPv6)).count == 1 {
             let family = own[0].isIPv6 ? "IPv4" : "IPv6"

@@ -84,7 +84,7 @@ indirect enum Setting: Hashable, Sendable {
     }
 
     private static func key(_ name: String) -> String {
-        !name.isEmpty && name.utf8.allSatisfy { UInt8(ascii: "a")...UInt8(ascii: "z") ~= $0 | 0x20 }
+        name.first?.isLetter == true && name.utf8.allSatisfy(\.isASCIILetterOrDigit)
             ? name : literal(name)
     }
 

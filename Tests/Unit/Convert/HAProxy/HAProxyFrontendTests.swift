@@ -8,7 +8,7 @@ struct HAProxyFrontendTests {
     @Test(arguments: [
         ("", #"requestLineBytes: "16KiB""#),
         ("timeout client 2h\n timeout http-request 5s", #"timeouts: { body: "2h", write: "2h", tunnel: "2h""#),
-        ("bind :443 ssl crt /a.pem alpn http/1.1 no-tls-tickets no-sslv3", #"sessionTickets: false }, "http2": false"#),
+        ("bind :443 ssl crt /a.pem alpn http/1.1 no-tls-tickets no-sslv3", #"sessionTickets: false }, http2: false"#),
         ("bind :443 ssl crt /etc/letsencrypt/live/shop.org/both.pem", #"acme: { names: ["shop.org"] }"#),
         ("bind :81\n http-request redirect location http://%[hdr(host)]/a", "http://{host}:{port}/a"),
         ("unique-id-format %ci\n unique-id-header X-ID", #""X-ID": "{requestId}""#),

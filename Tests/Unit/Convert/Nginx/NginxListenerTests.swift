@@ -13,7 +13,7 @@ struct NginxListenerTests {
         ("server { \(tls) } server { server_name b.org; \(verify) \(tls) }", #"hosts: ["b.org"]"#),
         ("server { listen 80; \(verify) \(tls) }", #"listeners: ["http"], path: "/", respond"#),
         ("server { ssl_protocols TLSv1.3; \(tls) }", #"minimumVersion: "1.3""#),
-        ("server { limit_conn a 5; \(tls) }", #""http2": false"#),
+        ("server { limit_conn a 5; \(tls) }", #"http2: false"#),
         ("server { server_name a.org; return 204; }", #"host: ["a.org", "*"]"#),
         ("server { server_name ~^a; return 204; }", "status: 204"),
         ("large_client_header_buffers 4 16k; server { }", #"requestLineBytes: "16KiB", headBytes: "64KiB""#),

@@ -15,7 +15,7 @@ import Testing
         let main = """
             { listeners: [{ name: 'web', port: 80 }], clients: { trustedProxies: \(trustedProxies) },
               upstreams: [{ name: 'app', backends: ['\(backend.address)'], timeouts: { connect: '20s' } }],
-              policies: [{ name: 'granted', \(edit) }],
+              routes: [], policies: [{ name: 'granted', \(edit) }],
               parts: [{ name: 'shop', hosts: ['test'], upstreams: ['app'], policies: ['granted'] }] }
             """
         let part = """

@@ -1,3 +1,4 @@
+import Configuration
 import HTTP
 import Model
 import Posix
@@ -27,11 +28,13 @@ struct RedirectFollower {
     private static let maxLocationBytes: Int = 1024
 
     private let configuration: GatewayConfiguration
+    private let matchesHostsByExpression: Bool
     /// The routes by their host, and by their path up to its first parameter in lowercase.
     private var entries: [HostPattern: [String: [RouteLookup.Entry]]] = [:]
 
     init(_ configuration: GatewayConfiguration) {
         self.configuration = configuration
+        matchesHostsByExpression = configuration.routes.contains { $0.match.headers.contains(where: \.testsHost) }
         for route in configuration.routes {
             for path in route.paths {
                 let start: String =
@@ -83,7 +86,8 @@ struct RedirectFollower {
             if !redirect.keepsQuery { request.sample.assumed.query = [] }
             if redirect.status < 307 { request.sample.method = "GET" }
         }
-        return .loop
+        // A sample request does not meet conditions on Host, so such a route may end the chain.
+        return matchesHostsByExpression ? .served : .loop
     }
 
     private func entry(for request: Request) -> RouteLookup.Entry? {

@@ -9,7 +9,7 @@ extension Schema where Value == RouteMatchConditions {
             "Methods to match. GET also matches HEAD. Default: all methods."
         ).example("[\"GET\", \"PUT\"]"),
         .optional(
-            "headers", conditions(key: checkMatchHeaderName),
+            "headers", headerConditions,
             default: [], parts: .allowed,
             "Headers to match. A string is the exact value, and can use `${secret:NAME}`. true means present, and false means absent."
         ).example("{ \"X-Beta\": \"1\", \"Accept-Language\": { prefix: \"de\" } }"),
@@ -44,12 +44,13 @@ extension Schema where Value == RouteMatchConditions {
         }
     }
 
-    private static func checkMatchHeaderName(_ name: String) throws(SchemaValueError) {
-        if name.lowercased() == "host" {
-            throw SchemaValueError(
-                message: "\(quoted(name)) cannot be matched as a header", hint: "use the route's host key")
-        }
-        try checkHeaderName(name, isAllowed: { _ in true })
+    private static var headerConditions: Schema<[RouteMatchConditions.Condition]> {
+        conditions { name throws(SchemaValueError) in try checkHeaderName(name, isAllowed: { _ in true }) }
+            .rule(
+                { $0.filter(\.testsHost).allSatisfy { if case .regex = $0.test { true } else { false } } },
+                message: "Host can only be matched with a regex", hint: "use the route's host key"
+            )
+            .requiring(.fifth) { $0.contains(where: \.testsHost) }
     }
 
     private static func checkCookieName(_ name: String) throws(SchemaValueError) {
@@ -64,4 +65,8 @@ extension Schema where Value == RouteMatchConditions {
                 message: "\(quoted(name)) is not a parameter name", hint: "use a name of 1 to 128 bytes")
         }
     }
+}
+
+extension RouteMatchConditions.Condition {
+    package var testsHost: Bool { name.lowercased() == "host" }
 }

@@ -159,7 +159,7 @@ import Testing
         ),
         (
             "{ path: '/', upstream: 'a', match: { headers: { Host: 'b' } } }",
-            "routes[0].match.headers.Host: \"Host\" cannot be matched as a header; use the route's host key"
+            "routes[0].match.headers: Host can only be matched with a regex; use the route's host key"
         ),
         (
             "{ path: '/', upstream: 'a', match: { query: { a: 1 } } }",

@@ -31,4 +31,16 @@ import Testing
         #expect(Self.names.allSatisfy { request.all($0).count == 1 })
         #expect(try gateway.connect().get("/own").status == 503, "the grant does not cover the part's own edit")
     }
+
+    @Test(arguments: [("te.*", 403), ("www.*", 200)]) func aProxysHostDoesNotDecideAConditionOnHost(
+        regex: String, status: Int
+    ) throws {
+        let main = """
+            { listeners: [{ name: 'web', port: 80 }], clients: { trustedProxies: ['127.0.0.1'] },
+              routes: [{ path: '/', match: { headers: { Host: { regex: '\(regex)' } } }, respond: { status: 403 } },
+                       { path: '/', respond: {} }] }
+            """
+        let gateway = try TestGateway(try AssembledConfiguration(ConfigurationFile.stored(["main": main])).merged)
+        #expect(try gateway.connect().get(fields: "X-Forwarded-Host: www.test\r\n").status == status)
+    }
 }

@@ -161,9 +161,8 @@ struct ACLTranslator {
         if !guardsAccess, sample.method.isOne(of: "end dom"), names.allSatisfy({ $0.dropFirst().contains(".") }) {
             return domains(names, areSuffixes: sample.method == "end")
         }
-        // Unlike Host, this header can be matched, and the gateway gives it the same value.
         sample.ignoresCase = true
-        return try patterns(sample, of: Field(kind: .headers, name: "x-forwarded-host"), isList: false)
+        return try patterns(sample, of: Field(kind: .headers, name: "host"), isList: false)
     }
 
     /// Expressions would be exact, but a route cannot combine two of them, and a TCP listener has none.

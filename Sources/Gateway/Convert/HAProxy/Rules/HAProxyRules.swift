@@ -33,7 +33,7 @@ struct HAProxyRules {
         // HAProxy tests every occurrence of a field, and a route only the first.
         let refuses = line.name != "http-request allow" && line.value != "accept"
         for case .field(let field, _) in guardsAccess ? condition.tests(toBe: refuses) : []
-        where field.name != "x-forwarded-host" {
+        where field.name != "host" {
             guard field.kind == .headers else {
                 throw Unsupported("a client could hide the value behind another of the same name; decide on a `match`")
             }

@@ -100,6 +100,10 @@ struct HAProxyBalancing {
             line.report(Self.ownCookie)
             return true
         }
+        if !hasOneServer {
+            line.report(
+                "the gateway has its own values for the cookie, so clients may change servers once at the cutover")
+        }
         var sticky: Members = ["cookie": .text(line.value), "secure": options.has("secure") ? true : nil]
         for attribute in options.takeAll("attr").map({ $0.lowercased() }) {
             if let value = attribute.removing(prefix: "samesite=") {

@@ -10,6 +10,10 @@ struct ACLTranslator {
     /// If false, hosts may be read in the way that people mean them, which gives simpler routes.
     let guardsAccess: Bool
 
+    /// HAProxy splits any header at commas, but only these are usually lists.
+    private static let listHeaders: [String] =
+        "accept accept-encoding accept-language cache-control connection sec-websocket-protocol via".words
+
     func condition() throws(Unsupported) -> Condition {
         let expression = ACLExpression(of: rule)
         let condition = Condition.any(try expression.alternatives.map(all))
@@ -79,14 +83,15 @@ struct ACLTranslator {
         case "http_auth", "http_auth_group": return .test(.group(try context.group(values, in: sample.argument)))
         case "req.ssl_hello_type":
             throw Unsupported("a listener tells TLS from other protocols only by server names; see docs/traffic/tcp.md")
-        case "req.ssl_sni" where binds.allSatisfy({ !$0.isHTTP && !$0.hasTLS }),
-            "ssl_fc_sni" where proxy.isHTTP && !guardsAccess:
+        case "req.ssl_sni" where binds.allSatisfy({ !$0.isHTTP && !$0.hasTLS }): return try host(sample)
+        case "ssl_fc_sni" where proxy.isHTTP && !guardsAccess:
+            source.report("routes test Host instead, which differs if a CDN or a client sends another server name")
             return try host(sample)
         case "path": return try path(sample)
         case "url" where sample.method == "beg" && !values.contains { $0.contains("?") }: return try path(sample)
         case "hdr", "req.hdr", "req.fhdr":
             if name == "host" { return try hostHeader(sample) }
-            let isList = sample.fetch != "req.fhdr" && (guardsAccess || name == "connection")
+            let isList = sample.fetch != "req.fhdr" && (guardsAccess || Self.listHeaders.contains(name))
             return try field(header(name), sample, isList: isList, at: source)
         case "hdr_cnt", "req.hdr_cnt":
             let isPresent = Condition.test(.field(try header(name), .present))
@@ -116,6 +121,11 @@ struct ACLTranslator {
     private func hostHeader(_ sample: Sample) throws(Unsupported) -> Condition {
         guard binds.allSatisfy(\.isHTTP) else {
             throw Unsupported("a TCP listener cannot read Host; use `mode http`, or choose by `req.ssl_sni`")
+        }
+        let endpoints = sample.values.map { Endpoint($0) }
+        let knownPorts = binds.map(\.port) + ["", "80", "443"]
+        if endpoints.contains(where: { !knownPorts.contains($0.port ?? "") }), sample.method == "str" {
+            rule.report("routes ignore the port in Host, so rules that differ only in it need a listener for each port")
         }
         guard sample.method == "str", sample.converters.isEmpty, binds.count > 1 else { return try host(sample) }
         var conditions: [Condition] = []

@@ -40,8 +40,10 @@ struct HAProxyRules {
             line.report("if a client repeats the header, only the first is tested")
         }
         let admitted = condition.tests(toBe: !(guardsAccess && refuses))
-        for case .methods(["CONNECT"]) in admitted {
-            throw Unsupported("the gateway answers CONNECT with 501; reach a forward proxy in `mode tcp`")
+        for case .methods(let methods) in admitted where methods.contains("CONNECT") {
+            let note = "the gateway answers CONNECT with 501; reach a forward proxy in `mode tcp`"
+            if methods.count == 1 { throw Unsupported(note) }
+            line.report(note)
         }
         return condition
     }

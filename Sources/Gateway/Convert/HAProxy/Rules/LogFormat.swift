@@ -42,6 +42,8 @@ struct LogFormat {
         }
         let name = sample.dropFirst(fetch.count).prefix { $0 != ")" }.lowercased()
         let converters = sample.dropFirst(fetch.count + name.count + 1)
+        // `hdr` gives the last element, which is the client that a trusted proxy has seen.
+        if name == "x-forwarded-for", fetch != "req.fhdr(", converters.isEmpty { return "{client}" }
         guard name == "host" else { return converters.isEmpty && !name.contains(",") ? "{header}[\(name)]" : nil }
         switch converters.replacing(",lower", with: "") {
         case "": return host

@@ -25,4 +25,8 @@ struct RenewalTests {
             #expect(!converted.compact.contains("acme:") && converted.everything.contains("is not renewed"))
         }
     }
+
+    @Test func namesThatACMEOmitsAreListed() throws {
+        #expect(try convert(names: "shop.org 192.0.2.1").everything.contains("leaves out 192.0.2.1"))
+    }
 }

@@ -30,6 +30,14 @@ struct RequestHeaderTests {
         #expect(converted.problems.isEmpty)
     }
 
+    @Test func aTrustedProxyDoesNotSilentlyReplaceTheHostOrScheme() throws {
+        let trust = "set_real_ip_from 10.0.0.0/8;"
+        let converted = try convert("X-Forwarded-Host $host", server: trust)
+        #expect(converted.compact.contains(#""X-Forwarded-Host": "{host}""#) && converted.problems.isEmpty)
+        #expect(try !convert("X-Forwarded-Host $host").compact.contains("X-Forwarded-Host"))
+        #expect(try convert("X-Forwarded-Proto $scheme", server: trust).lines(.reported).contains(3))
+    }
+
     @Test func aValueThatMayBeEmptyIsReported() throws {
         #expect(try convert("X-Tenant $http_x_customer").lines(.reported).contains(3))
         #expect(try convert("X-Site $http_host").lines(.converted).contains(3))

@@ -10,6 +10,7 @@ extension DefaultsTable {
             Row(.tcpListener, "idleTimeout", "168h", noTimeout),
             Row(.httpUpstream, "timeouts.response", "168h", noTimeout),
             Row(.httpUpstream, "timeouts.idle", "168h", noTimeout),
+            addressFamilyCheck,
             Row(.upstream, "health", ["type": "none"], "only servers with `check` are checked"),
             Row(.checkedUpstream, "health.interval", "2s", "checks are 2 s apart"),
             Row(.checkedUpstream, "health.fall", 3, "a server is down after three failed checks"),

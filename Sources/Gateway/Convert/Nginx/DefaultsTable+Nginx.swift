@@ -6,6 +6,7 @@ extension DefaultsTable {
             Row(.gateway, "clients.timeouts.head", "1m", slowClients),
             Row(.gateway, "clients.timeouts.minimumBytesPerSecond", 0, slowClients),
             Row(.gateway, "tracing.requestId", "keep", "backends get the client's X-Request-Id"),
+            addressFamilyCheck,
             Row(.upstream, "health.type", "none", "only requests show that a backend has failed"),
             Row(
                 .httpUpstream, "timeouts.keepAlive", "0s",

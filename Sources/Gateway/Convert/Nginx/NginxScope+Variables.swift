@@ -24,12 +24,14 @@ extension NginxScope {
     private func placeholder(for variable: String) -> String? {
         switch variable {
         case Self.queryVariable: return "{query}"
-        case "http_host": return ports.isSubset(of: ["80", "443"]) ? "{host}" : "{host}:{port}"
         case "server_port": return ports.count == 1 ? ports.first : "{port}"
         case "server_name": return serverBlock.flatMap(NginxServerNames.primary) ?? "{host}"
         default:
             guard let header = variable.removing(prefix: "http_") else { return Self.placeholders[variable] }
-            return "{header}[\(header.replacing("_", with: "-"))]"
+            let name = header.replacing("_", with: "-")
+            guard let other = underscoredSpelling(of: name) else { return "{header}[\(name)]" }
+            // The spelling that the client has not sent is empty.
+            return "{header}[\(name)]{header}[\(other)]"
         }
     }
 

@@ -39,10 +39,13 @@ enum CertificateRenewal {
                 "`acme` takes over the renewal, which needs port 80 or 443 open to the internet; remove the copy from "
                     + "`certificates` once `gwnode status` lists its successors")
         }
-        if names.isEmpty || names.count < hosts.count {
+        if names.isEmpty {
             source.report(
                 "the copy of this certificate is not renewed; use `acme` (docs/security/acme.md), or repeat "
                     + "`gwnode certificates add` in your ACME client's deploy hook")
+        } else if names.count < hosts.count {
+            let others = hosts.filter { !names.contains($0) }.joined(separator: ", ")
+            source.report("`acme` leaves out \(others); if the certificate covers that too, see docs/security/acme.md")
         }
         return names
     }

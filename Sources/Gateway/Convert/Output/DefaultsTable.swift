@@ -1,3 +1,5 @@
+import Posix
+
 /// How the defaults of one program differ from the gateway's.
 struct DefaultsTable: Sendable {
     /// The objects of the gateway file to which a row applies.
@@ -8,6 +10,8 @@ struct DefaultsTable: Sendable {
         case upstream, httpUpstream, fastCGIUpstream, tcpUpstream
         /// An upstream with health checks.
         case checkedUpstream
+        /// An upstream without health checks that needs them to choose between the IPv4 and IPv6 addresses of a name.
+        case namedUpstream
         /// An upstream with several backends.
         case balancedUpstream
         /// An upstream with one backend.
@@ -30,6 +34,9 @@ struct DefaultsTable: Sendable {
             self.reason = reason
         }
     }
+
+    static let addressFamilyCheck = Row(
+        .namedUpstream, "health.type", "tcp", "for names, a connection every second soon finds backends with only IPv6")
 
     let program: String
     let rows: [Row]
@@ -54,6 +61,15 @@ struct DefaultsTable: Sendable {
     }
 }
 
+extension Members {
+    /// The DNS names among the backends of an upstream that has no `health`.
+    var uncheckedBackendNames: [String] {
+        guard self["health"] == nil else { return [] }
+        let endpoints = (self["backends"]?.allTexts ?? []).filter { !$0.hasPrefix("unix:") }
+        return endpoints.map { Endpoint($0).host }.filter { IPAddress($0) == nil }.distinct
+    }
+}
+
 extension Set<DefaultsTable.Place> {
     init(listener: Members) {
         if listener["forwardTo"] != nil {
@@ -67,6 +83,9 @@ extension Set<DefaultsTable.Place> {
         self = [.upstream, isTCP ? .tcpUpstream : .httpUpstream]
         if upstream["protocol"] == "fastcgi" { insert(.fastCGIUpstream) }
         if upstream["health"] != nil, upstream["health", "type"] != "none" { insert(.checkedUpstream) }
+        let names = upstream.uncheckedBackendNames
+        // Databases may block a remote host whose connections never log in.
+        if !names.isEmpty, !isTCP || names == ["localhost"] { insert(.namedUpstream) }
         if case .list(let backends) = upstream["backends"] {
             insert(backends.count > 1 ? .balancedUpstream : .singleUpstream)
         }

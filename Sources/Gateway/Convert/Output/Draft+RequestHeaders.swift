@@ -12,13 +12,24 @@ extension Draft {
         case .replacesChain:
             source.drop(Note.sentAnyway)
             proxies.linesThatReplaceTheChain.append(source)
+        case .statesHost(let template):
+            source.drop(Note.sentAnyway)
+            proxies.linesThatStateTheHost.append(source)
+            return { action in action.requestHeaders.apply(.set, name, .text(template)) }
+        case .statesScheme:
+            source.drop(Note.sentAnyway)
+            proxies.linesThatStateTheScheme.append(source)
         case .keepsRequestID:
             source.used()
             settings["tracing", "requestId"] = "keep"
         case .differs(let difference): source.report(difference)
         case .unsupported(let advice): source.fail(advice)
-        case .restore where !editedRequestHeaders.contains(name.lowercased()): source.drop(Note.sentAnyway)
-        case .restore: return { action in _ = action.requestHeaders.remove(name.lowercased()) }
+        case .restore:
+            proxies.linesThatStateTheScheme.append(source)
+            if editedRequestHeaders.contains(name.lowercased()) {
+                return { action in _ = action.requestHeaders.remove(name.lowercased()) }
+            }
+            source.drop(Note.sentAnyway)
         case .edit(let change, let template):
             Self.reportEmptyValue(of: template, at: source)
             editedRequestHeaders.insert(name.lowercased())

@@ -128,6 +128,10 @@ final class Draft {
         let tcpTargets = Set(listeners.flatMap { $0.value["forwardTo"]?.allTexts ?? [] })
         for index in upstreams.indices.dropFirst(finished.upstreams) {
             let places = Set(upstream: upstreams[index].value, isTCP: tcpTargets.contains(upstreams[index].name))
+            if !places.contains(.namedUpstream), !upstreams[index].value.uncheckedBackendNames.isEmpty {
+                upstreams[index].sources[0].report(
+                    "if a name has IPv4 addresses, its IPv6 ones are used only with `health`")
+            }
             applied.formUnion(table.apply(to: &upstreams[index].value, in: places))
         }
         for index in routes.indices.dropFirst(finished.routes) {
@@ -143,6 +147,18 @@ final class Draft {
         proxies.reportDifferences()
         separateStickyCookies()
         removeNeedlessSchemes()
+        removeNeedlessHosts()
+    }
+
+    private func removeNeedlessHosts() {
+        guard settings["clients", "trustedProxies"] == nil, listeners.allSatisfy({ $0.value["clients"] == nil }) else {
+            return
+        }
+        for index in routes.indices {
+            var headers = routes[index].action.requestHeaders
+            let stated = headers.remove("x-forwarded-host")
+            if stated == "{host}" || stated == "{header}[host]" { routes[index].action.requestHeaders = headers }
+        }
     }
 
     /// Each upstream has values of its own, so two would overwrite each other's cookie.

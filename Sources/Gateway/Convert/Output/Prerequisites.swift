@@ -29,6 +29,11 @@ struct Prerequisites {
         let hasBackends = draft.routes.contains { $0.action.settings["upstream"] != nil }
         if hasBackends, let reminder = draft.proxies.reminder { lines.append(reminder) }
         if !files.isEmpty { lines.append("On each node, the user gwnode must be able to read \(Self.list(files)).") }
+        if draft.routes.contains(where: { $0.action.settings["files", "followLinks"] != nil }) {
+            lines.append(
+                "Symbolic links that lead out of the node's `fileRoots` (by default /srv and /var/www) get 404. "
+                    + "List them with `find -L ROOT -xtype l`, and add their targets.")
+        }
         if !sockets.isEmpty {
             lines.append(
                 "On each node, the group in `SupplementaryGroups` must be able to write to \(Self.list(sockets)). "

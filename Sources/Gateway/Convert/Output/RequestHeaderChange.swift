@@ -7,6 +7,10 @@ struct RequestHeaderChange {
         /// The gateway passes on what an earlier proxy has sent only if it trusts that proxy.
         case keepsChain
         case replacesChain
+        /// The gateway sends the request's host by itself, unless a trusted proxy passes on another.
+        case statesHost(String)
+        /// The gateway sends its listener's scheme by itself, unless a trusted proxy passes on another.
+        case statesScheme
         case keepsRequestID
         /// The gateway's own value is right, and replaces that of an earlier line.
         case restore
@@ -33,8 +37,10 @@ struct RequestHeaderChange {
         case .host: return host
         case .forwardedFor, .realIP: return clientAddress
         case .forwardedProto where statesActualScheme: return .restore
-        case .forwardedProto: return value == "{scheme}" ? .needless : forwardingHeader
-        case .forwardedHost: return isClientsHost ? .needless : forwardingHeader
+        case .forwardedProto: return value == "{scheme}" ? .statesScheme : forwardingHeader
+        case .forwardedHost:
+            guard let value, isClientsHost else { return forwardingHeader }
+            return .statesHost(value)
         case .forwarded: return forwardingHeader
         case .proxyAsserted: return isCopy ? .keepsChain : ordinaryHeader
         case .unknown, .dropped: return isCopy ? .needless : ordinaryHeader
@@ -54,12 +60,7 @@ struct RequestHeaderChange {
         }
     }
 
-    private var field: KnownField {
-        let bytes = Array(name.utf8)
-        guard 1...128 ~= bytes.count, !name.hasSuffix("*") else { return .unknown }
-        return KnownField.classifyToken(bytes.span.bytes, HeadByteRange(offset: 0, count: bytes.count))
-    }
-
+    private var field: KnownField { KnownField(named: name) }
     private var isCopy: Bool { value?.lowercased() == "{header}[\(name.lowercased())]" }
     private var isClientsHost: Bool { value == "{host}" || value?.lowercased() == "{header}[host]" }
 
@@ -105,5 +106,16 @@ struct RequestHeaderChange {
         if let value { return .edit(change, value) }
         guard name.lowercased().isOne(of: "authorization cookie content-type") else { return .unknownValue }
         return .unsupported(Unsupported.placeholder.description)
+    }
+}
+
+extension KnownField {
+    init(named name: String) {
+        let bytes = Array(name.utf8)
+        if 1...128 ~= bytes.count, !name.hasSuffix("*") {
+            self = KnownField.classifyToken(bytes.span.bytes, HeadByteRange(offset: 0, count: bytes.count))
+        } else {
+            self = .unknown
+        }
     }
 }

@@ -6,6 +6,8 @@ struct TrustedProxies {
     var linesThatKeepTheChain: [Directive] = []
     /// The lines that leave only the client's address in X-Forwarded-For.
     var linesThatReplaceTheChain: [Directive] = []
+    var linesThatStateTheHost: [Directive] = []
+    var linesThatStateTheScheme: [Directive] = []
     private var networks: [IPNetwork] = []
     private var header: String?
 
@@ -40,6 +42,10 @@ struct TrustedProxies {
     }
 
     func reportDifferences() {
+        for line in linesThatStateTheHost where !networks.isEmpty { line.used() }
+        for line in linesThatStateTheScheme where !networks.isEmpty {
+            line.report("backends get the scheme that a trusted proxy states, so it must not pass on a client's")
+        }
         for line in linesThatKeepTheChain where networks.isEmpty {
             line.report("if \(Self.advice)")
         }

@@ -28,6 +28,13 @@ indirect enum Condition {
         return condition
     }
 
+    static var hostHasPort: Condition {
+        guard let patterns = try? SearchExpression(":[0-9]+$").patterns() else {
+            preconditionFailure("the converter's own expressions are valid")
+        }
+        return .any(patterns.map { .test(.field(Field(kind: .headers, name: "host"), .pattern($0))) })
+    }
+
     /// A route for GET also takes HEAD, so HEAD has to be excluded first if it is not meant.
     static func methods(_ methods: Set<String>) -> Condition {
         guard methods.contains("GET"), !methods.contains("HEAD") else { return .test(.methods(methods)) }

@@ -69,4 +69,13 @@ import Testing
         }
         #expect(try Converted(sections.joined(separator: "\n")).everything.contains("another machine") == isShared)
     }
+
+    @Test func uncheckedNamesCanReachIPv6() throws {
+        #expect(try Converted.haproxy("", backend: " server b localhost:80").compact.contains(#"type: "tcp""#))
+    }
+
+    @Test func aMappedPortInRedirectsIsReported() throws {
+        let converted = try Converted.haproxy(" http-request redirect location http://%[hdr(host)]/a if { path / }")
+        #expect(converted.everything.contains("another port is mapped"))
+    }
 }

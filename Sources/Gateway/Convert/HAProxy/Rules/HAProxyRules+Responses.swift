@@ -47,6 +47,9 @@ extension HAProxyRules {
         let usual = finish(with: withoutPort, at: line)
         guard withPort != withoutPort, !redirect.target.contains("]:") else { return usual }
         let unusual = binds.filter { $0.port != ($0.hasTLS ? "443" : "80") }
+        if unusual.count < binds.count, line.arguments.contains(where: { $0.lowercased().contains("hdr(host)]") }) {
+            line.report("if another port is mapped to 80 or 443, the redirect omits it; then add `:{port}` in `to`")
+        }
         // For a Host without a port, `{port}` is the scheme's default, which would be wrong for the other scheme.
         let keepingScheme = unusual.filter { !redirect.target.hasPrefix($0.hasTLS ? "http:" : "https:") }
         if keepingScheme.count < unusual.count {

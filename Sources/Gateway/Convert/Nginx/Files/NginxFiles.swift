@@ -166,11 +166,31 @@ struct NginxFiles {
         var target = files
         target.action.settings["files", "fallback"] = .text(name)
         target.headers = owner.scope
-        guard let site = try scriptedSite(in: root, files, front: nil) else {
-            return target.separatingHeaders(ofFilesIn: location)
-        }
+        let targets = restrictedPages(target, of: owner) + target.separatingHeaders(ofFilesIn: location)
+        guard let site = try scriptedSite(in: root, files, front: nil) else { return targets }
         search.source.report("subdirectories do not run their index script; give those that have one a route")
-        return [try site.directoryTarget()] + target.separatingHeaders(ofFilesIn: location)
+        return [try site.directoryTarget()] + targets
+    }
+
+    /// The gateway redirects to a fallback with stricter rules, which loses deep links, so likely pages get those rules.
+    private func restrictedPages(_ target: NginxTarget, of owner: NginxLocation) -> [NginxTarget] {
+        guard case .page(let path) = search.fallback, hasOtherRules(owner) else { return [] }
+        let rules = "the rules of line \(owner.scope.block.line.number)"
+        guard location.expression == nil else {
+            search.source.report("missing pages are redirected to the fallback, unless this route gets \(rules) too")
+            return []
+        }
+        search.source.report(
+            "all paths without a dot get \(rules), so give public ones a route; "
+                + "other missing pages are redirected to the fallback")
+        return [target.handled(by: owner, at: path).when(.pathMatching("^[^.]*$"))]
+    }
+
+    private func hasOtherRules(_ owner: NginxLocation) -> Bool {
+        ["deny", "auth_basic", "limit_req", "limit_conn"].contains { name in
+            guard let line = owner.scope.last(name) else { return false }
+            return line.value != "off" && line !== scope.last(name)
+        }
     }
 
     /// nginx serves an index by an internal redirect, which may lead to another location.
@@ -183,7 +203,7 @@ struct NginxFiles {
             throw Unsupported(
                 "its index is served by line \(owner.scope.block.line.number); write an exact route for /")
         }
-        var target = files
+        var target = hasOtherRules(owner) ? files.handled(by: owner, at: directory + index) : files
         target.headers = owner.scope
         let takesAll = server.location(for: "\(directory)other/\(index)").scope.block === owner.scope.block
         return [target.when(takesAll ? .pathMatching("/$") : .path(directory, isExact: true))]

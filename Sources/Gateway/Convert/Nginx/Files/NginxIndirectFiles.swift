@@ -41,13 +41,16 @@ struct NginxIndirectFiles {
     private func restrictedOwner(ofFilesEndingIn ending: String) -> NginxLocation? {
         server.restrictedLocations.first { other in
             guard other.scope.block !== location.scope.block else { return false }
-            guard other.expression != nil else {
+            guard let expression = other.expression else {
                 return other.path.hasPrefix(location.path) && other.path.hasSuffix(ending)
                     && !server.redirectsInternally(to: other)
             }
-            return ([location.directory ?? "/"] + other.namedDirectories).contains { directory in
-                server.location(for: directory + "other" + ending).scope.block === other.scope.block
-                    && server.location(for: directory + "other").scope.block === location.scope.block
+            let starts = (try? SearchExpression(expression, isDecoded: true).literalStarts) ?? []
+            let named = starts.compactMap { $0.removing(suffix: ending) }.filter { $0.hasPrefix("/") }
+            let samples = ([location.directory ?? "/"] + other.namedDirectories).map { $0 + "other" }
+            return (named + samples).contains { path in
+                server.location(for: path + ending).scope.block === other.scope.block
+                    && server.location(for: path).scope.block === location.scope.block
             }
         }
     }

@@ -55,7 +55,7 @@ struct NginxSubdirectoryScripts {
     private func target(running script: String, with fastCGI: NginxFastCGI) throws(Unsupported) -> NginxTarget {
         var target = NginxTarget(files.action.settings, handler: fastCGI.location.scope)
         target.handlerPath = script
-        target.isOnlyForDirectories = true
+        target.isOnlyForPages = true
         target.action.base = root.base
         target.action.settings["files", "index"] = search.indexesWithScripts
         target.action.settings["files", "ignoreHtaccess"] = true

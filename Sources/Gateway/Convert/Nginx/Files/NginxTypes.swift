@@ -39,7 +39,23 @@ struct NginxTypes {
         }
         scope.last("source_charset")?.report("files are sent as they are, without recoding")
         if let defaultType, defaultType != Self.binary { types["*"] = defaultType }
+        types.merge(defaultTypesByExtension()) { listed, _ in listed }
         return Members(types.sorted { $0.key < $1.key }.map { ($0.key, .text($0.value)) })
+    }
+
+    /// The gateway knows more extensions than nginx, and `*` does not cover those.
+    private func defaultTypesByExtension() -> [String: String] {
+        guard let line = scope.last("default_type") else { return [:] }
+        let location = scope.blocks.last { $0.name == "location" }
+        guard line.value != Self.binary || location?.all("default_type").isEmpty == false else { return [:] }
+        let path = location?.arguments.last?.lowercased() ?? ""
+        let ending = path.split(separator: "/", omittingEmptySubsequences: false).last ?? ""
+        let words = ending.drop { $0 != "." }.split { !$0.isLetter && !$0.isNumber }.map(String.init)
+        if words.isEmpty, !path.contains("well-known"), location?.value != "=" {
+            line.report("files such as .gz, .md, .csv and .yaml keep their own types, unless `files.types` lists them")
+        }
+        let unknown = words.distinct.filter { !Self.stockExtensions.contains($0) }
+        return Dictionary(uniqueKeysWithValues: unknown.map { ($0, line.value) })
     }
 
     /// nginx chooses the type of a `return` by the extension of the path too.

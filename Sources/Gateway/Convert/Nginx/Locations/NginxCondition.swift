@@ -115,7 +115,7 @@ struct NginxCondition {
         case "$remote_addr":
             guard case .equal(let address) = comparison else { throw Self.unsupported }
             return .clients([try IPNetwork(lenient: address)])
-        default: return try test(try field(variable), comparison)
+        default: return try testSpellings(of: try field(variable), comparison)
         }
     }
 
@@ -173,6 +173,7 @@ struct NginxCondition {
                 throw Unsupported(
                     "only a trusted proxy may send this header; set `clients.trustedProxies`, and write a `match`")
             }
+            if refuses { line.report("if a client repeats the header, only the first is tested") }
             return Field(kind: .headers, name: name)
         }
         // nginx ignores the letter case of these names, so a client could evade the gateway's refusal.
@@ -182,18 +183,27 @@ struct NginxCondition {
         throw Self.unsupported
     }
 
+    private func testSpellings(of field: Field, _ comparison: Comparison) throws(Unsupported) -> Condition {
+        let usual = try test(field, comparison)
+        guard field.kind == .headers, let name = server.scope.underscoredSpelling(of: field.name) else { return usual }
+        let other = try test(Field(kind: .headers, name: name), comparison)
+        // The spelling that the client has not sent is empty, and must not decide.
+        return try comparison.filter([""]).isEmpty ? .any([usual, other]) : .all([usual, other])
+    }
+
     /// For nginx, an absent value is an empty one.
     private func test(_ field: Field, _ comparison: Comparison) throws(Unsupported) -> Condition {
+        let name = field.kind == .headers ? field.name.replacing("_", with: "-") : field.name
         if case .equal(let text) = comparison, !text.isEmpty {
             // A value without which clients are refused is a password, whatever its name.
-            let isPassword = refuses && Self.words(of: line)[1] == "!=" && field.name.hasPrefix("x-")
-            guard isPassword || Setup.isSensitive(field.name) else { return .test(.field(field, .equal(text))) }
-            return .test(.field(field, .secret(name: server.draft.setup.secret(text, named: field.name, from: line))))
+            let isPassword = refuses && Self.words(of: line)[1] == "!=" && name.hasPrefix("x-")
+            guard isPassword || Setup.isSensitive(name) else { return .test(.field(field, .equal(text))) }
+            return .test(.field(field, .secret(name: server.draft.setup.secret(text, named: name, from: line))))
         }
         if case .equal = comparison {
             return .not(.any(try SearchExpression("^.+").patterns().map { .test(.field(field, .pattern($0))) }))
         }
-        guard !Setup.isSensitive(field.name) || Self.words(of: line).count == 1 else {
+        guard !Setup.isSensitive(name) || Self.words(of: line).count == 1 else {
             throw Unsupported("the value may be a password; write a `match`")
         }
         let matches = try comparison.patterns().map { Condition.test(.field(field, .pattern($0))) }

@@ -86,7 +86,7 @@ struct NginxContent {
             handler.last(name) != nil && handler.last(name) !== scope.last(name)
         }
         let hasConditions = !handler.block.all("if").allSatisfy(NginxCondition.testsForMissingFile)
-        if hasOtherAccess || hasConditions, target.action.settings["files"] != nil, !target.isOnlyForDirectories {
+        if hasOtherAccess || hasConditions, target.action.settings["files"] != nil, !target.isOnlyForPages {
             block.report("the rules of the location in line \(handler.block.line.number) apply to its files too")
         }
         let rewrites = NginxRewrites(

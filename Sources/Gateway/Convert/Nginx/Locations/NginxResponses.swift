@@ -7,7 +7,16 @@ struct NginxResponses {
 
     private var scope: NginxScope { location.scope }
 
+    /// A header cannot be the host of a URL, so `$http_host` needs one target with the client's port and one without.
     func redirect(to target: String, status: Int, base: String? = nil) -> Rule.Effect {
+        let host = "{header}[host]"
+        let usual = finish(redirectingTo: target.replacing(host, with: "{host}"), status: status, base: base)
+        guard target.contains(host), !target.contains(host + ":") else { return usual }
+        let withPort = finish(redirectingTo: target.replacing(host, with: "{host}:{port}"), status: status, base: base)
+        return .jump([Rule(scope.block, if: .hostHasPort, withPort), Rule(scope.block, usual)])
+    }
+
+    private func finish(redirectingTo target: String, status: Int, base: String?) -> Rule.Effect {
         var headers = scope.responseHeaders
         _ = headers.remove("content-type")
         return .finish { [headers] action in

@@ -8,7 +8,7 @@ struct NginxTarget {
     var handlerPath: String?
     /// The block whose response headers apply.
     var headers: NginxScope
-    var isOnlyForDirectories: Bool = false
+    var isOnlyForPages: Bool = false
 
     init(_ settings: Members, handler: NginxScope) {
         action.settings = settings
@@ -30,6 +30,15 @@ struct NginxTarget {
         guard let fastCGI = try NginxFastCGI(server.location(for: call.samplePath), server) else { throw .noScript }
         self.init(try fastCGI.settings(running: call), handler: fastCGI.location.scope)
         handlerPath = call.samplePath
+    }
+
+    /// The same files under the rules of the location to which nginx redirects for a page.
+    func handled(by owner: NginxLocation, at path: String) -> NginxTarget {
+        var target = NginxTarget([:], handler: owner.scope)
+        target.action = action
+        target.handlerPath = path
+        target.isOnlyForPages = true
+        return target
     }
 
     func when(_ condition: Condition) -> NginxTarget {

@@ -18,7 +18,7 @@ struct NginxRateLimits {
         } else {
             limit = ["concurrent": .number(try Int(word: line.arguments.last ?? ""))]
         }
-        limit["by"] = try Self.key(of: zone)
+        limit["by"] = try key(of: zone)
         if scope.isOn("\(line.name)_dry_run") { limit["dryRun"] = true }
         if scope.last("\(line.name)_status")?.used().value != "429" {
             zone.report("excess requests get the status 429")
@@ -47,7 +47,7 @@ struct NginxRateLimits {
     }
 
     /// Returns nil for the client's address, which is the gateway's default.
-    private static func key(of zone: Directive) throws(Unsupported) -> Setting? {
+    private func key(of zone: Directive) throws(Unsupported) -> Setting? {
         if zone.value.isOne(of: "$binary_remote_addr $remote_addr") { return nil }
         if zone.value == "$server_name" {
             zone.report("requests are counted by route, not by server")
@@ -57,6 +57,10 @@ struct NginxRateLimits {
             !header.isOne(of: "x_forwarded_for x_real_ip")
         else { throw Unsupported("the key of its zone is not converted; see `by` in docs/traffic/rate-limits.md") }
         zone.report("requests without this header are limited too, by their address")
-        return .text("header:" + header.replacing("_", with: "-"))
+        let name = header.replacing("_", with: "-")
+        if let other = scope.underscoredSpelling(of: name) {
+            zone.report("requests are counted by \(name); if clients send \(other), write that in `by`")
+        }
+        return .text("header:" + name)
     }
 }

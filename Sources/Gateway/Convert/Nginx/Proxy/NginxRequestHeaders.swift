@@ -10,7 +10,7 @@ struct NginxRequestHeaders {
         if !lines.contains(where: { $0.value.lowercased() == "host" }) {
             action.settings["rewrite", "host"] = proxyHost.map(Setting.text)
         }
-        var variables = ["http_host": "{header}[host]"]
+        var variables: [String: String] = [:]
         variables["proxy_host"] = proxyHost
         let edits = lines.converted { line in try edit(for: line, variables: variables) }
         for edit in edits { edit(&action) }

@@ -70,7 +70,7 @@ struct NginxResponseHeaders {
             line.report(Note.http3)
             return nil
         }
-        guard let template = scope.template(text, captures: ["http_host": "{header}[host]"]) else {
+        guard let template = scope.template(text) else {
             Self.accountForUnknownValue(text, of: name.lowercased(), from: line)
             return nil
         }

@@ -132,8 +132,6 @@ extension ClusterState {
                 Backend(address: SocketAddress("10.0.0.2:81")!, weight: 9, isBackup: true, name: "app.internal"),
             ])
         #expect(resolved.names(of: configuration)[.host("app.internal")] == endpoints("10.0.0.2:0"))
-        #expect(
-            resolved.names(of: configuration, among: [backend("10.0.0.2:81")]) == [.service("_http._tcp.app.internal")])
     }
 
     @Test func proposesOnlyDifferences() {

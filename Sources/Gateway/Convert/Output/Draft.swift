@@ -132,9 +132,6 @@ final class Draft {
                 upstreams[index].sources[0].report(
                     "if a name has IPv4 addresses, its IPv6 ones are used only with `health`")
             }
-            if upstreams[index].value["backends"]?.allTexts.contains(where: { $0.hasPrefix("localhost:") }) == true {
-                upstreams[index].sources[0].report("if the backend listens only on IPv6, write [::1] for localhost")
-            }
             applied.formUnion(table.apply(to: &upstreams[index].value, in: places))
         }
         for index in routes.indices.dropFirst(finished.routes) {

@@ -23,6 +23,7 @@ package final class DNSController {
     private var hasNewNames = false
     private var urgent: [DNSName: DNSNameHealth] = [:]
     private var seenRevision: UInt64?
+    private var answers: ResolvedBackends = ResolvedBackends()
     /// The backends according to this node's own DNS answers.
     private var local = ResolvedBackends()
     private var nextReport = Instant.zero
@@ -113,34 +114,25 @@ package final class DNSController {
         let table = service.current
         if table.revision != seenRevision {
             seenRevision = table.revision
-            local = ResolvedBackends(configuration, table.records.mapValues(\.endpoints))
+            answers = ResolvedBackends(configuration, table.records.mapValues(\.endpoints))
             nextReport = .zero
             hasNewVerdicts = true
         }
         if now >= nextReport { report(table.records, at: now) }
         guard hasNewVerdicts else { return }
         hasNewVerdicts = false
+        let checked = CheckedDNSAnswers(
+            answers, of: configuration, up: checkedBackends(thatAre: .up), down: checkedBackends(thatAre: .down))
+        local = checked.backends
         // A backend that is down may have moved to another address, so resolve its DNS name again early.
-        let failing = failingNames(of: configuration)
-        if failing != urgent {
-            urgent = failing
-            service.expedite(failing)
+        if checked.failingNames != urgent {
+            urgent = checked.failingNames
+            service.expedite(urgent)
         }
     }
 
-    private func failingNames(of configuration: GatewayConfiguration) -> [DNSName: DNSNameHealth] {
-        let down = dataPlane.withState { Set($0.verdicts.filter { $0.value.status == .down }.keys) }
-        let failing = down.isEmpty ? [] : local.names(of: configuration, among: down)
-        if failing.isEmpty { return [:] }
-        let up = dataPlane.withState { Set($0.verdicts.filter { $0.value.status == .up }.keys) }
-        let upIPv4 = up.filter { $0.address.socketAddress?.ip.isIPv4 == true }
-        let ipv4 = local.names(of: configuration, among: upIPv4)
-        let ipv6 = local.names(of: configuration, among: up.subtracting(upIPv4))
-        return Dictionary(
-            failing.map {
-                ($0, DNSNameHealth(isIPv4Up: ipv4.contains($0), isIPv6Up: ipv6.contains($0)))
-            }
-        ) { first, _ in first }
+    private func checkedBackends(thatAre status: HealthStatus) -> Set<BackendKey> {
+        dataPlane.withState { Set($0.verdicts.filter { $0.value.status == status }.keys) }
     }
 
     private func report(_ records: [DNSName: DNSCacheEntry], at now: Instant) {

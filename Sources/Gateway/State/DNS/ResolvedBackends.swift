@@ -80,21 +80,10 @@ package struct ResolvedBackends: Equatable, Sendable {
                     if case .host = name.name { endpoint.address.port = 0 }
                     return endpoint
                 }
-                if names[name.name]?.isEmpty ?? true { names[name.name] = endpoints }
+                if endpoints.count >= names[name.name]?.count ?? 0 { names[name.name] = endpoints }
             }
         }
         return names
-    }
-
-    /// Returns the DNS names in `configuration` that resolve to at least one of `backends`.
-    package func names(of configuration: GatewayConfiguration, among backends: Set<BackendKey>) -> Set<DNSName> {
-        Set(
-            configuration.upstreams.flatMap { upstream in
-                upstream.names.filter { name in
-                    let key = upstream.key(of: name)
-                    return entries[key]?.contains { backends.contains($0.backend(of: key)) } ?? false
-                }.map(\.name)
-            })
     }
 
     /// Returns the changes that update the stored endpoints to `answers` and remove names that are no longer in
@@ -110,7 +99,9 @@ package struct ResolvedBackends: Equatable, Sendable {
 }
 
 extension DNSEndpoint {
-    func backend(of key: BackendDNSNameKey) -> BackendKey { BackendKey(upstream: key.upstream, address: address) }
+    package func backend(of key: BackendDNSNameKey) -> BackendKey {
+        BackendKey(upstream: key.upstream, address: address)
+    }
 }
 
 /// A command with which the leader replicates changed DNS results.
@@ -176,7 +167,7 @@ extension ClusterState {
 }
 
 extension Upstream {
-    fileprivate func key(of name: BackendDNSName) -> BackendDNSNameKey {
+    package func key(of name: BackendDNSName) -> BackendDNSNameKey {
         BackendDNSNameKey(upstream: self.name, name: name.description)
     }
 }

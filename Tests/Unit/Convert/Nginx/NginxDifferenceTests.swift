@@ -7,7 +7,6 @@ struct NginxDifferenceTests {
 
     @Test(arguments: [
         ("location / { proxy_pass http://localhost:3000; }", #"type: "tcp""#),
-        ("location / { proxy_pass http://localhost:3000; }", "write [::1]"),
         ("location / { proxy_pass http://[::1]:3000; }", #"type: "none""#),
         ("\(underscores) if ($http_a_b = old) { return 403; }", #""a_b": "old""#),
         ("\(underscores) return 200 $http_a_b;", "{header}[a-b]{header}[a_b]"),

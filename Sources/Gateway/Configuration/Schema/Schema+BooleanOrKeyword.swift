@@ -7,7 +7,8 @@ extension Schema where Value: Equatable {
         true on: Value, false off: Value, or keyword: String, meaning other: Value, since level: FeatureLevel
     ) -> Schema {
         let boolean: Schema<Bool> = .boolean
-        let shape: SchemaShape = .shorthand(boolean.shape, full: .scalar(quoted(keyword), .keywords([keyword])))
+        // Alternative spellings such as "false" are those of the full form.
+        let shape: SchemaShape = .shorthand(.scalar(quoted(keyword), .keywords([keyword])), full: boolean.shape)
         return Schema(shape, write: { $0 == other ? quoted(keyword) : "\($0 == on)" }) { node, reader in
             if node.string == keyword {
                 reader.requireLevel(level)

@@ -7,6 +7,9 @@ import Testing
         ("http-request set-header A b if { ssl_fc_sni a.org }", "routes test Host instead"),
         ("http-request set-header A b if { hdr(host) a.org:8081 }", "ignore the port in Host"),
         ("http-request set-header A b if { hdr(accept) text/html }", "accept: { regex:"),
+        ("http-request deny if { hdr_end(host) admin.org }", "(:[0-9]*)?"),
+        ("http-request deny if { hdr_reg(host) ^admin[.]org$ }", "(:[0-9]*)?"),
+        ("http-request set-header A b if { hdr_end(host) .a.org:80 }", "ignore the port in Host"),
         ("http-request deny unless { method GET CONNECT }", "CONNECT with 501"),
         ("http-request set-header X-From %[req.hdr(x-forwarded-for)]", "{client}"),
     ])

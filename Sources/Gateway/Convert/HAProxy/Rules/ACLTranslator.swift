@@ -123,8 +123,11 @@ struct ACLTranslator {
             throw Unsupported("a TCP listener cannot read Host; use `mode http`, or choose by `req.ssl_sni`")
         }
         let endpoints = sample.values.map { Endpoint($0) }
-        let knownPorts = binds.map(\.port) + ["", "80", "443"]
-        if endpoints.contains(where: { !knownPorts.contains($0.port ?? "") }), sample.method == "str" {
+        let bareHosts = endpoints.filter { ($0.port ?? "").isEmpty }.map(\.host)
+        let distinctPorts = binds.count > 1 && sample.method == "str" ? binds.map(\.port) : []
+        if sample.method != "reg",
+            endpoints.contains(where: { !bareHosts.contains($0.host) && !distinctPorts.contains($0.port ?? "") })
+        {
             rule.report("routes ignore the port in Host, so rules that differ only in it need a listener for each port")
         }
         guard sample.method == "str", sample.converters.isEmpty, binds.count > 1 else { return try host(sample) }
@@ -172,6 +175,9 @@ struct ACLTranslator {
             return domains(names, areSuffixes: sample.method == "end")
         }
         sample.ignoresCase = true
+        // A route's host ignores the port, so a rule that guards the route must too.
+        sample.ignoresPort = sample.method.isOne(of: "end reg")
+        if sample.method == "end" { sample.values = names }
         return try patterns(sample, of: Field(kind: .headers, name: "host"), isList: false)
     }
 

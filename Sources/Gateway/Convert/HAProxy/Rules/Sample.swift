@@ -8,6 +8,8 @@ struct Sample {
     private(set) var method: String
     var ignoresCase: Bool
     var values: [String] = []
+    /// Whether a port may follow where a value ends.
+    var ignoresPort: Bool = false
 
     init(_ words: [String], at line: SourceLine, _ reader: SourceReader) throws(Unsupported) {
         var (parts, depth): ([String], Int) = ([""], 0)
@@ -56,7 +58,9 @@ struct Sample {
             return inner.hasSuffix("\\$") ? inner : inner.removing(suffix: "$").map { $0 + end } ?? inner
         }
         return try (sources ?? own).map { source throws(Unsupported) in
-            try .init(source, ignoresCase: ignoresCase, isDecoded: isPath)
+            try .init(
+                ignoresPort ? source.replacing("$", with: "(:[0-9]*)?$") : source, ignoresCase: ignoresCase,
+                isDecoded: isPath)
         }
     }
 }

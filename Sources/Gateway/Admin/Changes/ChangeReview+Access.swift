@@ -37,24 +37,31 @@ extension ChangeReview {
 
     /// Finds protected paths that a further name of a site leaves open, because their routes do not have that name.
     mutating func judgeNewHosts(_ added: [(requests: RouteKey, route: Route)], _ configuration: GatewayConfiguration) {
-        for (requests, site) in added.filter({ $0.requests.path == "/" && !$0.requests.isExact }).prefix(Self.maxLines)
-        {
-            let routes = configuration.routesByFile.first { $0.name == site.part ?? PartName.main }?.routes ?? []
+        let sites = added.filter { !$0.requests.isExact && ($0.requests.path == "/" || $0.route.hosts.count > 1) }
+        if sites.isEmpty { return }
+        let routes: [Route] = configuration.routesByFile.flatMap(\.routes)
+        let rules: [Route] = routes.filter { $0.isProtected && !$0.everyHost }
+        for (requests, site) in sites.prefix(Self.maxLines) {
             let own: [Route] = routes.filter { $0.hosts.contains(requests.host) }
-            for other in routes where other.isProtected && !other.everyHost {
-                let ownPaths = Set(own.lazy.filter { $0.match == other.match || $0.isProtected }.flatMap(\.paths))
-                guard !ownPaths.isSuperset(of: other.paths), Self.guardsOtherNames(other, of: site, among: routes)
-                else { continue }
+            for other in rules where !other.hosts.contains(requests.host) {
+                guard Self.guardsOtherNames(other, of: site, beside: requests, among: routes) else { continue }
+                let ownPaths: Set<String> = Set(own.lazy.filter { $0.match == other.match }.flatMap(\.paths))
+                if ownPaths.isSuperset(of: other.paths) { continue }
                 harms.append(
                     "the access rules of \(listing(other.paths)) will not apply to the new host \(requests.host)")
             }
         }
     }
 
-    private static func guardsOtherNames(_ rule: Route, of site: Route, among routes: [Route]) -> Bool {
+    private static func guardsOtherNames(
+        _ rule: Route, of site: Route, beside requests: RouteKey, among routes: [Route]
+    ) -> Bool {
         let namesAlias: Bool = rule.hosts.contains { $0 != .any && site.hosts.contains($0) }
-        let isOutranked: Bool = rule.hosts.contains(.any) && rule.priority <= site.priority
-        guard namesAlias || isOutranked, !rule.excludes(site) else { return false }
+        let keepsPrecedence: Bool = rule.part == site.part && rule.priority > site.priority
+        let coversHost: Bool = rule.hosts.contains { $0 == .any || $0.covers(requests.host) }
+        guard coversHost ? !keepsPrecedence : namesAlias, !rule.excludes(site),
+            rule.keys.contains(where: { $0.enclosingPaths.contains(requests.path) })
+        else { return false }
         guard rule.refusesAll else {
             return Versions(rule, site).sharesContent && Versions(rule.behavior, site.behavior).losesProtection
         }

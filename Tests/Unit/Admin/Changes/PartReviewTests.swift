@@ -118,13 +118,16 @@ import Testing
         ("path: '/a', AUTH; path: '/a/b'", "path: '/a', AUTH; path: '/a/b', priority: 1", false),
     ])
     func precedenceIsComparedBeforeAndAfter(old: String, new: String, isHarmful: Bool) throws {
+        #expect(try harms(old, new).contains { $0.contains("lacks the access rules") } == isHarmful)
+    }
+
+    private func harms(_ old: String, _ new: String) throws -> [String] {
         let files = [old, new.replacing("OLD", with: old)].map { text in
             let routes = text.replacing("AUTH", with: "auth: ['key']").split(separator: ";")
             return ["main": main(routes.map { "{ upstream: 'app', \($0) }" }.joined(separator: ", "))]
         }
         let difference = try ChangedCluster(files[0]).difference(files[1])
-        let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
-        #expect(harms.contains { $0.contains("lacks the access rules") } == isHarmful)
+        return ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
     }
 
     @Test(arguments: [("['a.test']", true), ("['a.test', 'b.test']", false)])
@@ -137,5 +140,19 @@ import Testing
         let difference = try ChangedCluster(files[0]).difference(files[1])
         let harms = ChangeReview(of: .configuration(difference, ProbeReport(results: [:])), at: .now()).harms
         #expect(harms.contains { $0.contains("will not apply to the new host") } == isHarmful)
+    }
+
+    @Test(arguments: [
+        (
+            "host: '*.test'; host: '*.test', path: '/admin', AUTH",
+            "host: '*.test'; host: '*.test', path: '/admin', AUTH; host: 'a.test'"
+        ),
+        (
+            "host: 'a.test', path: '/v'; host: 'a.test', path: '/v/x', AUTH",
+            "host: ['a.test', 'b.test'], path: '/v'; host: 'a.test', path: '/v/x', AUTH"
+        ),
+    ])
+    func aNewHostNeedsTheRulesOfItsWildcardOrPath(old: String, new: String) throws {
+        #expect(try harms(old, new).contains { $0.contains("will not apply to the new host") })
     }
 }

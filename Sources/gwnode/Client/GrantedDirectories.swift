@@ -44,7 +44,7 @@ package struct GrantedDirectories {
     }
 
     /// Returns why a file might be a team's, if the command runs in a directory that is named after one of `granted` and
-    /// is next to that of another part.
+    /// holds that part's file, or is next to the directory of another part.
     package func doubtAboutWorkingDirectory(
         _ files: [ConfigurationFile], granted: Set<String>, exists: (String) -> Bool
     ) -> String? {
@@ -52,7 +52,10 @@ package struct GrantedDirectories {
         let names: [Substring] = granted.map { part in byPart[part]?.split(separator: "/").last ?? part[...] }
         for (depth, team) in components.enumerated() where granted.subtracting(parts).contains(String(team)) {
             let parent: String = components[..<depth].map { "/\($0)" }.joined()
-            guard names.contains(where: { $0 != team && exists("\(parent)/\($0)") }) else { continue }
+            let holdsPart: Bool = files.contains {
+                $0.name == team && directory(of: $0.displayName)[...] == components[...depth]
+            }
+            guard holdsPart || names.contains(where: { $0 != team && exists("\(parent)/\($0)") }) else { continue }
             let stray: ConfigurationFile? = files.first {
                 $0.name != team && directory(of: $0.displayName).starts(with: components[...depth])
             }

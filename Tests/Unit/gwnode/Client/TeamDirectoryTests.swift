@@ -68,7 +68,7 @@ import gwnode
 
     @Test(arguments: [
         ("/t/blog", "main blog", true), ("/t/blog/prod", "extra blog", true), ("/t/blog", "../../main blog", false),
-        ("/src/blog", "main blog", false),
+        ("/src/blog", "main blog", true), ("/src/blog", "main t/blog", false),
     ])
     func theWorkingDirectoryMayBeATeams(directory: String, paths: String, isDoubted: Bool) {
         let directories = GrantedDirectories(["shop": "t/sales"], workingDirectory: directory)

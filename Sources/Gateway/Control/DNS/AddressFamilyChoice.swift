@@ -33,13 +33,20 @@ struct AddressFamilyChoice: Sendable {
 
     private var prefersIPv6: Bool
     private var onlyIPv6UpSince: Instant?
+    /// A new leader looks a name up before it has passed on its verdicts.
+    private var startsWithBoth: Bool
 
     /// Continues with the family of the addresses that are in use, which an earlier leader may have chosen.
-    init(inUse addresses: [IPAddress]) { prefersIPv6 = !addresses.isEmpty && !addresses.contains(where: \.isIPv4) }
+    init(inUse addresses: [IPAddress]) {
+        prefersIPv6 = !addresses.isEmpty && !addresses.contains(where: \.isIPv4)
+        startsWithBoth = Set(addresses.map(\.isIPv4)).count == 2
+    }
 
     /// - Parameter health: The state of the name's backends, or nil if none of them is down.
     mutating func families(_ health: DNSNameHealth?, at now: Instant) -> AddressFamilies {
         let since = onlyIPv6UpSince.take() ?? now
+        defer { startsWithBoth = false }
+        if startsWithBoth, health == nil { return .both }
         guard let health else { return prefersIPv6 ? .preferIPv6 : .preferIPv4 }
         if health.isIPv4Up {
             prefersIPv6 = false

@@ -287,7 +287,7 @@ final class FailoverDrill {
     /// health is ignored.
     private static func isHealthy(_ status: StatusDocument) -> Bool {
         status.quorum && status.leader != nil && status.nodes.allSatisfy(\.alive)
-            && status.virtualAddresses.allSatisfy { $0.holder != nil }
+            && !status.virtualAddresses.isEmpty && status.virtualAddresses.allSatisfy { $0.holder != nil }
     }
 
     /// Returns the nodes between which a drill on one of the nodes moves the addresses. Requests to or from a holder's own

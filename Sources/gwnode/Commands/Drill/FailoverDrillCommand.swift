@@ -63,7 +63,7 @@ struct FailoverDrillCommand: Command {
                 "a drill measures the move of an address, and with anycast none moves; to test the routers, use "
                     + "`gwnode node drain`, or stop a node")
         }
-        let listeners = try listeners(client, status)
+        let listeners = try listeners(client)
         try checkPreconditions(status)
         if kind.isFault, !isConfirmed, !isOnOneMachine(status) { try confirm(status) }
         let signalHandler = try CommandError.wrap(DrillSignalHandler.init)
@@ -136,12 +136,9 @@ struct FailoverDrillCommand: Command {
     }
 
     /// Returns the listeners to test, at the first virtual address.
-    private func listeners(_ client: ClusterAdminClient, _ status: StatusDocument) throws(CommandError)
+    private func listeners(_ client: ClusterAdminClient) throws(CommandError)
         -> [DrillListener]
     {
-        guard let address = status.virtualAddresses.first.flatMap({ IPAddress($0.address) }) else {
-            throw CommandError(.failure, "the cluster has no virtual address; add one to test failover")
-        }
         let text = try client.send(.get("/v1/config")).body
         guard
             let configuration = try? GatewayConfiguration.load(text, file: "the configuration in force", as: .stored)
@@ -149,6 +146,10 @@ struct FailoverDrillCommand: Command {
         else {
             throw CommandError(
                 .failure, "cannot read the configuration in force; do the nodes run another version of gwnode?")
+        }
+        // The status of a node that has just restarted may not have the addresses yet.
+        guard let address = configuration.virtualAddresses.first else {
+            throw CommandError(.failure, "the cluster has no virtual address; add one to test failover")
         }
         return try DrillListener.select(from: configuration, at: address, clients)
     }

@@ -55,7 +55,10 @@ package struct GrantedDirectories {
             let holdsPart: Bool = files.contains {
                 $0.name == team && directory(of: $0.displayName)[...] == components[...depth]
             }
-            guard holdsPart || names.contains(where: { $0 != team && exists("\(parent)/\($0)") }) else { continue }
+            guard
+                holdsPart || exists("\(parent)/\(team)/\(team).json5")
+                    || names.contains(where: { $0 != team && exists("\(parent)/\($0)") })
+            else { continue }
             let stray: ConfigurationFile? = files.first {
                 $0.name != team && directory(of: $0.displayName).starts(with: components[...depth])
             }

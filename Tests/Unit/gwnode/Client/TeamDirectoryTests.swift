@@ -68,11 +68,13 @@ import gwnode
 
     @Test(arguments: [
         ("/t/blog", "main blog", true), ("/t/blog/prod", "extra blog", true), ("/t/blog", "../../main blog", false),
-        ("/src/blog", "main blog", true), ("/src/blog", "main t/blog", false),
+        ("/src/blog", "main blog", true), ("/one/blog", "main", true), ("/src/blog", "main t/blog", false),
     ])
     func theWorkingDirectoryMayBeATeams(directory: String, paths: String, isDoubted: Bool) {
         let directories = GrantedDirectories(["shop": "t/sales"], workingDirectory: directory)
-        let doubt = directories.doubtAboutWorkingDirectory(files(paths), granted: ["shop", "blog"]) { $0 == "/t/sales" }
+        let doubt = directories.doubtAboutWorkingDirectory(files(paths), granted: ["shop", "blog"]) {
+            ["/t/sales", "/one/blog/blog.json5"].contains($0)
+        }
         #expect((doubt != nil) == isDoubted)
     }
 }

@@ -46,7 +46,7 @@ struct FileOwnership {
     /// Treats it as a harmful change if the paths leave open who has written a file.
     func confirm(with approval: ChangeApproval) throws(CommandError) {
         let advice: String = "give each team a directory of its own in parts[].directory"
-        if let main = newMainFile {
+        if let main = files.first(where: { $0.name == PartName.main }) {
             let name: String = ConfigurationFileArguments.partName(of: main.displayName)
             guard !grantedNow.contains(name) else {
                 throw CommandError(
@@ -54,7 +54,7 @@ struct FileOwnership {
                     "\(main.displayName) would replace the main file, but is named after the part \(name); "
                         + "use --part \(name), or rename it if it is the main file")
             }
-            if let doubt = check(of: grantedNow, beyond: directoriesNow).doubtAboutMainFile() {
+            if newMainFile != nil, let doubt = check(of: grantedNow, beyond: directoriesNow).doubtAboutMainFile() {
                 try approval.approve(
                     despite: "\(doubt); if it is yours, apply it alone with --part main, or \(advice)",
                     as: "Replace the main file")

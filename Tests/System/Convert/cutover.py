@@ -116,6 +116,7 @@ class Load:
 class KeepAlive(Echo):
     def send_response(self, *status):
         if self.path == "/slow":
+            # This is the latency of the page, which keeps a request in flight. No check depends on its length.
             time.sleep(SLOW_PAGE_SECONDS)
         super().send_response(*status)
 

@@ -1,6 +1,6 @@
 import Posix
 
-/// What the machines need so that a gateway file works, and keeps working.
+/// The prerequisites of a gateway file on each machine.
 struct Prerequisites {
     private let draft: Draft
     private let files: [String]

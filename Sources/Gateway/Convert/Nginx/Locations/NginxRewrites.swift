@@ -12,7 +12,7 @@ struct NginxRewrites {
 
     let location: NginxLocation
     let server: NginxServer
-    /// What is known of the path after an internal redirect, whereas routes see the client's.
+    /// The known part of the path after an internal redirect. Routes see the client's path.
     var changedPath: PathLiteral?
 
     /// Each of them repeats the rules that follow.

@@ -3,7 +3,7 @@ struct NginxServer {
     private struct Choice {
         let condition: Condition
         let location: NginxLocation
-        /// What happens in place of the location's rules.
+        /// The handling that replaces the location's rules.
         var effect: Rule.Effect?
     }
 

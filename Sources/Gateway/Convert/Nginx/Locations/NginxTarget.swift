@@ -1,4 +1,4 @@
-/// What serves some of a location's requests: files, a backend, or both.
+/// The content handler for some of a location's requests: files, a backend, or both.
 struct NginxTarget {
     var condition: Condition = .always
     var action: Action = Action()

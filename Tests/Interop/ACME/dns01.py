@@ -11,10 +11,10 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from authority import Authority
 from gateway import NODES, TIMEOUT, Gateway, address
 from lab.checks import CheckError, check
 from lab.knot import ENVIRONMENT, KEY, KEY_NAME, Knot
+from lab.pebble import Authority
 from lab.ports import free_ports
 from lab.waiting import wait_for
 

@@ -8,9 +8,9 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from authority import Authority, Gate
 from gateway import NODES, TIMEOUT, Gateway, address
 from lab.checks import CheckError, check
+from lab.pebble import Authority, Gate
 from lab.ports import free_ports
 from lab.process import stop
 from lab.waiting import wait_for

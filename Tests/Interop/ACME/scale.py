@@ -8,9 +8,9 @@ import tempfile
 import time
 from pathlib import Path
 
-from authority import Authority, SerialGate
 from gateway import NODES, TIMEOUT, Gateway, address
 from lab.checks import CheckError, check
+from lab.pebble import Authority, SerialGate
 from lab.ports import free_ports
 from lab.waiting import wait_for
 

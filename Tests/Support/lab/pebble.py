@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import socket
+import ssl
 import threading
 import urllib.request
 from pathlib import Path
@@ -17,12 +18,12 @@ from lab.waiting import wait_for
 class Gate:
     """Forwards the first `passes` connections. Later ones set `is_held` and wait until `is_open` is set."""
 
-    def __init__(self, target: int, passes: int) -> None:
+    def __init__(self, target: int, passes: int, server: socket.socket | None = None) -> None:
         self.target = target
         self.left = passes
         self.is_held = threading.Event()
         self.is_open = threading.Event()
-        self.server = socket.create_server(("127.0.0.1", 0))
+        self.server = server or socket.create_server(("127.0.0.1", 0))
         self.port: int = self.server.getsockname()[1]
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -55,9 +56,9 @@ class Gate:
 class SerialGate(Gate):
     """Forwards one connection, and so one request, at a time. Pebble can deadlock under concurrent orders."""
 
-    def __init__(self, target: int) -> None:
+    def __init__(self, target: int, server: socket.socket | None = None) -> None:
         self.turn = threading.Lock()
-        super().__init__(target, passes=0)
+        super().__init__(target, passes=0, server=server)
         self.is_open.set()
 
     def serve(self, client: socket.socket, is_held: bool) -> None:  # noqa: FBT001
@@ -106,6 +107,12 @@ class Authority:
         body = json.dumps({"host": name}).encode()
         request = urllib.request.Request(f"http://127.0.0.1:{self.names}/set-servfail", body)
         urllib.request.urlopen(request).close()
+
+    def root_certificate(self) -> bytes:
+        context = ssl.create_default_context(cafile=self.folder / "pebble.crt")
+        wait_for("Pebble's management port", lambda: accepts(self.management))
+        with urllib.request.urlopen(f"https://127.0.0.1:{self.management}/roots/0", context=context) as response:
+            return bytes(response.read())
 
     @property
     def orders(self) -> int:

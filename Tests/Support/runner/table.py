@@ -145,7 +145,6 @@ SYSTEM = [
         archive=$(packaging/archive/build "$PROGRAM" .build/packages)
         lintian --fail-on error "$package"
         python3 Tests/System/Packaging/service.py "$package"
-        Tests/System/Packaging/quick-start "$package" "$@"
         Tests/System/Packaging/first-minute "$package" "$archive"
         Tests/System/Packaging/installers "$(packaging/rpm/build "$PROGRAM" .build/packages)" "$archive"
         LC_ALL=C.UTF-8 ansible-playbook --syntax-check -i cluster-configs/ansible/{{inventory,playbook}}.yml""",
@@ -158,7 +157,9 @@ SYSTEM = [
     ),
     system("api", python("System/API/main.py", CHECKERS.name), requires=[CHECKERS], cores=0.5),
     system("changes", python("System/Changes/main.py"), cores=0.3),
-    system("docs", python("System/Docs/main.py"), requires=[Requirement("jq", "setup-test")]),
+    system("docs", python("System/Docs/main.py")),
+    namespaced("guides", python("System/Docs/guides.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
+    namespaced("first-week", python("System/Docs/first_week.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
     in_process(
         "proxy-epoll",
         command=f"GWNODE_ENGINE=epoll {SWIFT} {IO_ONLY}",
@@ -476,9 +477,9 @@ NIGHTLY = [
     nightly(
         "service-debian-13",
         f"""{DEBIAN_PACKAGE}
-        Tests/System/Packaging/quick-start "$package" --debian 13
+        python3 Tests/System/Docs/first_week.py "$PROGRAM" --debian 13
         python3 Tests/System/Packaging/service.py "$package" --debian 13 "$@" """,
-        requires=SYSTEMD_13,
+        requires=[*SYSTEMD_13, *PEBBLE, DNSMASQ],
     ),
     nightly(
         "service-debian-kernel",

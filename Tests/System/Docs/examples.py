@@ -6,6 +6,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from pages import Block
+
 NODE = """cluster: "x", node: { id: 1, name: "gw1" }, dataDirectory: "data",
 peers: [{ id: 1, name: "gw1", raft: "127.0.0.1:8101", admin: "127.0.0.1:8091" }],"""
 GATEWAY = {
@@ -15,8 +17,9 @@ GATEWAY = {
 }
 # What the routes of an example name.
 LISTENERS = '[{ name: "web", port: 80 }, { name: "internal", port: 81 }]'
-UPSTREAM = re.compile(r'upstream: "([a-z]+)"')
+UPSTREAM = re.compile(r'upstream: "([a-z][a-z0-9-]*)"')
 WHOLE_FILE = re.compile(r"(//[^\n]*\n)*\{\n(.*\n)?  (listeners|acme):", re.DOTALL)
+FRAGMENT = re.compile(r"\A// In .*\n")
 # Variables that an example takes from the environment.
 VARIABLES = {"APP_HOST": "10.0.0.21", "PORT": "8080"}
 # Files that an example names are on the reader's machines, and names such as example.org get no certificates.
@@ -25,7 +28,7 @@ ABSENT = re.compile(r"No such file|there will be no certificate")
 
 def file_with(example: str) -> list[str]:
     """The files that the example may be a part of."""
-    text = example.strip().rstrip(",")
+    text = FRAGMENT.sub("", example).strip().rstrip(",")
     left_out = [key for key in GATEWAY if not re.search(rf"^{key}:", text, re.MULTILINE)]
     gateway = " ".join(f"{key}: {GATEWAY[key]}," for key in left_out)
     names = sorted({"app", *UPSTREAM.findall(text)})
@@ -47,6 +50,13 @@ def file_with(example: str) -> list[str]:
         listeners % f"{text}\n",
         listeners % f"tls: {{ {text}\n }}",
     ]
+
+
+def wrong_block(binary: Path, block: Block) -> str:
+    """Leaves the edits that guides.py applies to that test."""
+    if block.file and "not run" not in block.notes:
+        return ""
+    return wrong_example(binary, block.text)
 
 
 def wrong_example(binary: Path, example: str) -> str:

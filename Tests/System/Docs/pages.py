@@ -1,20 +1,38 @@
-"""What a page in Markdown has: headings, links and commands."""
+"""What a page in Markdown has: headings, links and code blocks."""
 
 import re
+import textwrap
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from lab import ROOT
+
 LINK = re.compile(r"\[(?:[^\[\]]|\[[^\]]*\])*\]\(([^)\s]+)\)")
 SPAN = re.compile(r"`(gwnode [^`]+)`")
+NOTE = re.compile(r"<!-- (on|fails|input|not run|not applied|run)(?:: (.*?))? -->")
+FILE_NAME = re.compile(r"(?://|#) (/\S+|\S+\.json5)\n")
+STEP_BOUNDARY = re.compile(r"#|\d+\. ")
 
 
 @dataclass
 class Block:
-    """The commands that a reader pastes at a time."""
-
-    heading: str
     line: int
-    commands: list[str] = field(default_factory=list)
+    language: str
+    # The comments above the block, such as {"on": "gw2"}. CONTRIBUTING.md explains them.
+    notes: dict[str, str]
+    text: str = ""
+    output: str | None = None
+
+    @property
+    def file(self) -> str | None:
+        """The file that a comment in the first line names."""
+        match = FILE_NAME.match(self.text)
+        return match[1] if match and self.language not in ("sh", "console") else None
+
+    @property
+    def is_step(self) -> bool:
+        return (self.language == "sh" or self.file is not None) and "not run" not in self.notes
 
 
 @dataclass
@@ -23,40 +41,54 @@ class Page:
     anchors: set[str] = field(default_factory=set)
     links: list[tuple[int, str]] = field(default_factory=list)
     blocks: list[Block] = field(default_factory=list)
-    """Commands that are named in a sentence or a table."""
+    # Commands that are named in a sentence or a table.
     mentions: list[tuple[int, str]] = field(default_factory=list)
-    """Of configuration, with their lines."""
-    examples: dict[int, str] = field(default_factory=dict)
+
+    @property
+    def steps(self) -> list[Block]:
+        return [block for block in self.blocks if block.is_step]
+
+
+def manual() -> list[Path]:
+    return sorted(path for path in ROOT.glob("docs/**/*.md") if path.parent.name != "internals")
 
 
 def read(path: Path) -> Page:
     page = Page(path)
-    heading, language, start = "", None, 0
-    for number, line in enumerate(path.read_text().splitlines(), 1):
+    notes: dict[str, str] = {}
+    previous: Block | None = None
+    lines = enumerate(path.read_text().splitlines(), 1)
+    for number, line in lines:
         text = line.strip()
         if text.startswith("```"):
-            language = None if language is not None else text[3:]
-            start = number
-            if language == "sh":
-                page.blocks.append(Block(heading, number))
-        elif language == "sh":
-            add_command(page.blocks[-1].commands, text)
-        elif language == "json5":
-            page.examples[start] = page.examples.get(start, "") + line + "\n"
-        elif language is None:
+            block = Block(number, text[3:], notes, read_code(lines))
+            if previous and block.language == "text" and not block.file and "not run" not in notes:
+                previous.output = block.text
+            page.blocks.append(block)
+            previous, notes = block, {}
+        elif NOTE.match(text):
+            notes.update(NOTE.findall(text))
+            if "run" in notes:
+                page.blocks.append(Block(number, "sh", notes, notes["run"]))
+                notes = {}
+        else:
+            if STEP_BOUNDARY.match(text):
+                previous = None
             if text.startswith("#"):
-                heading = text.lstrip("#").strip()
-                page.anchors.add(anchor(heading))
+                page.anchors.add(anchor(text.lstrip("#").strip()))
             page.links += [(number, target) for target in LINK.findall(line)]
             page.mentions += [(number, command) for command in SPAN.findall(line)]
     return page
 
 
-def add_command(commands: list[str], line: str) -> None:
-    if commands and commands[-1].endswith("\\"):
-        commands[-1] = commands[-1][:-1] + line
-    elif line and not line.startswith("#"):
-        commands.append(re.sub(r"\s+# .*", "", line))
+def read_code(lines: Iterator[tuple[int, str]]) -> str:
+    """Consumes the lines up to and including the closing fence."""
+    code = ""
+    for _, line in lines:
+        if line.strip() == "```":
+            break
+        code += f"{line}\n"
+    return textwrap.dedent(code)
 
 
 def anchor(heading: str) -> str:

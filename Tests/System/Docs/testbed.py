@@ -1,76 +1,79 @@
-"""The cluster that the pages describe: gw1, gw2 and gw3 with the upstream `app`, and a reader's shell."""
+"""The machines of the quick start: gw1, gw2, gw3 and a client, in containers with systemd."""
 
-import os
+import contextlib
 import re
-import shutil
-import subprocess
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lab import ROOT
-from lab.cluster import Cluster
-from lab.process import spawn, stop
-from lab.waiting import TIMEOUT
+from lab.network import addresses_of, enter_namespaces
+from lab.process import run
+from lab.systemd import STAGE, Container, skip_unless_root
+from lab.waiting import wait_for
+from services import CLIENT, VIP, Services
 
-BACKENDS = ["10.0.0.21:8080", "10.0.0.22:8080"]
-# Commands use these folders of the lab in place of the system paths that the pages name.
-PATHS = {"/etc/gwnode": "etc", "/var/backups": "backups"}
-
-GATEWAY_FILE = """{
-    virtualAddresses: ["127.0.0.100"],
-    listeners: [{ name: "web", port: 8080 }],
-    routes: [{ path: "/", upstream: "app" }],
-    upstreams: [
-        { name: "app", backends: [{ address: "10.0.0.21:8080" }, { address: "10.0.0.22:8080" }] },
-    ],
-}
-"""
+QUICK_START = ROOT / "docs/start/quick-start.md"
+NODE_FILE = "/etc/gwnode/node.json5"
+ADDRESSES = {"gw1": "192.0.2.11", "gw2": "192.0.2.12", "gw3": "192.0.2.13", "client": CLIENT}
+TEST_SETTINGS = "[Service]\nEnvironment=GWNODE_ASSERTIONS=1 GWNODE_ACME_LOOPBACK_ONLY=1\n"
+SYSLOG_SERVER = 'module(load="imtcp")\ninput(type="imtcp" port="514")\n'
 
 
-class Lab(Cluster):
-    """The nodes use the files of cluster-configs/three-node, so the lab needs its own network namespace."""
+def write(machine: Container, path: str, text: str) -> None:
+    """A relative path starts at /root."""
+    file = machine.root / Path("/root", path).relative_to("/")
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text)
 
-    def __init__(self, binary: Path, folder: Path) -> None:
-        self.variables = {"PATH": f"{folder}/bin:{os.environ['PATH']}", "HOME": str(folder), "USER": "anna"}
-        self.variables |= {"EDITOR": "true", "GWNODE_ASSERTIONS": "1", "GWNODE_ACME_LOOPBACK_ONLY": "1"}
-        super().__init__("gwnode", folder, self.variables)
-        for name in ("bin", *PATHS.values()):
-            (folder / name).mkdir()
-        (folder / "bin/gwnode").symlink_to(binary)
-        (folder / "gateway.json5").write_text(GATEWAY_FILE)
-        for name in ("gw1", "gw2", "gw3"):
-            text = (ROOT / f"cluster-configs/three-node/{name}.json5").read_text()
-            text = text.replace('"data/', f'"{folder}/data/').replace('"gateway.json5"', f'"{folder}/gateway.json5"')
-            (folder / f"{name}.json5").write_text(text)
-        shutil.copy(folder / "gw1.json5", folder / "etc/node.json5")
-        self.backends = [self.background(f"gwnode demo-backend --listen {one}", "backends.log") for one in BACKENDS]
 
-    def stop_all(self) -> None:
-        self.stop(*self.processes)
-        stop(*self.backends)
+class Testbed:
+    def __init__(self, services: Services, machines: dict[str, Container]) -> None:
+        self.services, self.machines = services, machines
+        self.nodes = [machine for name, machine in machines.items() if name != "client"]
 
-    def erase(self, *nodes: int) -> None:
-        for node in nodes:
-            shutil.rmtree(self.folder / "data" / f"gw{node}")
+    def holder(self) -> Container:
+        def find() -> Container | None:
+            return next((node for node in self.nodes if VIP in addresses_of(node.name)), None)
 
-    def background(self, command: str, log: str) -> subprocess.Popen[bytes]:
-        return spawn(["bash", "-c", f"exec {command}"], self.folder / log, self.variables)
+        return wait_for("a holder of the virtual address", find)
 
-    def shell(self, command: str) -> tuple[int, str]:
-        """Returns the exit code and the output. An exported variable stays set for later commands."""
-        if exported := re.fullmatch(r"export (\w+)=(\S+)", command):
-            self.variables[exported[1]] = exported[2]
-            return 0, ""
-        for path, name in PATHS.items():
-            command = command.replace(path, str(self.folder / name))
-        result = subprocess.run(
-            ["bash", "-o", "pipefail", "-c", command],
-            cwd=self.folder,
-            env=self.variables,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            timeout=TIMEOUT,
-            text=True,
-            check=False,
-        )
-        return result.returncode, result.stdout
+    def select(self, place: str) -> list[Container]:
+        if place == "each":
+            return self.nodes
+        return [self.holder() if place == "holder" else self.machines[place]]
+
+    def wait_for_failover(self) -> None:
+        wait_for("working failover", lambda: "tolerates 1" in self.nodes[0].execute("gwnode status").stdout)
+
+    def erase(self) -> None:
+        """Removes the cluster. The empty data directories still belong to the service's user."""
+        script = f"""systemctl stop gwnode; systemctl reset-failed
+            rm -f {NODE_FILE}; mkdir -p /var/lib/gwnode; find /var/lib/gwnode -mindepth 1 -delete"""
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda node: node.run(script), self.nodes))
+
+
+@contextlib.contextmanager
+def booted(test: str, binary: Path, debian: int = 12) -> Iterator[Testbed]:
+    """Yields machines that have the package of `binary` in /root, under the name that the quick start uses."""
+    skip_unless_root(test)
+    enter_namespaces(or_skip=test)
+    STAGE.mkdir()
+    services = Services(binary.resolve(), STAGE)
+    machines = {name: Container(name, address, debian=debian) for name, address in ADDRESSES.items()}
+    write(machines["client"], "/etc/rsyslog.d/server.conf", SYSLOG_SERVER)
+    machines["client"].put(binary, "/usr/bin/gwnode")
+    with contextlib.ExitStack() as stack:
+        with ThreadPoolExecutor() as pool:
+            # The default compression takes half a minute.
+            build = pool.submit(
+                run, "env", "DPKG_DEB_COMPRESSOR_LEVEL=0", ROOT / "packaging/debian/build", binary, STAGE
+            )
+            list(pool.map(stack.enter_context, machines.values()))
+        package_name = re.findall(r"gwnode_\S+\.deb", QUICK_START.read_text())[0]
+        for machine in machines.values():
+            services.connect(machine)
+            machine.put(Path(build.result().stdout.strip()), f"/root/{package_name}")
+            write(machine, "/usr/lib/systemd/system/gwnode.service.d/test.conf", TEST_SETTINGS)
+        yield Testbed(services, machines)

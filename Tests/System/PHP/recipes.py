@@ -45,7 +45,7 @@ def check_wordpress(gateway):
     root = gateway.root.parent / "blog"
     scripts = ["index.php", "wp-login.php", "wp-admin/index.php", "wp-content/uploads/shell.php"]
     gateway.write(dict.fromkeys(scripts, ECHO) | {"wp-content/uploads/a.png": "image"}, root)
-    get = apply_example(gateway, "traffic/php.md", "PHP and FastCGI")
+    get = apply_example(gateway, "traffic/php.md", "Serve a PHP site")
     targets = ["/2026/hello/", "/wp-login.php", "/wp-admin/"]
     check("WordPress's scripts run", holds=[get(t).script for t in targets] == [f"{root}/{s}" for s in scripts[:3]])
     check("a directory gets its slash", holds=get("/wp-admin").headers["Location"] == "/wp-admin/")

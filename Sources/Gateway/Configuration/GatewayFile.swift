@@ -39,10 +39,10 @@ extension GatewayConfiguration {
         .optional(
             "tracing", .tracing, default: TracingSection(), parts: .refused,
             "Request IDs, W3C Trace Context and the export of spans."),
-        .parts,
+        .notifications, .parts,
         make: {
             addresses, spreads, withoutQuorum, pauseTolerance, isAnycast, listeners, _, limits, providers, _, defaults,
-            routes, upstreams, clients, tracing, grants in
+            routes, upstreams, clients, tracing, notifications, grants in
             let needs = addresses.flatMap(\.rule.needs)
             var gateway = GatewayConfiguration(
                 virtualAddresses: addresses.map(\.address), spreadsAddresses: spreads, listeners: listeners,
@@ -62,6 +62,7 @@ extension GatewayConfiguration {
             gateway.isAnycast = isAnycast
             gateway.partGrants = grants
             gateway.traceExport = tracing.export
+            gateway.notifications = notifications
             gateway.unmatchedBehavior = defaults.behavior.forUnmatchedRequests
             return gateway
         }

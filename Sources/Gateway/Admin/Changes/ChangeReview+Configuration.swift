@@ -35,6 +35,7 @@ extension ChangeReview {
             [
                 "clients": configurations.differ(in: \.clients),
                 "tracing": configurations.differ(in: \.tracing) || configurations.differ(in: \.traceExport),
+                "notifications": configurations.differ(in: \.notifications),
                 "parts": configurations.differ(in: \.partGrants),
                 "withoutQuorum": configurations.differ(in: \.withoutQuorum),
                 "pauseTolerance": configurations.differ(in: \.pauseTolerance),

@@ -60,7 +60,7 @@ extension DirectiveTable {
           option:persist force-persist ignore-persist
         reported: the rate of new connections is not limited; for requests, see docs/traffic/rate-limits.md
           maxconnrate maxsessrate maxsslrate rate-limit
-        reported: the gateway sends no email; alert on its metrics, or follow `gwnode events`
+        reported: the gateway sends no email; add a webhook to `notifications`, or alert on its metrics
           email-alert
         reported: the gateway does not start this program; run it as a service of its own
           program

@@ -38,6 +38,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
     /// The request ID and trace context settings. They apply to all requests, even those that match no route.
     package var tracing: TracingPolicy
     package var traceExport: TraceExportSettings?
+    package var notifications: NotificationSettings = NotificationSettings()
     /// The rate limits that routes can refer to. Their names are unique.
     package var rateLimits: [RateLimit]
     /// The auth providers that routes can refer to. Their names are unique.

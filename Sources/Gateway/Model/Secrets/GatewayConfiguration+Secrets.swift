@@ -8,6 +8,7 @@ extension GatewayConfiguration {
             }
             routesByFile[position] = RoutesOfFile(file.name, routes)
         }
+        notifications.resolveSecrets(with: &resolver)
         traceExport?.resolveSecrets(with: &resolver)
         for index in authProviders.indices where authProviders[index].oidc != nil {
             authProviders[index].resolveSecrets(with: &resolver)

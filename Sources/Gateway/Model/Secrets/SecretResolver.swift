@@ -76,7 +76,7 @@ package struct SecretResolver {
         return value
     }
 
-    private mutating func refuse(_ names: [String], _ rule: String) {
+    mutating func refuse(_ names: [String], _ rule: String) {
         for name in names { failures[name] = .unsuitable(rule) }
     }
 }

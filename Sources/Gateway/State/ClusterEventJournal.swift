@@ -13,11 +13,27 @@ package struct ClusterEventJournal: Equatable, Sendable {
     /// The rare events that frequent ones have pushed out at feature level 1. They are not part of the replicated state,
     /// so a node knows only those since the snapshot that it started from.
     private var displaced: [ClusterEventEntry] = []
+    private var local: [ClusterEventEntry] = []
 
     package init() {}
 
     /// All events that this node can show, oldest first.
-    package var knownEntries: [ClusterEventEntry] { displaced + entries }
+    package var knownEntries: [ClusterEventEntry] {
+        (displaced + entries + local).sorted { left, right in left.sequence < right.sequence }
+    }
+
+    /// Returns an entry for an event that only this node knows. It repeats the latest sequence number, because a new one
+    /// would make clients skip the next replicated event.
+    package func localEntry(for event: ClusterEvent, at time: WallTime) -> ClusterEventEntry {
+        ClusterEventEntry(sequence: nextSequence - 1, at: time, event: event)
+    }
+
+    /// Returns a copy for display that also has these results of `localEntry`.
+    package func including(_ localEntries: [ClusterEventEntry]) -> ClusterEventJournal {
+        var journal = self
+        journal.local = localEntries
+        return journal
+    }
 
     package static func == (left: Self, right: Self) -> Bool {
         left.entries == right.entries && left.nextSequence == right.nextSequence
@@ -94,6 +110,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     case memberDrained(NodeID, author: String)
     case memberUndrained(NodeID, author: String)
     case nodeCrashed(NodeID, summary: String)
+    case problemChanged(ProblemChange.Kind, ClusterProblem)
     case trustChanged(TrustEvent)
     case leadershipTransferRequested(to: NodeID?, author: String)
     case backendRegistered(BackendKey, id: String)
@@ -121,7 +138,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
     /// A category of cluster events that occur at a similar rate and that operators look for together. A full journal
     /// can evict from its largest category, so that frequent events do not push out rare ones.
     enum Group: Int, CaseIterable {
-        case nodes, configuration, backends, scaling
+        case nodes, configuration, backends, scaling, problems
     }
 
     var group: Group {
@@ -139,6 +156,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
             .backends
         case .secretChanged: .configuration
         case .trustChanged, .nodeCrashed: .nodes
+        case .problemChanged: .problems
         case .filesApplied: .configuration
         case .backendSelected, .endpointsChanged: .backends
         case .scalingDecided, .scalingHookEnded: .scaling
@@ -164,6 +182,10 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .memberDrained: "member-drained"
         case .memberUndrained: "member-undrained"
         case .nodeCrashed: "node-crashed"
+        case .problemChanged(.started, _): "problem-started"
+        case .problemChanged(.worsened, _): "problem-worsened"
+        case .problemChanged(.improved, _), .problemChanged(.narrowed, _): "problem-improved"
+        case .problemChanged(.ended, _): "problem-ended"
         case .trustChanged(let event): event.kind
         case .leadershipTransferRequested: "leadership-move-wanted"
         case .backendRegistered: "backend-registered"
@@ -210,6 +232,7 @@ package enum ClusterEvent: Equatable, Sendable, CustomStringConvertible {
         case .memberDrained(let node, let author): "\(nodeName(node)) drained by \(author)"
         case .memberUndrained(let node, let author): "\(nodeName(node)) undrained by \(author)"
         case .nodeCrashed(let node, let summary): "on \(nodeName(node)), \(summary)"
+        case .problemChanged(let kind, let problem): "problem \(kind.rawValue): \(problem.summary)"
         case .trustChanged(let event): event.description
         case .backendRegistered(let backend, let id): "backend \(backend) registered as \(id)"
         case .backendDeregistered(let backend, let id): "backend \(backend) deregistered (\(id))"
@@ -252,6 +275,7 @@ extension ClusterEvent {
         case .endpointsChanged(let service, _, _, _): "\(service)"
         case .certificateFailed(let name, _): "certificate \(name)"
         case .nodeCrashed(let node, _): "crashes of node \(node)"
+        case .problemChanged(_, let problem): "problem \(problem.subject)"
         case _: nil
         }
     }
@@ -261,7 +285,7 @@ extension ClusterEvent {
         case .leaderElected, .virtualAddressesTaken, .virtualAddressesReleased, .addressLent, .addressReturned,
             .memberDescribed, .configurationApplied, .certificateIssued, .certificateFailed, .nodeCrashed:
             false
-        case _: group != .backends && group != .scaling
+        case _: group != .backends && group != .scaling && group != .problems
         }
     }
 }

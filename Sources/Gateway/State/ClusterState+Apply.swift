@@ -38,6 +38,7 @@ extension ClusterState {
         case .changeSecrets(let change): apply(change)
         case .changeIssuerKeys(let change): apply(change)
         case .recordCrash(let crash): apply(crash)
+        case .updateProblems(let update): apply(update)
         case .raiseLevel(let level, let author, let time): raise(to: level, author: author, at: time)
         }
     }

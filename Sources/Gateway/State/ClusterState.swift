@@ -46,6 +46,7 @@ package struct ClusterState: Equatable, Sendable {
     /// The cluster-wide secret for sticky sessions, or nil until an upstream needs one.
     package internal(set) var stickySecret: String?
     package internal(set) var journal = ClusterEventJournal()
+    package internal(set) var problems: ProblemHistory = ProblemHistory()
     /// The cluster's feature level, which determines the formats that all members can read.
     package internal(set) var level = FeatureLevel.released
 

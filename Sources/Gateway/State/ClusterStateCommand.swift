@@ -45,6 +45,7 @@ package enum ClusterStateCommand: Equatable, Sendable {
     case changeSecrets(SecretChange)
     case changeIssuerKeys(JWTIssuerKeysChange)
     case recordCrash(NodeCrash)
+    case updateProblems(ProblemHistory.Update)
     /// Raises the cluster's feature level, which determines the formats that all members must be able to read. The
     /// level never decreases.
     case raiseLevel(FeatureLevel, author: String, at: WallTime)

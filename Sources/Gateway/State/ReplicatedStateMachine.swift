@@ -77,7 +77,7 @@ extension ClusterStateCommand {
             .rotateTicketKeys, .setStickySecret, .register, .deregister:
             true
         case .changeTrust, .cleanUpMembers: true
-        case .changeKubernetesEndpoints: false
+        case .changeKubernetesEndpoints, .updateProblems: false
         case .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember, .removeHealthReports,
             .changeMember,
             .transferLeadership, .expireRegistrations, .decideScaling,

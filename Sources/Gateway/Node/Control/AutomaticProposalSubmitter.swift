@@ -84,6 +84,7 @@ extension ClusterStateCommand {
         case .changeSecrets: "the sealed values"
         case .changeCertificates: "a response of the ACME server"
         case .changeIssuerKeys: "the keys of a token issuer"
+        case .updateProblems: "the history of problems"
         case .changeTrust: "the nodes' certificates"
         case .decideScaling, .acknowledgeScaling: "a scaling decision"
         case .setBackendMode, .leaderElected, .virtualAddressesMoved, .describeMember, .changeMember, .cleanUpMembers,

@@ -21,6 +21,7 @@ extension ClusterStateCommand {
         switch self {
         case .raiseLevel(let level, _, _): level
         case .recordCrash: NodeCrash.level
+        case .updateProblems: ProblemHistory.level
         case .signOut, .importConsumers: .third
         case .changeSecrets: .third
         case .changeAdminToken, .changeKubernetesEndpoints: .third
@@ -97,6 +98,7 @@ extension ClusterStateCommand {
         case .changeCertificates(let change): writer.write(Kind.changeCertificates, change)
         case .changeIssuerKeys(let change): writer.write(Kind.changeIssuerKeys, change)
         case .recordCrash(let crash): writer.write(Kind.recordCrash, crash)
+        case .updateProblems(let update): writer.write(Kind.updateProblems, update)
         case .raiseLevel(let level, let author, let time):
             writer.write(Kind.raiseLevel.rawValue)
             writer.write(level.rawValue)
@@ -154,6 +156,7 @@ extension ClusterStateCommand {
         case .changeCertificates: self = .changeCertificates(try reader.read())
         case .changeIssuerKeys: self = .changeIssuerKeys(try reader.read())
         case .recordCrash: self = .recordCrash(try reader.read())
+        case .updateProblems: self = .updateProblems(try reader.read())
         case .raiseLevel:
             self = .raiseLevel(
                 try reader.readLevel(), author: try reader.readString("author", limit: GatewayLimits.nameBytes),
@@ -198,6 +201,7 @@ extension ClusterStateCommand {
         case changeSecrets = 90
         case changeIssuerKeys = 22
         case recordCrash = 180
+        case updateProblems = 181
     }
 }
 

@@ -51,6 +51,8 @@ extension ClusterEvent: BinaryCodable {
             self = .memberDemoted(try reader.read(), author: try reader.readString("author", limit: textLimit))
         case 180 where reader.level >= NodeCrash.level:
             self = .nodeCrashed(try reader.read(), summary: try reader.readString("crash", limit: textLimit))
+        case 181 where reader.level >= ProblemHistory.level:
+            self = .problemChanged(try reader.readEnum("change of a problem"), try reader.read())
         case 10: self = .memberRemoved(try reader.read(), author: try reader.readString("author", limit: textLimit))
         case 11:
             self = .leadershipTransferRequested(
@@ -176,6 +178,10 @@ extension ClusterEvent: BinaryCodable {
             writer.write(UInt8(170))
             writer.write(node)
             writer.write(author)
+        case .problemChanged(let kind, let problem):
+            writer.write(UInt8(181))
+            writer.write(kind.rawValue)
+            writer.write(problem)
         case .nodeCrashed(let node, let summary):
             writer.write(UInt8(180))
             writer.write(node)

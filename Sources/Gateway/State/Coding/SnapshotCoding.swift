@@ -30,6 +30,7 @@ private enum SnapshotSectionTag: UInt8 {
     case secrets = 90
     case issuerKeys = 4
     case drainedWithoutTimeout = 160
+    case problems = 181
     case removedSettings = 198
     case previousCertificates = 199
 }
@@ -70,11 +71,12 @@ extension ClusterState {
         let hasIssuerKeys = !issuerKeys.entries.isEmpty
         let hasParts = parts != ConfigurationParts()
         let hasRemovedSettings = removedSettings != RemovedBackendSettings()
+        let hasProblems = problems != ProblemHistory()
         let hasConsumers =
             !signOuts.serials.isEmpty || hasPurges || hasCertificates || hasSecrets || hasIssuerKeys
             || hasTrust || hasAdminTokens || !selectedBackends.isEmpty || !consumers.entries.isEmpty
             || !kubernetesEndpoints.isEmpty || !drainedWithoutTimeout.isEmpty || hasRemovedSettings
-            || !previousCertificates.isEmpty
+            || !previousCertificates.isEmpty || hasProblems
         let hasNames = hasParts || hasConsumers || !resolvedBackends.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(resolvedBackends) }
@@ -126,6 +128,10 @@ extension ClusterState {
         if !drainedWithoutTimeout.isEmpty {
             writer.write(SnapshotSectionTag.drainedWithoutTimeout.rawValue)
             writer.write(list: drainedWithoutTimeout.sorted())
+        }
+        if hasProblems {
+            writer.write(SnapshotSectionTag.problems.rawValue)
+            writer.write(problems)
         }
         if hasRemovedSettings {
             writer.write(SnapshotSectionTag.removedSettings.rawValue)
@@ -210,6 +216,7 @@ extension ClusterState {
                 throw .invalid(label: "members drained without a timeout", offset: offset)
             }
             drainedWithoutTimeout = Set(nodes)
+        case .problems: problems = try reader.read()
         case .removedSettings: removedSettings = try reader.read()
         case .previousCertificates: previousCertificates = try reader.readCertificates()
         case nil: throw .invalid(label: "section tag", offset: offset)

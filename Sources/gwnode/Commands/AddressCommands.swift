@@ -31,7 +31,9 @@ struct AddressHoldCommand: Command {
         }
         let name = printable(node.name)
         guard isDone else {
-            let reasons = (status.problems ?? []).filter { $0.subject.hasPrefix("\(node.name) without a quorum") }
+            let reasons = (status.problems ?? []).filter {
+                $0.hasSubject(startingWith: "\(node.name) without a quorum")
+            }
             throw CommandError(
                 .failure,
                 lines: reasons.map { printable($0.what) } + [

@@ -36,6 +36,16 @@ package struct ClusterProblemList: Equatable, Sendable {
     private mutating func insert(_ problem: ClusterProblem) {
         let index = all.firstIndex { ($0.severity, problem.since) < (problem.severity, $0.since) } ?? all.endIndex
         all.insert(problem, at: index)
-        if all.count > Limit.problems { all.removeLast() }
+        if all.count > Limit.problems { all.remove(at: evictionIndex) }
+    }
+
+    /// Of the least severe problems, the newest of the commonest kind goes, so that many of one kind hide no other.
+    private var evictionIndex: Int {
+        let leastSevere = all.indices.filter { index in all[index].severity == all.last?.severity }
+        let kinds = Dictionary(grouping: leastSevere) { index in
+            all[index].subject.prefix { character in character != " " }
+        }
+        let commonest = kinds.values.max { left, right in (left.count, left[0]) < (right.count, right[0]) }
+        return commonest?.last ?? all.count - 1
     }
 }

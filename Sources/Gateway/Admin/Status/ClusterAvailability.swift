@@ -63,6 +63,13 @@ package struct ClusterAvailability: Sendable {
         return electable.filter { $0.cannotServe == nil && !($0.drained && isDrainedPassedOver) }
     }
 
+    /// Whether clients reach a working gateway at this moment, whatever the state of the backends.
+    package var servesClients: Bool {
+        let lacksHolder = status.virtualAddresses.contains { address in address.holder == nil }
+        if lacksHolder, needsHolder || status.anycast == true { return false }
+        return members.contains { node in node.alive && !status.isWitness(node) && node.cannotServe == nil }
+    }
+
     private func canHoldAlone(_ node: StatusDocument.Node) -> Bool {
         status.withoutQuorum != nil && node.cannotHoldAlone == nil || node.holdsAloneSince != nil
     }

@@ -12,10 +12,12 @@ package struct ClusterHealth: Sendable {
     package var condition: Condition
     /// The cluster's problems, most severe first.
     package var problems: [ProblemDocument]
+    package var omittedProblems: Int?
 
     package init(_ status: StatusDocument) {
         // Older versions do not list problems in their status, so derive them here.
         problems = status.problems ?? ClusterProblemEvaluator.sortedProblems(status).map(ProblemDocument.init)
+        omittedProblems = status.omittedProblems
         let hasOnlyWarnings = problems.allSatisfy { $0.severity == ClusterProblem.Severity.warning.name }
         condition = !status.quorum ? .noQuorum : hasOnlyWarnings ? .healthy : .degraded
     }
@@ -36,10 +38,13 @@ package struct HealthDocument: Codable, Sendable {
     package var condition: ClusterHealth.Condition
     package var complaints: [String]
     package var problems: [ProblemDocument]
+    /// The number of problems that did not fit into `problems`. Absent if all did.
+    package var omittedProblems: Int?
 
     init(_ health: ClusterHealth) {
         condition = health.condition
         complaints = health.problems.map(\.what)
         problems = health.problems
+        omittedProblems = health.omittedProblems
     }
 }

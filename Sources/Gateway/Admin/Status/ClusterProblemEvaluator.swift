@@ -12,6 +12,8 @@ import VirtualIP
 /// To add a kind of problem, either record it on the node that encounters it (`LocalNodeReportExtension`), or add a rule
 /// here, which can inspect the whole status.
 package enum ClusterProblemEvaluator {
+    package static let quorumSubject: String = "quorum"
+
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
         quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, outdatedGuards, certificateFiles,
         managedCertificates, blockedForwarding, missingFailover, brokenLinks, mixedTiming, wrongClocks, failedScaling,
@@ -28,15 +30,28 @@ package enum ClusterProblemEvaluator {
         var summary: String
         var effect: String
         var command: String?
+        /// The upstream, if its backends are the cause.
+        var upstream: StatusDocument.Upstream?
+        var expectation: ProblemGroup.Expectation = .unexpected
+        var concernsMembers: Bool = false
+
+        func group(since: WallTime) -> ProblemGroup {
+            var group = ProblemGroup(
+                ClusterProblem(subject, severity, summary: summary, effect: effect, command: command, since: since))
+            (group.expectation, group.concernsMembers) = (upstream?.expectation ?? expectation, concernsMembers)
+            if let down = upstream?.downBackends, !down.isEmpty {
+                group.causes = down.map { backend in ProblemCause("backend \(backend.address)") }
+            }
+            return group
+        }
     }
 
     /// Returns the problems that can be derived from `status` alone, with `now` as their start time.
     package static func problems(of status: StatusDocument, at now: WallTime) -> [ClusterProblem] {
-        rules.flatMap { $0(status) }.map {
-            ClusterProblem(
-                $0.subject, $0.severity, summary: $0.summary, effect: $0.effect, command: $0.command, since: now)
-        }
+        findings(in: status).map { finding in finding.group(since: now).problem }
     }
+
+    static func findings(in status: StatusDocument) -> [Finding] { rules.flatMap { rule in rule(status) } }
 
     @Sendable private static func quorum(_ status: StatusDocument) -> [Finding] {
         if status.quorum { return [] }
@@ -61,9 +76,9 @@ package enum ClusterProblemEvaluator {
         let names = missing.map(\.name).joined(separator: ", ")
         return [
             Finding(
-                subject: "quorum", severity: isServed ? .degraded : .outage,
+                subject: quorumSubject, severity: isServed ? .degraded : .outage,
                 summary: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(names)", effect: effect,
-                command: missing.first?.startCommand ?? "gwnode status --stale")
+                command: missing.first?.startCommand ?? "gwnode status --stale", concernsMembers: true)
         ]
     }
 
@@ -155,7 +170,7 @@ package enum ClusterProblemEvaluator {
                 subject: "guard of \(node.name)", severity: .warning,
                 summary: "the guard process of \(node.name) still has version \(identity.version) and cannot \(lack)",
                 effect: "\(effect); restart the node once, which moves its connections to another node first",
-                command: node.remoteCommand("systemctl restart gwnode"))
+                command: node.remoteCommand("systemctl restart gwnode"), expectation: .notice)
         }
     }
 
@@ -190,7 +205,8 @@ package enum ClusterProblemEvaluator {
                 summary: "\(node.name) is \(node.remedy == nil ? "unreachable" : "refused, or cut off from this node")",
                 effect: effect,
                 command: node.remedy
-                    ?? host(of: node.raft).map { "ssh \($0) 'systemctl start gwnode; journalctl -u gwnode -n 50'" })
+                    ?? host(of: node.raft).map { "ssh \($0) 'systemctl start gwnode; journalctl -u gwnode -n 50'" },
+                expectation: node.drained || node.transition != nil ? .maintenance : .unexpected, concernsMembers: true)
         }
     }
 
@@ -269,7 +285,7 @@ package enum ClusterProblemEvaluator {
                     subject: "upstream \(upstream.name)", severity: .outage,
                     summary: "upstream \(upstream.name) has no backends: the Service \(entry.service) \(state)",
                     effect: "clients get \(status.refusal(by: upstream))",
-                    command: KubernetesServicePort(entry.service)?.diagnosticCommand)
+                    command: KubernetesServicePort(entry.service)?.diagnosticCommand, upstream: upstream)
             }
             return Finding(
                 subject: "upstream \(upstream.name)", severity: .outage,
@@ -280,7 +296,8 @@ package enum ClusterProblemEvaluator {
                 command: idle.map { "gwnode backend enable \(upstream.name) \($0.address)" }
                     ?? name.map { DNSResolutionStatus.diagnosticCommand(for: DNSName(backend: $0)) }
                     ?? (reasons.isEmpty
-                        ? "gwnode backend add \(upstream.name) ADDRESS" : "gwnode backend list"))
+                        ? "gwnode backend add \(upstream.name) ADDRESS" : "gwnode backend list"),
+                upstream: upstream)
         }
     }
 
@@ -307,14 +324,11 @@ package enum ClusterProblemEvaluator {
         }
     }
 
-    /// Returns the upstreams that are degraded by unhealthy backends. Disabled backends are skipped because the
-    /// operator already knows that they get no requests.
+    /// Returns the upstreams that are degraded by unhealthy backends.
     @Sendable private static func downBackends(_ status: StatusDocument) -> [Finding] {
         let needed = Set(status.virtualAddresses.flatMap { $0.needs ?? [] })
         return status.upstreams.compactMap { upstream in
-            let down = upstream.backends.filter {
-                !$0.healthy && $0.mode != BackendAdminMode.disabled.rawValue && !$0.isDecliningStandby
-            }
+            let down = upstream.downBackends
             let usable = upstream.backends.count(where: \.isUsable)
             guard !down.isEmpty, usable > 0 || upstream.routed == false && !needed.contains(upstream.name) else {
                 return nil
@@ -328,7 +342,7 @@ package enum ClusterProblemEvaluator {
                     : down[0].selected != nil
                         ? "it cannot take over if the selected backend fails"
                         : "\(usable) of \(upstream.backends.count) backends get its requests",
-                command: "gwnode backend list")
+                command: "gwnode backend list", upstream: upstream)
         }
     }
 
@@ -345,7 +359,7 @@ package enum ClusterProblemEvaluator {
         }
     }
 
-    private static func list(_ reasons: [String]) -> String {
+    static func list(_ reasons: [String]) -> String {
         let firstReasons = reasons.prefix(3).joined(separator: ", ")
         return reasons.count > 3 ? "\(firstReasons) and \(reasons.count - 3) more" : firstReasons
     }
@@ -357,42 +371,4 @@ extension StatusDocument {
 
 extension StatusDocument.Backend {
     package var isUsable: Bool { healthy && mode == BackendAdminMode.enabled.rawValue }
-}
-
-extension ClusterStatusInputs {
-    /// Returns all current problems, most severe first: those derived from `status` and those that live nodes have
-    /// reported.
-    func problems(of status: StatusDocument) -> ClusterProblemList {
-        var reported: [ClusterProblem] = removedAddressesProblem.map { [$0] } ?? []
-        for (id, reportExtension) in aliveExtensions {
-            let member: StatusDocument.Node? = status.nodes.first { $0.id == id.number }
-            let name = member?.name ?? "node \(id)"
-            let disqualifying: NodeImpairment? = reportExtension.impairments.all.first {
-                $0.summary == member?.cannotServe
-            }
-            for var problem in reportExtension.problems.all {
-                if problem.subject == disqualifying?.subject { problem.severity = max(problem.severity, .degraded) }
-                problem.subject = "\(name) \(problem.subject)"
-                problem.summary = "\(name): \(problem.summary)"
-                reported.append(problem)
-            }
-        }
-        var derived = ClusterProblemEvaluator.problems(of: status, at: .now()).filter { problem in
-            // Skip problems that a node has already reported in detail. A node sends each certificate problem twice: in
-            // its `NodeReportExtension` and, for older versions, in its `NodeReport`.
-            !reported.contains { $0.summary.contains(problem.summary) }
-        }
-        if localExtension.problems.all.contains(where: { $0.subject == RollbackAdvice.subject }) {
-            // These commands follow from an outdated view, and one of them would expel the intact node.
-            for index in derived.indices { derived[index].command = nil }
-        }
-        var list = ClusterProblemList()
-        for problem in problemStartTimes?.backdate(reported + derived, at: now) ?? reported + derived {
-            list.record(problem)
-        }
-        return list
-    }
-
-    /// Returns all current problems, for callers that do not need the rest of the status.
-    package func currentProblems() -> ClusterProblemList { problems(of: documentWithoutProblems()) }
 }

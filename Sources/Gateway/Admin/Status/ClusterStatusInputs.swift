@@ -79,13 +79,16 @@ package struct ClusterStatusInputs: Sendable {
 
     package func document() -> StatusDocument {
         var document = documentWithoutProblems()
-        document.problems = problems(of: document).all.map(ProblemDocument.init)
+        let groups = problemGroups(of: document)
+        let listed = groups.listed
+        document.problems = listed.map(ProblemDocument.init(group:))
+        document.omittedProblems = groups.count > listed.count ? groups.count - listed.count : nil
         let older = state.level < .newest ? members(below: .newest) : []
         document.olderMembers = older.isEmpty ? nil : older
         return document
     }
 
-    func documentWithoutProblems() -> StatusDocument {
+    package func documentWithoutProblems() -> StatusDocument {
         let routed = configuration?.routedUpstreams ?? []
         let reports = aliveReports
         let locality = state.backendLocality

@@ -15,6 +15,8 @@ package struct ProblemDocument: Codable, Equatable, Sendable {
     /// A shell command that helps to diagnose or fix the problem. Absent if there is none.
     package var command: String?
     package var since: String
+    /// The subjects of all problems with this cause, of which `subject` is the first. Absent if there is only one.
+    package var subjects: [String]?
 
     package init(_ problem: ClusterProblem) {
         severity = problem.severity.name
@@ -23,6 +25,15 @@ package struct ProblemDocument: Codable, Equatable, Sendable {
         effect = problem.effect
         command = problem.command
         since = problem.since.description
+    }
+
+    init(group: ProblemGroup) {
+        self.init(group.problem)
+        subjects = group.subjects.count > 1 ? group.subjects : nil
+    }
+
+    package func hasSubject(startingWith prefix: String) -> Bool {
+        (subjects ?? [subject]).contains { subject in subject.hasPrefix(prefix) }
     }
 }
 

@@ -24,6 +24,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package var upstreams: [Upstream]
     /// The cluster's problems, most severe first. Older versions omit this key.
     package var problems: [ProblemDocument]?
+    /// The number of problems that did not fit into `problems`. Absent if all did.
+    package var omittedProblems: Int?
     /// The cluster's feature level, which determines the formats that all members can read. Older versions omit this
     /// key.
     package var featureLevel: Int?

@@ -18,7 +18,7 @@ package struct FailoverReadiness: Equatable, CustomStringConvertible {
         let availability = ClusterAvailability(status)
         let failover = availability.failover()
         let problems = ClusterHealth(status).problems.filter {
-            $0.severity != ClusterProblem.Severity.warning.name && $0.subject.hasPrefix("\(own.name) ")
+            $0.severity != ClusterProblem.Severity.warning.name && $0.hasSubject(startingWith: "\(own.name) ")
         }
         let voters = availability.voters.count
         let awaitsPromotion =

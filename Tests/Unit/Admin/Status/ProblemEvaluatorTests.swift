@@ -183,6 +183,29 @@ import VirtualIP
         #expect(remaining.contains("node gw1") && !remaining.contains("gw1 listener web"), "a dead node says nothing")
     }
 
+    @Test func whatSeveralNodesReportAlikeIsOneProblem() {
+        var sources = Self.healthy
+        let problem = ClusterProblem("part shop", .outage, summary: "cannot use part shop", effect: "", since: .now())
+        sources.localExtension.problems.record(problem)
+        sources.lastReports[NodeID(1)]?.reportExtension.problems.record(problem)
+        let problems = sources.document().problems
+        #expect(problems?.map(\.what) == ["gw1, gw2: cannot use part shop"])
+        #expect(problems?.first?.subjects == ["gw1 part shop", "gw2 part shop"])
+    }
+
+    @Test func aDeadMachineIsOneProblemInAllItsUpstreams() {
+        var status = Self.healthy.document()
+        status.upstreams = (0..<40).map { [template = status.upstreams[0]] number in
+            var upstream = template
+            upstream.name = "site\(number)"
+            (upstream.backends[1].address, upstream.backends[1].healthy) = ("10.0.0.9:\(8000 + number)", false)
+            return upstream
+        }
+        let groups = Self.healthy.problemGroups(of: status)
+        #expect(groups.map(\.subjects.count) == [40])
+        #expect(groups.first?.problem.summary.hasPrefix("10.0.0.9 is down") == true)
+    }
+
     @Test func sortsProblemsBySeverity() {
         var sources = Self.healthy
         // Outages are sorted by start time, and both of these are to start in the same evaluation.

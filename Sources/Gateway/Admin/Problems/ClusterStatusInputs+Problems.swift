@@ -1,0 +1,69 @@
+import Model
+import Posix
+import Raft
+import State
+import VirtualIP
+
+extension ClusterStatusInputs {
+    /// Returns the problems that the status lists, for callers that do not need the rest of it.
+    package func currentProblems() -> ClusterProblemList {
+        var list = ClusterProblemList()
+        for group in problemGroups(of: documentWithoutProblems()).listed { list.record(group.problem) }
+        return list
+    }
+
+    /// Returns all current problems, most severe first: those derived from `status` and those that live nodes have
+    /// reported.
+    package func problemGroups(of status: StatusDocument) -> [ProblemGroup] {
+        let reported = reportedProblems(status)
+        let findings = findings(in: status, besides: reported)
+        let time = WallTime.now()
+        var groups = reported + findings.map { finding in finding.group(since: time) }
+        if let backdated = problemStartTimes?.backdate(groups.map(\.problem), at: now) {
+            for index in groups.indices { groups[index].problem = backdated[index] }
+        }
+        var upstreams: [String: StatusDocument.Upstream] = [:]
+        for finding in findings where finding.upstream?.downBackends.isEmpty == false {
+            upstreams[finding.subject] = finding.upstream
+        }
+        let grouping = ProblemGrouping(status: status)
+        let ofNodes = grouping.mergingNodes(Array(groups[..<reported.count]))
+        let ofCluster = grouping.mergingUpstreams(Array(groups[reported.count...]), upstreams)
+        return (ofNodes + ofCluster).bySeverity
+    }
+
+    private func reportedProblems(_ status: StatusDocument) -> [ProblemGroup] {
+        var reported: [ProblemGroup] = removedAddressesProblem.map { problem in [ProblemGroup(problem)] } ?? []
+        for (id, reportExtension) in aliveExtensions {
+            let member: StatusDocument.Node? = status.nodes.first { $0.id == id.number }
+            let name = member?.name ?? "node \(id)"
+            let disqualifying: NodeImpairment? = reportExtension.impairments.all.first {
+                $0.summary == member?.cannotServe
+            }
+            for var problem in reportExtension.problems.all {
+                if problem.subject == disqualifying?.subject { problem.severity = max(problem.severity, .degraded) }
+                problem.subject = "\(name) \(problem.subject)"
+                problem.summary = "\(name): \(problem.summary)"
+                var group = ProblemGroup(problem, reporter: id)
+                if member?.drained == true, problem.severity < .outage { group.expectation = .maintenance }
+                reported.append(group)
+            }
+        }
+        return reported
+    }
+
+    private func findings(in status: StatusDocument, besides reported: [ProblemGroup])
+        -> [ClusterProblemEvaluator.Finding]
+    {
+        var findings = ClusterProblemEvaluator.findings(in: status).filter { finding in
+            // Skip problems that a node has already reported in detail. A node sends each certificate problem twice: in
+            // its `NodeReportExtension` and, for older versions, in its `NodeReport`.
+            finding.upstream != nil || !reported.contains { group in group.problem.summary.contains(finding.summary) }
+        }
+        if localExtension.problems.all.contains(where: { $0.subject == RollbackAdvice.subject }) {
+            // These commands follow from an outdated view, and one of them would expel the intact node.
+            for index in findings.indices { findings[index].command = nil }
+        }
+        return findings
+    }
+}

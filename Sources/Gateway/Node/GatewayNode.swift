@@ -277,6 +277,7 @@ package final class GatewayNode: Sendable {
     /// Releases the virtual addresses and leadership, lets in-flight requests finish, and stops all threads.
     package func stop(finishingWithin timeout: Nanoseconds = GatewayNode.drainTimeout) {
         Log.info("stopping: moving the virtual addresses, then finishing open requests")
+        context.problems.isStopping.store(true, ordering: .relaxed)
         // The old process of an unconfirmed upgrade must go on, and waits for this one to exit before it rolls back.
         let stopsReplacedProcesses: Bool = isProven
         let replacedDeadline = stopsReplacedProcesses ? Instant.now() + timeout + .seconds(1) : .zero

@@ -35,6 +35,7 @@ struct NodeContext: Sendable {
     let upgrades = UpgradeTrigger()
     let renewals = SharedRegistrationRenewals()
     let encryptionKeys = EncryptionKeyInbox()
+    let problems: SharedProblemState = SharedProblemState()
 
     /// Completes an admin operation on the control thread, because its work would delay the consensus thread.
     func complete<Value>(

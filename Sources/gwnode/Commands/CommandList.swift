@@ -14,6 +14,7 @@ package enum CommandList {
         RequestsCommand.self,
         TopCommand.self,
         RateLimitsCommand.self,
+        NotificationsTestCommand.self,
         MembersListCommand.self, MembersAddCommand.self, MembersPromoteCommand.self, MembersDemoteCommand.self,
         MembersRemoveCommand.self,
         MembersSecureCommand.self,

@@ -139,6 +139,12 @@ final class FakeNode: AdminServices {
         return explain(request, configuration, consumers, usableBackends)
     }
 
+    func testNotifications(_ completion: @escaping AdminCompletion<NotificationTestDocument>) {
+        completion(.success(NotificationTestDocument(deliveries: [])))
+    }
+
+    func localEvents() -> [ClusterEventEntry] { [] }
+
     func purgeCache(_ change: CachePurgeChange, _ completion: @escaping AdminCompletion<Void>) {
         _ = commit(.purgeCache(change))
         completion(.success(()))

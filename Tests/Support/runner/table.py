@@ -156,6 +156,7 @@ SYSTEM = [
         uses_ports=False,
     ),
     system("api", python("System/API/main.py", CHECKERS.name), requires=[CHECKERS], cores=0.5),
+    namespaced("notifications", python("System/Notifications/main.py"), arguments=["--only dead_standby"], cores=0.1),
     system("changes", python("System/Changes/main.py"), cores=0.3),
     system("docs", python("System/Docs/main.py")),
     namespaced("guides", python("System/Docs/guides.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
@@ -514,6 +515,7 @@ NIGHTLY = [
         ],
         uses_ports=False,
     ),
+    nightly("all-notifications", python("System/Notifications/main.py"), requires=NAMESPACE_TOOLS),
     nightly("acme-scale", python("Interop/ACME/scale.py"), requires=PEBBLE),
     replace(
         CLIENTS, name="all-clients", requires=[*CLIENTS.requires, Requirement("php", "setup-clients")], allowed_skips=[]

@@ -149,6 +149,7 @@ CALLS = [
     ("listTokens", "/v1/tokens", None, {}, 200),
     ("revokeToken", "/v1/tokens/ci", None, {}, 200),
     ("revokeToken", "/v1/tokens/ci", None, {}, 404),
+    ("testNotifications", "/v1/notifications/test", None, {}, 200),
     ("purgeCache", "/v1/cache/purge", {"path": "/images"}, {}, 200),
     ("purgeCache", "/v1/cache/purge", {"path": "images"}, {}, 400),
     ("purgeCache", "/v1/cache/purge", {}, {}, 400),

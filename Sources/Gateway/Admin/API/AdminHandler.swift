@@ -135,8 +135,9 @@ package struct AdminHandler: Sendable {
         case .events(let sequence, let consistency):
             services.readState(consistency) { result in
                 respond(
-                    Self.response(result) {
-                        .json(EventsDocument($0.journal, after: sequence, names: $0.members.mapValues(\.name)))
+                    Self.response(result) { state in
+                        let journal = state.journal.including(services.localEvents())
+                        return .json(EventsDocument(journal, after: sequence, names: state.members.mapValues(\.name)))
                     })
             }
         case .selectBackend(let backend): select(backend, author: author, respond)
@@ -156,6 +157,7 @@ package struct AdminHandler: Sendable {
         case .importConsumers(let entries): importConsumers(entries, author: author, respond)
         case .createConsumerKey(let name): createKey(of: name, author: author, respond)
         case .setConsumerPassword(let name, let password): setPassword(of: name, to: password, author: author, respond)
+        case .testNotifications: services.testNotifications { result in respond(Self.response(result) { .json($0) }) }
         case .purgeCache(let purge):
             services.purgeCache(CachePurgeChange(purge, author: author, at: .now())) { result in
                 respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })

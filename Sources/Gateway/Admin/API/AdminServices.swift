@@ -42,6 +42,9 @@ package protocol AdminServices: AdminAccessServices {
         _ request: RequestToExplain, _ configuration: GatewayConfiguration, _ consumers: APIConsumers,
         usableBackends: (String) -> [String]
     ) -> Result<ExplanationDocument, RequestToExplainError>
+    func testNotifications(_ completion: @escaping AdminCompletion<NotificationTestDocument>)
+    /// Returns the events that only this node knows, because the log could not store them.
+    func localEvents() -> [ClusterEventEntry]
     func purgeCache(_ change: CachePurgeChange, _ completion: @escaping AdminCompletion<Void>)
 
     func setMode(_ change: BackendModeChange, _ completion: @escaping AdminCompletion<Void>)

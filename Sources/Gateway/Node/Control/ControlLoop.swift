@@ -52,6 +52,7 @@ final class ControlLoop {
     private var burst: (iterations: Int, lastAt: Instant) = (0, .zero)
     private var lastTiming: LastTimingFile
     private var crashes: CrashMonitor
+    private var problems: ProblemController
     private var hostNames: HostNameMonitor
     private var machineAddresses: MachineAddressMonitor
 
@@ -103,6 +104,7 @@ final class ControlLoop {
         trust = TrustController(context, proposer)
         lastTiming = LastTimingFile(dataDirectory: node.dataDirectory)
         crashes = CrashMonitor(context, proposer)
+        problems = ProblemController(context, reporter, proposer)
         hostNames = HostNameMonitor(context)
         machineAddresses = MachineAddressMonitor(context)
         rollback = RollbackController(context)
@@ -155,7 +157,7 @@ final class ControlLoop {
         access.update()
         fitness.update()
         placement.update(ineligible: fitness.succession.eligibility.ineligible, unfit: fitness.unfit)
-        let hasLiveChanges: Bool = reporter.updateLive(hasChanges: hasChanges)
+        let hasLiveChanges: Bool = reporter.updateLive()
         proposals.update()
         proposer.update()
         members.update(fitness.succession.eligibility)
@@ -165,6 +167,7 @@ final class ControlLoop {
         machineAddresses.update()
         scaling.update()
         crashes.update()
+        problems.update()
         lastTiming.saveIfDue(context.configuration.timing, at: .now())
         if hasChanges || hasLiveChanges { admin.notifySubscribers() }
     }

@@ -15,13 +15,9 @@ final class LiveTrafficStatsStore: Sendable {
         var document: LiveDocument?
         var history = TrafficHistory()
         var nextSample = Instant.zero
-        var nextProblemCheck = Instant.zero
     }
 
     private static let interval = Nanoseconds.seconds(1)
-    /// The interval between evaluations of the cluster's problems while nothing changes. They only catch problems that
-    /// arise from the passage of time.
-    private static let problemCheckInterval = Nanoseconds.seconds(30)
     private let state = Lock(State())
 
     var sample: NodeTrafficInterval? { state.withLock { $0.sample } }
@@ -57,19 +53,6 @@ final class LiveTrafficStatsStore: Sendable {
         _ proxy: ProxyStatistics, _ stats: () -> [(label: String, stats: RouteStats)]
     ) -> RouteTrafficInterval? {
         state.withLock { $0.routeSampler.sample(proxy, stats, at: .now()) }
-    }
-
-    func scheduleProblemCheck() { state.withLock { $0.nextProblemCheck = .zero } }
-
-    /// Returns true if the cluster's problems are due to be evaluated, which is after a change and periodically, and
-    /// schedules the next evaluation.
-    func startProblemCheckIfDue() -> Bool {
-        let now = Instant.now()
-        return state.withLock { state in
-            guard now >= state.nextProblemCheck else { return false }
-            state.nextProblemCheck = now + Self.problemCheckInterval
-            return true
-        }
     }
 
     /// Stores the cluster's current traffic statistics and appends them to the history.

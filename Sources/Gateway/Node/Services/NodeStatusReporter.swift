@@ -127,17 +127,16 @@ struct NodeStatusReporter: Sendable {
         var snapshot = EventStreamClusterSnapshot(
             node: describeNode(), status: sources.document(),
             live: liveStats.document ?? sources.liveDocument(at: .now()),
-            history: history.recent, journal: view?.state.journal ?? ClusterEventJournal())
+            history: history.recent,
+            journal: view?.state.journal.including(context.problems.localEvents) ?? ClusterEventJournal())
         snapshot.hour = history.hour
         return snapshot
     }
 
     /// Samples the live statistics if a sample is due. Call on the control thread after every event and periodically.
     ///
-    /// - Parameter hasChanges: Whether anything other than the time has changed since the last call.
     /// - Returns: True if a sample was taken.
-    func updateLive(hasChanges: Bool) -> Bool {
-        if hasChanges { liveStats.scheduleProblemCheck() }
+    func updateLive() -> Bool {
         guard Instant.now() >= liveStats.nextDeadline else { return false }
         let (proxy, upstreams) = (context.workers.statistics, dataPlane.upstreamStats)
         traffic.update(proxy, upstreams, cluster: view.current?.state ?? ClusterState())
@@ -152,11 +151,7 @@ struct NodeStatusReporter: Sendable {
         }
         dataPlane.reportExtension.update { $0.tcpConnections = tcpConnections }
         compareGatewayFile()
-        // Evaluate the cluster's problems periodically, so that their start times are recorded even if nobody requests
-        // the status.
-        let checksProblems = liveStats.startProblemCheckIfDue()
-        let sources = sources(of: view.current, isStale: true, includesLocalBackends: checksProblems)
-        if checksProblems { _ = sources.currentProblems() }
+        let sources = sources(of: view.current, isStale: true, includesLocalBackends: false)
         liveStats.record(sources.liveDocument(at: .now()))
         return true
     }

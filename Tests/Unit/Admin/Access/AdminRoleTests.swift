@@ -44,6 +44,7 @@ import Testing
         ([.admin], "listJoinTokens createJoinToken revokeJoinToken rotateAuthority"),
         (reading.union([.register, .ownUpstream]), "listRegistrations"),
         (configuring.union([.register, .ownUpstream]), "putRegistration deleteRegistration"),
+        (operating, "testNotifications"),
         (operating, "setBackendMode putRouteWeight purgeCache resetQuota drainMember undrainMember transferLeadership"),
         (operating, "selectBackend"),
         (operating, "holdAddresses releaseAddresses"),

@@ -140,6 +140,10 @@ extension AdminOperation {
                 tag: .routes, summary: "Purges cached responses on all nodes: by path, by URL, by tag, or all.",
                 body: .document(CachePurgeDocument.self), response: .document(AcceptedDocument.self),
                 errorStatuses: OpenAPIOperation.writeErrorStatuses + [409])
+        case .testNotifications:
+            .init(
+                tag: .node, summary: "Sends a test message from this node to each webhook, and a heartbeat.",
+                response: .document(NotificationTestDocument.self), errorStatuses: [409])
         case .getLive:
             .init(
                 tag: .cluster, summary: "Rates and latencies of the last second, by node and upstream.",

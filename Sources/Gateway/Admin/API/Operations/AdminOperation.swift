@@ -23,6 +23,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         removeConsumerPassword
     case importConsumers, signOut
     case purgeCache
+    case testNotifications
     case listRequests
     case listListeners, listRateLimits, listQuotas, resetQuota
     case holdAddresses, releaseAddresses
@@ -110,6 +111,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .signOut: .init(.post, "/v1/sign-outs")
         case .removeConsumerPassword: .init(.delete, "/v1/consumers/{consumer}/password")
         case .purgeCache: .init(.post, "/v1/cache/purge")
+        case .testNotifications: .init(.post, "/v1/notifications/test")
         case .listKeys: .init(.get, "/v1/keys")
         case .getKey: .init(.get, "/v1/keys/{key...}")
         case .putKey: .init(.put, "/v1/keys/{key...}")
@@ -174,7 +176,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .listRegistrations: .roleOrUpstream(.read)
         case .putRegistration, .deleteRegistration: .roleOrUpstream(.register)
         case .setBackendMode, .selectBackend, .putRouteWeight, .purgeCache, .resetQuota: .role(.operate)
-        case .holdAddresses, .releaseAddresses: .role(.operate)
+        case .holdAddresses, .releaseAddresses, .testNotifications: .role(.operate)
         case .drainMember, .undrainMember, .transferLeadership: .role(.operate)
         case .getAuthority, .listListeners, .listRateLimits, .listQuotas: .role(.read)
         case .listJoinTokens, .createJoinToken, .revokeJoinToken, .rotateAuthority: .role(.admin)

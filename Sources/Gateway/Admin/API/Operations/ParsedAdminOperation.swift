@@ -57,6 +57,7 @@ package enum ParsedAdminOperation: Sendable {
     case importConsumers([APIConsumerImport.Entry])
     case setConsumerPassword(of: String, to: String)
     case purgeCache(CachePurgeSelector)
+    case testNotifications
     case requests(parameters: [String: String])
 
     /// Parses the arguments of an admitted request, or throws the error response for it.
@@ -144,6 +145,7 @@ package enum ParsedAdminOperation: Sendable {
         case .watch: .stream(try subscription(request))
         case .listConsumers: .consumers(try consistency(request))
         case .purgeCache: .purgeCache(try purge(request))
+        case .testNotifications: .testNotifications
         case .listRequests: .requests(parameters: request.query)
         case .putConsumer: try consumer(request, path)
         case .removeConsumer: .changeConsumer(try path.consumer(), .remove)

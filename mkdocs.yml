@@ -10,16 +10,17 @@ theme:
     - { media: "(prefers-color-scheme: light)", scheme: default }
     - { media: "(prefers-color-scheme: dark)", scheme: slate }
 extra_css: [site.css]
+extra_javascript: [search.js]
 
 plugins:
   - search:
       # By default, punctuation stays in a word, so "RBAC" would not find "(RBAC)", nor "bodyBytes" "limits.bodyBytes".
       # Versions and "HTTP/3" stay whole.
       separator: '[\s\-,:;=()\[\]{}"]+|[./](?!\d)'
-hooks: [Tests/System/Docs/navigation.py]
+hooks: [Tests/System/Docs/navigation.py, Tests/System/Docs/search_index.py]
 
 markdown_extensions:
-  - pymdownx.highlight
+  - pymdownx.highlight: { pygments_lang_class: true }
   - pymdownx.superfences
   - toc:
       permalink: true

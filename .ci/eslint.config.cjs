@@ -14,6 +14,7 @@ module.exports = [
                 setInterval setTimeout`),
         },
     },
+    { files: ["docs/search.js"], languageOptions: { globals: globals("Worker") } },
     {
         files: ["Tests/Interop/Servers/**"],
         languageOptions: { sourceType: "commonjs", globals: globals("process") },

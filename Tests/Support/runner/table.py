@@ -159,6 +159,11 @@ SYSTEM = [
     namespaced("notifications", python("System/Notifications/main.py"), arguments=["--only dead_standby"], cores=0.1),
     system("changes", python("System/Changes/main.py"), cores=0.3),
     system("docs", python("System/Docs/main.py")),
+    Suite(
+        "site",
+        "python3 Tests/System/Browser/manual_search.py",
+        requires=[*CHROMIUM, Requirement(".build/mkdocs/bin/mkdocs", "tool-mkdocs")],
+    ),
     namespaced("guides", python("System/Docs/guides.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
     namespaced("first-week", python("System/Docs/first_week.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
     in_process(

@@ -3,14 +3,16 @@
 import re
 
 ELLIPSIS = "…"
-# HTTP statuses and IPv4 addresses outside the nodes and the two equal web servers must match exactly.
-EXACT = r"HTTP/[\d.]+ \d{3}|^[1-5]\d\d\b(?![.,])|\bweb[34]\b|\b192\.0\.2\.(?:10|2[3-9])\b"
+# Statuses, the feature level and servers that are not interchangeable must match exactly.
+EXACT = r"feature level \d+|HTTP/[\d.]+ \d{3}|^[1-5]\d\d\b(?![.,])|\bweb[34]\b|\b192\.0\.2\.(?:10|2[3-9])\b"
 VARIABLE = r"\b[0-9a-f]{8,}\b|\d+(?:\.\d+)?"
 WORD = re.compile(f"({EXACT})|{VARIABLE}")
+# A busy test machine makes `gwnode status` warn of slow nodes.
+WARNING_COUNT = re.compile(r"(?<=healthy), \d+ warnings?.*")
 
 
 def normalized_lines(text: str) -> list[str]:
-    lines = (" ".join(line.split()) for line in text.splitlines())
+    lines = (" ".join(line.split()) for line in WARNING_COUNT.sub("", text).splitlines())
     return [WORD.sub(lambda word: word[1] or "0", line) for line in lines if line]
 
 

@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lab import ROOT
+from lab.checks import CheckError
 from lab.network import addresses_of, enter_namespaces
 from lab.process import run
 from lab.systemd import STAGE, Container, skip_unless_root
@@ -25,6 +26,11 @@ def write(machine: Container, path: str, text: str) -> None:
     file = machine.root / Path("/root", path).relative_to("/")
     file.parent.mkdir(parents=True, exist_ok=True)
     file.write_text(text)
+
+
+def swift_libraries(binary: Path) -> list[Path]:
+    """Only a release build contains the Swift runtime."""
+    return [Path(path) for path in re.findall(r"=> (\S+/swift/\S+)", run("ldd", binary).stdout)]
 
 
 class Testbed:
@@ -74,6 +80,16 @@ def booted(test: str, binary: Path, debian: int = 12) -> Iterator[Testbed]:
         package_name = re.findall(r"gwnode_\S+\.deb", QUICK_START.read_text())[0]
         for machine in machines.values():
             services.connect(machine)
+            for library in swift_libraries(binary):
+                machine.put(library, f"/usr/lib/{library.name}")
             machine.put(Path(build.result().stdout.strip()), f"/root/{package_name}")
             write(machine, "/usr/lib/systemd/system/gwnode.service.d/test.conf", TEST_SETTINGS)
-        yield Testbed(services, machines)
+        testbed = Testbed(services, machines)
+        try:
+            yield testbed
+        except CheckError:
+            for node in testbed.nodes:
+                # A machine that is off cannot be asked.
+                with contextlib.suppress(OSError):
+                    print(f"the journal of {node.name}:\n{node.journal()}", flush=True)
+            raise

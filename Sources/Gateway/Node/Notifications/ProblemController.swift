@@ -10,9 +10,9 @@ import Synchronization
 /// The leader records problems in the replicated history. Each node records in its local history what the log cannot
 /// store: that the log has stopped, and all problems below `ProblemHistory.level`.
 struct ProblemController {
-    /// Evaluations pause for this multiple of their duration, within `pauses`, so a large configuration stays cheap.
-    private static let pauseFactor: UInt64 = 200
-    private static let pauses: ClosedRange<Nanoseconds> = Nanoseconds.milliseconds(500)...Nanoseconds.seconds(5)
+    /// Evaluations pause for this multiple of their CPU time, within `pauses`, so a large configuration stays cheap.
+    private static let pauseFactor: UInt64 = 100
+    private static let pauses: ClosedRange<Nanoseconds> = Nanoseconds.milliseconds(500)...Nanoseconds.seconds(4)
 
     private let context: NodeContext
     private let reporter: NodeStatusReporter
@@ -73,9 +73,9 @@ struct ProblemController {
     }
 
     private mutating func evaluate(_ view: ClusterStateView) -> (replicated: [ProblemChange], local: [ProblemChange]) {
-        let (now, time) = (Instant.now(), WallTime.now())
+        let (now, time, cpuTime) = (Instant.now(), WallTime.now(), CPUTime.ofThread)
         defer {
-            let pause = (Instant.now() - now) * Self.pauseFactor
+            let pause = (CPUTime.ofThread - cpuTime) * Self.pauseFactor
             nextEvaluation = .now() + min(max(pause, Self.pauses.lowerBound), Self.pauses.upperBound)
         }
         let sources = reporter.sources(of: view, isStale: true, includesLocalBackends: !view.raft.hasQuorum)

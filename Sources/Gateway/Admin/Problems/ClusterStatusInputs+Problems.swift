@@ -28,7 +28,8 @@ extension ClusterStatusInputs {
         }
         let grouping = ProblemGrouping(status: status)
         let ofNodes = grouping.mergingNodes(Array(groups[..<reported.count]))
-        let ofCluster = grouping.mergingUpstreams(Array(groups[reported.count...]), upstreams)
+        let derived = grouping.foldingIntoNodes(Array(groups[reported.count...]), upstreams)
+        let ofCluster = grouping.mergingUpstreams(derived, upstreams)
         return (ofNodes + ofCluster).bySeverity
     }
 

@@ -44,7 +44,8 @@ package struct ProblemGroup: Equatable, Sendable {
             for member in members.dropFirst() {
                 merged.causes += member.causes.filter { cause in known.insert(cause).inserted }
                 merged.subjects += member.subjects
-                merged.expectation = min(merged.expectation, member.expectation)
+                // What follows from the absence of a drained node is as expected as that absence.
+                if !first.concernsMembers { merged.expectation = min(merged.expectation, member.expectation) }
                 merged.problem.since = min(merged.problem.since, member.problem.since)
             }
             describe(&merged.problem, members)

@@ -30,6 +30,26 @@ struct ProblemGrouping {
         return problem
     }
 
+    /// Folds the loss of backends on an unreachable node's machine into that node's problem, unless it is an outage.
+    func foldingIntoNodes(_ groups: [ProblemGroup], _ upstreams: [String: StatusDocument.Upstream]) -> [ProblemGroup] {
+        var nodeSubjects: [String: String] = [:]
+        for node in status.nodes where !node.alive {
+            if let host = ClusterProblemEvaluator.host(of: node.raft) { nodeSubjects[host] = node.problemSubject }
+        }
+        if nodeSubjects.isEmpty { return groups }
+        return ProblemGroup.merging(groups) { group in
+            let down = upstreams[group.problem.subject]?.downBackends ?? []
+            let hosts = Set(down.map { backend in ClusterProblemEvaluator.host(of: backend.address) ?? "" })
+            guard group.problem.severity == .degraded, hosts.count == 1, let host = hosts.first else {
+                return [group.problem.subject]
+            }
+            return [nodeSubjects[host] ?? group.problem.subject]
+        } describe: { merged, members in
+            let names = members.compactMap { member in upstreams[member.problem.subject]?.name }
+            merged.effect += "; its machine's backends of \(ClusterProblemEvaluator.list(names)) are down too"
+        }
+    }
+
     /// Merges the problems of upstreams that have lost the same servers.
     ///
     /// - Parameter upstreams: For the subject of each such problem, its upstream.
@@ -70,6 +90,10 @@ struct ProblemGrouping {
             problem.effect = "their other backends get the requests"
         }
     }
+}
+
+extension StatusDocument.Node {
+    var problemSubject: String { "node \(name)" }
 }
 
 extension StatusDocument.Upstream {

@@ -201,7 +201,7 @@ package enum ClusterProblemEvaluator {
                     : "the other nodes serve clients; one more failure "
                         + (availability.toleratedFailures == 0 ? "is an outage" : "stops all changes")
             return Finding(
-                subject: "node \(node.name)", severity: .degraded,
+                subject: node.problemSubject, severity: .degraded,
                 summary: "\(node.name) is \(node.remedy == nil ? "unreachable" : "refused, or cut off from this node")",
                 effect: effect,
                 command: node.remedy

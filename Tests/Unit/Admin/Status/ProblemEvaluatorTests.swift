@@ -206,6 +206,15 @@ import VirtualIP
         #expect(groups.first?.problem.summary.hasPrefix("10.0.0.9 is down") == true)
     }
 
+    @Test func backendsOnAMissingNodeBelongToItsProblem() {
+        var status = Self.healthy.document()
+        (status.nodes[2].raft, status.nodes[2].alive, status.nodes[2].drained) = ("10.0.0.2:8101", false, true)
+        status.upstreams[0].backends[1].healthy = false
+        let groups = Self.healthy.problemGroups(of: status)
+        #expect(groups.map(\.subjects) == [["node gw3", "backends of app"]])
+        #expect(groups.first?.expectation == .maintenance)
+    }
+
     @Test func sortsProblemsBySeverity() {
         var sources = Self.healthy
         // Outages are sorted by start time, and both of these are to start in the same evaluation.

@@ -93,6 +93,7 @@ nav:
       - operate/changes.md
       - operate/service.md
       - operate/dashboard.md
+      - operate/notifications.md
       - operate/monitoring.md
       - operate/troubleshooting.md
       - operate/dependencies.md

@@ -89,7 +89,12 @@ def switch(source: str, member: str) -> dict[str, str]:
     """Returns the result for each enum case in the switch of the first member that has this declaration."""
     body = source.partition(member)[2].partition("\n    }")[0]
     arms = re.findall(r"case (\.[^:]+):(.*(?:\n {9}.*)*)", body)
-    return {case: result.strip() for cases, result in arms for case in re.findall(r"\.(\w+)", cases)}
+    results: dict[str, str] = {}
+    for cases, result in arms:
+        # A case has several arms if they match on its payload.
+        for case in dict.fromkeys(re.findall(r"(?<!\()\.(\w+)", cases)):
+            results[case] = results.get(case, "") + result.strip()
+    return results
 
 
 def literals(code: str) -> list[str]:
@@ -104,7 +109,7 @@ def cluster_events() -> Iterator[ClusterEvent]:
     groups, texts = switch(event, "var group:"), switch(event, "func text(")
     unlogged = switch(event, "var needsLogLine:")
     for case, names in switch(event, "var kind:").items():
-        is_logged = case not in unlogged and groups[case] not in (".backends", ".scaling")
+        is_logged = case not in unlogged and groups[case] not in (".backends", ".scaling", ".problems")
         for name in literals(names):
             yield ClusterEvent(name, is_logged, literals(texts[case])[0])
     for names_by_case, texts in (

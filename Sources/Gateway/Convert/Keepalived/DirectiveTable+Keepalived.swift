@@ -15,7 +15,7 @@ extension DirectiveTable {
           namespace_with_ipsets state_file_location stats_file_location json_* iproute_*
         dropped: \(Note.unused)
           vrrp_script vrrp_track_process vrrp_track_file track_group startup_script_timeout shutdown_script_timeout
-        reported: the gateway has no mail, SNMP or D-Bus; see the alerts in docs/operate/monitoring.md
+        reported: the gateway has no mail, SNMP or D-Bus; see docs/operate/notifications.md
           notification_email* smtp_* no_email_faults no_checker_emails enable_snmp* snmp_socket enable_traps enable_dbus
           dbus_*
         reported: it is left out; after a fault or a stop, `addressHook` does the same as for BACKUP

@@ -100,14 +100,20 @@ def failover(results: Results, fault: str, side: str, figure: str) -> list[float
     return results.samples(SIDES[side][0], f"{fault}/{side}/{figure}")
 
 
-def targets(results: Results) -> str:
-    def pair(first: str, second: str) -> list[float]:
-        return ratios(results.samples("targets", first), results.samples("targets", second))
+def tls_to_plain(results: Results) -> list[float]:
+    return ratios(results.samples("targets", "tls_plain/tls"), results.samples("targets", "tls_plain/plain"))
 
+
+def plain_to_floor(results: Results) -> list[float]:
+    return ratios(results.samples("targets", "plain_floor/plain"), results.samples("targets", "plain_floor/floor"))
+
+
+def targets(results: Results) -> str:
+    """Returns the table that a run prints for developers. The page has the same ratios without the targets."""
     rows = [
         ("the website, to the better of HAProxy and nginx", to_better_peer(results, "website"), 0.55),
-        ("a small HTTPS request, to a plain one", pair("tls_plain/tls", "tls_plain/plain"), 1.15),
-        ("a plain request, to a C program that only copies bytes", pair("plain_floor/plain", "plain_floor/floor"), 1.1),
+        ("a small HTTPS request, to a plain one", tls_to_plain(results), 1.15),
+        ("a plain request, to a C program that only copies bytes", plain_to_floor(results), 1.1),
     ]
     return table(
         ["gwnode's CPU time for", "ratio", "target"],
@@ -301,7 +307,11 @@ def charts(results: Results) -> dict[str, str]:
 
 
 def write(results: Results, folder: Path) -> None:
-    parts = {"targets": targets(results), "outages": outages(results)}
+    parts = {
+        "tls_to_plain": spread(tls_to_plain(results), 2),
+        "plain_to_floor": spread(plain_to_floor(results), 2),
+        "outages": outages(results),
+    }
     parts |= request_tables(results) | connection_tables(results) | cluster_tables(results) | provenance(results)
     text = Template(Path(__file__).with_name("page.md.in").read_text()).substitute(parts)
     folder.mkdir(parents=True, exist_ok=True)

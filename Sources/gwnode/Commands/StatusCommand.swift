@@ -6,13 +6,16 @@ struct StatusCommand: Command {
     static let syntax = CommandSyntax(
         name: "status", section: .observe,
         options: OptionSyntax.access + [
-            .format, .flag("--wide", "Print all columns. By default, the table fits 80 characters."),
+            .format, .flag("--wide", "Print all rows and columns."),
             .flag("--watch", "Refresh every second until ^C."), .stale,
         ],
         summary: "Shows problems, nodes, virtual addresses and backends.",
         details: """
             Problems come first, most severe at the top, each with a suggested command. The exit code is 0 if the \
             cluster is healthy, 1 if there is a problem, 2 without a quorum, and 3 if no node responds.
+
+            On a terminal, the output fits one screen, and healthy backends are only counted. In a pipe, it is as long \
+            as necessary, and 80 characters wide.
 
             Any node can serve the status. Without a quorum, gwnode shows the first reachable node's local view and \
             marks it as possibly outdated.
@@ -48,9 +51,17 @@ struct StatusCommand: Command {
         let text =
             switch options.format {
             case .json: String(decoding: AdminResponse.json(status).body, as: UTF8.self)
-            case .table: ClusterStatusFormatter.text(status, coloured: Terminal.isColoured, wide: isWide)
+            case .table: table(status)
             }
         Terminal.write(watches && Terminal.isInteractive ? Terminal.clearScreen + text : text)
         return status
+    }
+
+    private func table(_ status: StatusDocument) -> String {
+        guard Terminal.isInteractive, !isWide else {
+            return ClusterStatusFormatter.text(status, coloured: Terminal.isColoured, wide: isWide)
+        }
+        let size = Terminal.size ?? (rows: 24, columns: 80)
+        return StatusScreen(status, rows: size.rows, columns: size.columns).text(coloured: Terminal.isColoured)
     }
 }

@@ -9,12 +9,12 @@ package enum ClusterProblemFormatter {
     /// Formats each problem as its description, its effect and start time, and a suggested command.
     static func lines(_ problems: [ProblemDocument], coloured: Bool, width: Int) -> [String] {
         problems.flatMap { problem -> [String] in
-            let isSevere = problem.severity != ClusterProblem.Severity.warning.name
+            let heading = heading(of: problem)
             let summary = HelpText.wrappedLines(
-                of: printable("\(problem.severity): \(problem.what)"), width: width - indent.count)
+                of: heading.text, width: width - indent.count)
             let summaryLines = summary.enumerated().map { index, line -> String in
                 let text = index == 0 ? line : indent + line
-                return coloured && isSevere ? Terminal.Style.bad.applied(to: text) : text
+                return coloured ? heading.style.applied(to: text) : text
             }
             let effectLines = HelpText.wrappedLines(
                 of: printable("\(problem.effect); since \(formatTime(problem.since))"), width: width - indent.count)
@@ -22,6 +22,20 @@ package enum ClusterProblemFormatter {
             let command = problem.command.map { ["$ \(printable($0))"] } ?? []
             return summaryLines + (effectLines + command).map { indent + $0 }
         }
+    }
+
+    /// Returns a table with only the description of each problem.
+    static func table(_ problems: some Sequence<ProblemDocument>) -> TextTable {
+        var table = TextTable(columns: [.left])
+        for problem in problems { table.add([heading(of: problem)]) }
+        return table
+    }
+
+    static func omission(of count: Int) -> [String] { count > 0 ? ["and \(counted(count, "more problem"))"] : [] }
+
+    private static func heading(of problem: ProblemDocument) -> TextTable.Cell {
+        let isSevere = problem.severity != ClusterProblem.Severity.warning.name
+        return .init("\(problem.severity): \(problem.what)", isSevere ? .bad : .plain)
     }
 
     /// Reformats an RFC 3339 timestamp as `2026-12-20 10:03:11 UTC`.

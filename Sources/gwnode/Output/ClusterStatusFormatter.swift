@@ -4,9 +4,10 @@ import Posix
 import State
 import VirtualIP
 
-/// Formats the output of `gwnode status`: problems first, then the cluster's state, in 80 columns unless `wide` is set.
+/// Formats the full output of `gwnode status`: problems first, then the cluster's state, in 80 columns unless `wide` is set.
 package enum ClusterStatusFormatter {
     private static let width = 80
+    private static let maxAddressRows = 16
 
     package static func text(_ status: StatusDocument, coloured: Bool, wide: Bool = false) -> String {
         let limit = wide ? Int.max : width
@@ -14,15 +15,13 @@ package enum ClusterStatusFormatter {
         var lines = ClusterProblemFormatter.lines(verdict.problems, coloured: coloured, width: limit)
         if !lines.isEmpty { lines.append("") }
         lines += wrapped(headline(status), to: limit)
-        if let level = status.featureLevel {
-            let waiting = status.olderMembers.map { "; newer features wait for \($0.joined(separator: ", "))" } ?? ""
-            lines += wrapped("feature level \(level)\(waiting)", to: limit)
-        }
+        lines += featureLevel(status).flatMap { wrapped($0, to: limit) }
         lines += failover(status, limit: limit)
         if let lease = status.longLease {
             lines += wrapped("lease: 2 s since \(lease.since), because \(lease.summary)", to: limit)
         }
-        lines += virtualAddresses(status).lines(coloured: coloured, limit: limit) + [""]
+        let addresses = VirtualAddressRow.rows(of: status, groupedAbove: wide ? .max : maxAddressRows)
+        lines += VirtualAddressRow.table(addresses).lines(coloured: coloured, limit: limit) + [""]
         lines += (wide ? wideNodeTable(status) : nodeTable(status)).lines(coloured: coloured, limit: limit)
         lines += loads(status, ofAllNodes: wide).flatMap { wrapped($0, to: limit) }
         lines += (status.differingFiles ?? []).prefix(wide ? .max : 3).flatMap { wrapped($0.summary, to: limit) }
@@ -40,10 +39,16 @@ package enum ClusterStatusFormatter {
         lines += tcpListeners(status.tcpListeners ?? [], coloured: coloured, limit: limit)
         lines += dnsNames(status.upstreams, coloured: coloured, limit: limit)
         lines += kubernetesServices(status.upstreams, isComplete: wide, limit: limit)
-        lines += certificates(status.certificates ?? [], coloured: coloured, limit: limit)
+        lines += certificates(status.certificates ?? [], isComplete: wide, coloured: coloured, limit: limit)
         lines += queues(status.upstreams, coloured: coloured, limit: limit)
         lines.append(conclusion(verdict, coloured: coloured))
         return lines.map { $0 + "\n" }.joined()
+    }
+
+    static func featureLevel(_ status: StatusDocument) -> [String] {
+        guard let level = status.featureLevel else { return [] }
+        let waiting = status.olderMembers.map { "; newer features wait for \($0.joined(separator: ", "))" } ?? ""
+        return ["feature level \(level)\(waiting)"]
     }
 
     private static func loads(_ status: StatusDocument, ofAllNodes: Bool) -> [String] {
@@ -58,13 +63,13 @@ package enum ClusterStatusFormatter {
         failover(status, limit: width).map { $0 + "\n" }.joined()
     }
 
-    private static func failover(_ status: StatusDocument, limit: Int) -> [String] {
+    static func failover(_ status: StatusDocument, limit: Int) -> [String] {
         guard let failover = status.failover else { return [] }
         let text = "failover: \(failover.toleratedFailures == 0 ? "none; " : "")\(failover.summary)"
         return wrapped(text, to: limit) + (failover.command.map { ["  $ \(printable($0))"] } ?? [])
     }
 
-    private static func conclusion(_ verdict: ClusterHealth, coloured: Bool) -> String {
+    static func conclusion(_ verdict: ClusterHealth, coloured: Bool) -> String {
         let count = verdict.problems.count
         let isHealthy = verdict.condition == .healthy
         var text = isHealthy ? "healthy" : ""
@@ -170,10 +175,10 @@ package enum ClusterStatusFormatter {
 
     /// Returns a line for each ACME-managed certificate, with its expiry and renewal dates.
     private static func certificates(
-        _ certificates: [StatusDocument.Certificate], coloured: Bool, limit: Int
+        _ certificates: [StatusDocument.Certificate], isComplete: Bool, coloured: Bool, limit: Int
     ) -> [String] {
         let shown =
-            certificates.count <= maxCertificateLines
+            isComplete || certificates.count <= maxCertificateLines
             ? certificates : Array(certificates.filter { $0.problem != nil }.prefix(maxCertificateLines))
         var lines = shown.flatMap { certificate -> [String] in
             func day(_ time: String?) -> String? { time.map { String($0.prefix(10)) } }
@@ -188,24 +193,28 @@ package enum ClusterStatusFormatter {
             return wrapped(text, to: limit).map { isBad ? Terminal.Style.bad.applied(to: $0) : $0 }
         }
         if shown.count < certificates.count {
-            let expiries = certificates.compactMap(\.expiresAt)
-            let first = expiries.min().map { ", the first expires \($0.prefix(10))" } ?? ""
-            lines += wrapped(
-                "certificates: \(expiries.count) of \(certificates.count) issued\(first); --format json lists all",
-                to: limit)
+            lines += wrapped("\(certificateTotals(certificates)); --wide lists all", to: limit)
         }
         return lines.isEmpty ? [] : lines + [""]
     }
 
     private static let maxCertificateLines = 20
 
+    static func certificateTotals(_ certificates: [StatusDocument.Certificate]) -> String {
+        let expiries = certificates.compactMap(\.expiresAt)
+        let first = expiries.min().map { ", the first expires \($0.prefix(10))" } ?? ""
+        return "certificates: \(expiries.count) of \(certificates.count) issued\(first)"
+    }
+
+    static func queue(of upstream: StatusDocument.Upstream) -> String? {
+        guard let queue = upstream.queue else { return nil }
+        let requests = queue.waiting == 1 ? "1 request waits" : "\(queue.waiting) requests wait"
+        return "upstream \(upstream.name): \(requests): \(queue.reason)"
+    }
+
     /// Returns a line for each upstream that has queued requests, with the reason why they are waiting.
     private static func queues(_ upstreams: [StatusDocument.Upstream], coloured: Bool, limit: Int) -> [String] {
-        let lines = upstreams.flatMap { upstream -> [String] in
-            guard let queue = upstream.queue else { return [] }
-            let requests = queue.waiting == 1 ? "1 request waits" : "\(queue.waiting) requests wait"
-            return wrapped("upstream \(upstream.name): \(requests): \(queue.reason)", to: limit)
-        }
+        let lines = upstreams.compactMap(queue).flatMap { wrapped($0, to: limit) }
         if lines.isEmpty { return [] }
         return lines.map { coloured ? Terminal.Style.bad.applied(to: $0) : $0 } + [""]
     }
@@ -217,7 +226,7 @@ package enum ClusterStatusFormatter {
         return "\(upstream.algorithm), needs \(desired)"
     }
 
-    private static func headline(_ status: StatusDocument) -> String {
+    static func headline(_ status: StatusDocument) -> String {
         let leader = status.leader.map { "leader \(name(of: $0, status))" } ?? "no leader"
         let quorum = status.quorum ? "quorum" : "no quorum"
         let revision = status.revision == 0 ? "no configuration" : "configuration \(status.revision)"
@@ -225,51 +234,7 @@ package enum ClusterStatusFormatter {
         return "cluster \(status.cluster): \(leader), term \(status.term), \(quorum), \(revision)\(view)"
     }
 
-    private static func virtualAddresses(_ status: StatusDocument) -> TextTable {
-        var table = TextTable(columns: [.left, .left])
-        let rows = status.virtualAddresses.map { (address: $0.address, state: state(of: $0, status)) }
-        for (index, row) in rows.enumerated() {
-            // Hundreds of addresses would push the rest of the status off the screen.
-            let alike =
-                rows.count > maxAddressRows ? rows.indices.filter { rows[$0].state.text == row.state.text } : [index]
-            guard alike[0] == index else { continue }
-            let others = alike.count > 1 ? " and \(alike.count - 1) more" : ""
-            let cell: TextTable.Cell = row.state.isBad ? .init(row.state.text, .bad) : .init(row.state.text)
-            table.add([.init("virtual address \(row.address)\(others)"), cell])
-        }
-        return table
-    }
-
-    private static let maxAddressRows = 16
-
-    private static func state(of address: StatusDocument.VirtualAddress, _ status: StatusDocument)
-        -> (text: String, isBad: Bool)
-    {
-        guard let holder = address.holder else { return ("not held by any node", true) }
-        if let holders = address.holders { return (anycastHolders(holders, status), false) }
-        let isAlone = status.loneHolders.contains { $0.id == holder }
-        var parts = ["held by \(name(of: holder, status))\(isAlone ? " alone" : "")"]
-        if let preferred = address.prefer { parts.append("prefers \(preferred)") }
-        if let needs = address.needs {
-            let ready = (address.readyNodes ?? []).map { name(of: $0, status) }
-            let nodes = ready.isEmpty ? "no node" : ready.joined(separator: ", ")
-            parts.append("needs \(needs.joined(separator: ", ")) (up on \(nodes))")
-        }
-        return (parts.joined(separator: ", "), address.unmetNeeds != nil)
-    }
-
-    private static func anycastHolders(_ holders: [UInt64], _ status: StatusDocument) -> String {
-        let (holding, others) = (
-            status.nodes.filter { holders.contains($0.id) },
-            status.nodes.filter { !holders.contains($0.id) && $0.canHoldAddresses != false }
-        )
-        if others.isEmpty, holding.count > 1 { return "anycast, held by all \(holding.count) nodes" }
-        let isException = !others.isEmpty && others.count < holding.count
-        let names = (isException ? others : holding).map(\.name).joined(separator: ", ")
-        return "anycast, held by \(isException ? "all but " : "")\(names)"
-    }
-
-    private static func nodeTable(_ status: StatusDocument) -> TextTable {
+    static func nodeTable(_ status: StatusDocument) -> TextTable {
         var table = TextTable(columns: [.left, .left, .left, .right, .left, .left])
         table.add(heading("NODE", "ROLE", "MEMBER", "LAG", "VERSION", "ADMIN"))
         for node in status.nodes {
@@ -365,11 +330,11 @@ package enum ClusterStatusFormatter {
 
     private static func heading(_ titles: String...) -> [TextTable.Cell] { titles.map { .init($0, .heading) } }
 
-    private static func name(of id: UInt64, _ status: StatusDocument) -> String {
+    static func name(of id: UInt64, _ status: StatusDocument) -> String {
         status.nodes.first { $0.id == id }?.name ?? "node \(id)"
     }
 
-    private static func wrapped(_ text: String, to limit: Int) -> [String] {
+    static func wrapped(_ text: String, to limit: Int) -> [String] {
         HelpText.wrappedLines(of: printable(text), width: limit)
     }
 }

@@ -5,7 +5,11 @@ import Posix
 struct EventsCommand: Command {
     static let syntax = CommandSyntax(
         name: "events", section: .observe,
-        options: OptionSyntax.access + [.format, .flag("--follow", "Keep printing new events until ^C."), .stale],
+        options: OptionSyntax.access + [
+            .format, .flag("--follow", "Keep printing new events until ^C."),
+            .flag("--wide", "List each backend. On a terminal, those that go up or down together share a line."),
+            .stale,
+        ],
         summary: "Lists elections, failovers, health changes and more.",
         details: """
             The cluster keeps 256 events, and frequent kinds do not push out rare ones. The table folds repeats, such \
@@ -15,9 +19,10 @@ struct EventsCommand: Command {
 
     private let options: CommonOptions
     private let follows: Bool
+    private let isWide: Bool
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
-        (options, follows) = (try .init(arguments), arguments.has("--follow"))
+        (options, follows, isWide) = (try .init(arguments), arguments.has("--follow"), arguments.has("--wide"))
     }
 
     func run() throws(CommandError) {
@@ -43,7 +48,8 @@ struct EventsCommand: Command {
         case .json:
             for event in document.events { Terminal.write(jsonLine(event) + "\n") }
         case .table:
-            for line in EventListFormatter.lines(document.events) { Terminal.write(line + "\n") }
+            let events = Terminal.isInteractive && !isWide ? HealthEventBursts.merged(document.events) : document.events
+            for line in EventListFormatter.lines(events) { Terminal.write(line + "\n") }
         }
         // A lagging node reports an older last event. Never move the cursor back, or events would be printed twice.
         return max(sequence, document.last)

@@ -14,6 +14,7 @@ extension ClusterTests {
             let drill = try cluster.run(["drill", "--kind", kind, "--count", "2"])
             #expect(drill.status == 0, "\(drill.output)\n\(cluster.logs())")
             #expect(drill.output.contains("2 rounds, "), "\(drill.output)")
+            #expect(!drill.output.lowercased().contains("survive"), "\(drill.output)")
             let rounds = drill.output.split(separator: "\n").filter { $0.contains(" -> gw") }
             #expect(rounds.count == 2 && rounds.allSatisfy { $0.contains(" ms ") }, "\(drill.output)")
             // A node that has just restarted may not know the latest term yet.

@@ -10,8 +10,11 @@ struct DrillClientOptions {
     let listener: String?
     /// The name for the Host header and for SNI.
     let host: String?
-    /// The number of connections to each listener that stay open during a fault.
-    let connections: Int
+    /// The number of connections to each listener that stay open during a fault, or nil for the default.
+    let connections: Int?
+
+    /// No connection survives the move of a loopback address, so none is opened there by default.
+    func connectionCount(at address: IPAddress) -> Int { connections ?? (address.isLoopback ? 0 : 10) }
 }
 
 /// A listener that a failover drill tests, and how its clients reach it.

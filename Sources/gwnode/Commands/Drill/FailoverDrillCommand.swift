@@ -15,7 +15,7 @@ struct FailoverDrillCommand: Command {
             .value("--count", "N", "Number of rounds, 1 to 1000. Default: 5."),
             .value("--listener", "NAME", "Listener to test. Default: the first for HTTP and the first for HTTPS."),
             .value("--host", "NAME", "Name for the Host header and SNI. Default for HTTPS: one of the listener's."),
-            .value("--connections", "N", "Open connections per listener, 0 to 200. Default: 10."),
+            .value("--connections", "N", "Open connections per listener, 0 to 200. Default: 10, or 0 on loopback."),
             .flag("--yes", "Do not ask for confirmation."), .format,
         ],
         summary: "Injects a fault into the leader and measures the failover.",
@@ -51,7 +51,7 @@ struct FailoverDrillCommand: Command {
             listener: arguments.value("--listener"),
             host: try arguments.value(
                 "--host", as: "a host name, such as shop.example.org", where: { isHostName($0[...]) }),
-            connections: try arguments.number("--connections", in: 0...200) ?? 10)
+            connections: try arguments.number("--connections", in: 0...200))
     }
 
     func run() throws(CommandError) {
@@ -72,7 +72,8 @@ struct FailoverDrillCommand: Command {
                 "moves to and from this machine lose the drill's own requests, but not those of other clients; "
                     + "run the drill on another machine")
         }
-        let drill = FailoverDrill(client, kind, listeners: listeners, connections: clients.connections, signalHandler)
+        let connections = clients.connectionCount(at: listeners[0].address.ip)
+        let drill = FailoverDrill(client, kind, listeners: listeners, connections: connections, signalHandler)
         let failure =
             switch options.format {
             case .json: printDocument(drill, status)
@@ -101,12 +102,12 @@ struct FailoverDrillCommand: Command {
         Terminal.write(
             printable("\(kind.rawValue) of cluster \(status.cluster)'s leader; a test client requests \(targets)")
                 + "\n")
-        var report = FailoverDrillFormatter()
-        Terminal.write(FailoverDrillFormatter.heading + "\n")
+        var report = FailoverDrillFormatter(showsSurvival: clients.connectionCount(at: listeners[0].address.ip) > 0)
+        Terminal.write(report.heading + "\n")
         let error = runRounds(drill) { number, round, from, to in
             report.add(round)
             let leaders = printable("\(from) -> \(to ?? "?")")
-            for line in FailoverDrillFormatter.lines(number, round, leaders: leaders) { Terminal.write(line + "\n") }
+            for line in report.lines(number, round, leaders: leaders) { Terminal.write(line + "\n") }
         }
         for line in report.summary + report.explanationOfLosses(at: listeners[0].address.ip) {
             Terminal.write(line + "\n")

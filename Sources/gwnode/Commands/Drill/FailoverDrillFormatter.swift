@@ -3,8 +3,9 @@ import Posix
 /// Formats the measurements of a failover drill for the terminal.
 package struct FailoverDrillFormatter: Sendable {
     package private(set) var rounds: [FailoverDrillRoundResult] = []
+    private let showsSurvival: Bool
 
-    package init() {}
+    package init(showsSurvival: Bool = true) { self.showsSurvival = showsSurvival }
 
     /// Adds the measurements of one successful failover to the drill's summary.
     package mutating func add(_ round: FailoverDrillRoundResult) { rounds.append(round) }
@@ -12,25 +13,25 @@ package struct FailoverDrillFormatter: Sendable {
     private static let headings = ["DETECTION", "ELECTION", "ADDRESS", "FIRST ANSWER", "LOST"]
 
     /// The header of the failover drill's results table. Each measured failover is printed as a row below it.
-    package static let heading =
-        row("ROUND", headings, survived: "SURVIVED") + "  LEADER"
+    package var heading: String { row("ROUND", Self.headings, survived: "SURVIVED") + "  LEADER" }
     private static let columnWidth = 14
 
     /// Returns the rows of one round: one for the cluster and the first listener, and one for each further listener.
-    package static func lines(_ number: Int, _ round: FailoverDrillRoundResult, leaders: String) -> [String] {
-        let first = row("\(number)", cells(round), survived: survivedCell(round.listeners.first)) + "  \(leaders)"
+    package func lines(_ number: Int, _ round: FailoverDrillRoundResult, leaders: String) -> [String] {
+        let first = row("\(number)", Self.cells(round), survived: survivedCell(round.listeners.first)) + "  \(leaders)"
         let others = round.listeners.dropFirst().map { listener in
-            let cells = ["", "", "", listener.firstResponse.map(milliseconds) ?? "-", "\(listener.lost)"]
+            let cells = ["", "", "", listener.firstResponse.map(Self.milliseconds) ?? "-", "\(listener.lost)"]
             return row(" \(listener.protocolName)", cells, survived: survivedCell(listener))
         }
         return [first] + others
     }
 
-    private static func row(_ label: String, _ cells: [String], survived: String) -> String {
-        label.padded(to: 6) + cells.map { $0.leftPadded(to: columnWidth) }.joined() + survived.leftPadded(to: 10)
+    private func row(_ label: String, _ cells: [String], survived: String) -> String {
+        let row = label.padded(to: 6) + cells.map { $0.leftPadded(to: Self.columnWidth) }.joined()
+        return showsSurvival ? row + survived.leftPadded(to: 10) : row
     }
 
-    private static func survivedCell(_ listener: DrillListenerResult?) -> String {
+    private func survivedCell(_ listener: DrillListenerResult?) -> String {
         guard let connections = listener?.openConnections, connections.total > 0 else { return "-" }
         return "\(connections.survived)/\(connections.total)"
     }

@@ -62,7 +62,7 @@ import gwnode
                 openConnections: .init(survived: 1, closed: 6, timedOut: 2)),
         ]
         #expect(
-            [FailoverDrillFormatter.heading] + FailoverDrillFormatter.lines(3, round, leaders: "gw1 -> gw2") == [
+            [FailoverDrillFormatter().heading] + FailoverDrillFormatter().lines(3, round, leaders: "gw1 -> gw2") == [
                 "ROUND      DETECTION      ELECTION       ADDRESS  FIRST ANSWER          LOST  SURVIVED  LEADER",
                 "3             8.0 ms             -             -     1500.0 ms            12     10/10  gw1 -> gw2",
                 " HTTPS                                                 40.0 ms             2       1/9",

@@ -2,6 +2,25 @@
 package enum HelpText {
     private static let width = 80
     private static let indent = "  "
+    private static let introduction: String = """
+        gwnode is an HTTP gateway and load balancer with built-in failover.
+
+        Usage: gwnode COMMAND [OPTION]...
+        """
+
+    /// What `gwnode` prints without arguments.
+    package static var commonCommands: String {
+        let rows = CommandList.common.map { command in (command.syntax.name, command.syntax.summary) }
+        return """
+            \(introduction)
+
+            Common commands:
+            \(columns(rows))
+
+            Run `gwnode help` for all commands, and `gwnode help COMMAND` for examples.
+
+            """
+    }
 
     package static var overview: String {
         let topics = CommandHelpSection.allCases.map { topic in
@@ -9,9 +28,7 @@ package enum HelpText {
             return "\(topic.rawValue):\n" + columns(commands.map { ($0.name, $0.summary) })
         }
         return """
-            gwnode is an HTTP gateway and load balancer with built-in failover.
-
-            Usage: gwnode COMMAND [OPTION]...
+            \(introduction)
 
             \(topics.joined(separator: "\n\n"))
 

@@ -44,6 +44,13 @@ package enum CommandList {
         ReferenceCommand.self, CompletionsCommand.self, ManualCommand.self, VersionCommand.self, HelpCommand.self,
     ]
 
+    /// The commands of a first week, in the order in which a new user needs them.
+    static let common: [any Command.Type] = [
+        DemoCommand.self, InitCommand.self, JoinCommand.self, StatusCommand.self, EventsCommand.self,
+        RequestsCommand.self, ConfigEditCommand.self, ConfigRollbackCommand.self, CertificatesListCommand.self,
+        BackendDrainCommand.self, NodeDrainCommand.self, SnapshotSaveCommand.self,
+    ]
+
     package static let syntaxes = all.map { $0.syntax }
 
     static func command(named name: String) -> (any Command.Type)? { all.first { $0.syntax.name == name } }
@@ -53,6 +60,7 @@ package enum CommandList {
 
     /// Returns the command that a command line asks for. `words` does not include the program name.
     package static func parse(_ words: [String]) throws(UsageError) -> any Command {
+        if words.isEmpty { return HelpCommand(text: HelpText.commonCommands) }
         if words.count == 2, ["--help", "-h"].contains(words[1]), !group(words[0]).isEmpty {
             return HelpCommand(text: HelpText.group(words[0]))
         }

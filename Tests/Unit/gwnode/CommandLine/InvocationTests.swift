@@ -64,7 +64,7 @@ private let stale = AdminServices.Consistency.stale
 
 @Suite struct InvocationTests {
     private static let accepted: [Invocation] = [
-        Invocation("", "help", ["text": HelpText.overview]),
+        Invocation("", "help", ["text": HelpText.commonCommands]),
         Invocation("--help", "help", ["text": HelpText.overview]),
         Invocation("help", "help", ["text": HelpText.overview]),
         Invocation("help status", "help", ["text": help("status")]),
@@ -92,7 +92,7 @@ private let stale = AdminServices.Consistency.stale
             ["listen": SocketAddress("127.0.0.1:6432")!, "targets": [host("127.0.0.1", 5432)], "isTCP": true]),
         Invocation("demo", "demo", ["basePort": UInt16(8080), "sendsTraffic": true]),
         Invocation("demo --no-traffic", "demo", ["basePort": UInt16(8080)]),
-        Invocation("drill", "drill", ["kind": DrillFaultKind.transfer, "count": 5, "connections": 10]),
+        Invocation("drill", "drill", ["kind": DrillFaultKind.transfer, "count": 5]),
         Invocation(
             "drill --kind kill --count 30 --yes --format json --listener web --host a.test --connections 0", "drill",
             [

@@ -41,4 +41,9 @@ extension CommandSyntax: CustomTestStringConvertible {
         let overview = HelpText.overview.split(separator: "\n")
         #expect(overview.count { $0.hasPrefix("  \(syntax.name)  ") && $0.hasSuffix(syntax.summary) } == 1)
     }
+
+    @Test func commonCommandsFitOneScreen() {
+        let lines = HelpText.commonCommands.split(separator: "\n", omittingEmptySubsequences: false)
+        #expect(lines.count <= 24 && lines.allSatisfy { $0.count <= 80 })
+    }
 }

@@ -46,21 +46,21 @@ enum DemoBanner {
             description: "Set the addresses of the nodes.", command: "export GWNODE_ADMIN=\(admins)")
         return (usesDefaultPorts ? [] : [preparation]) + [
             TourStep(description: "Send a few requests. The backends take turns.", command: curl),
-            TourStep(
-                description: "Call the API with a key. Without one you get 401, and if you are too fast, 429.",
-                command: "curl -i -H 'apikey: \(DemoTraffic.Consumer.guest.key)' http://\(layout.virtualAddress)/api"),
-            TourStep(description: "Show the nodes and the backends.", command: "\(program) status"),
+            TourStep(description: "Show the nodes, and which one holds the address.", command: "\(program) status"),
             TourStep(
                 description:
                     "Kill the leader, gw\(leader). Half a second later, another node answers on the same address.",
                 command: "kill -9 \(pid ?? 0); sleep 0.5; \(curl)"),
             TourStep(description: "Show what happened.", command: "\(program) events"),
             TourStep(
-                description: "Drain a backend. No request is lost.",
-                command: "\(program) backend drain default \(layout.backend(1))"),
-            TourStep(
                 description: "Kill the leader five times and measure the failover.",
                 command: "\(program) drill --kind kill"),
+            TourStep(
+                description: "Call the API with a key. Without one you get 401, and if you are too fast, 429.",
+                command: "curl -i -H 'apikey: \(DemoTraffic.Consumer.guest.key)' http://\(layout.virtualAddress)/api"),
+            TourStep(
+                description: "Drain a backend. No request is lost.",
+                command: "\(program) backend drain default \(layout.backend(1))"),
         ]
     }
 

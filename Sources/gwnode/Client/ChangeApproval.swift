@@ -11,19 +11,27 @@ struct ChangeApproval {
         var warnings: [String]?
     }
 
-    private static let refusal = CommandError(
-        .failure, "nothing was changed, because the change is harmful; add --yes if it is intended")
-
+    private let confirmingFlag: String?
     private let isConfirmed: Bool
     private let isStrict: Bool
     private let readsStandardInput: Bool
     let isDryRun: Bool
 
-    init(_ arguments: ParsedArguments) {
-        (isConfirmed, isDryRun) = (arguments.has("--yes"), arguments.has("--dry-run"))
+    /// - Parameter flag: The command's own flag that confirms the harm, as `--yes` does.
+    init(_ arguments: ParsedArguments, confirmedBy flag: String? = nil) {
+        confirmingFlag = flag
+        (isConfirmed, isDryRun) = (
+            arguments.has("--yes") || flag.map(arguments.has) == true, arguments.has("--dry-run")
+        )
         readsStandardInput = arguments.operands.contains { ["-", "/dev/stdin"].contains($0) }
         isStrict =
             arguments.has("--strict") || !["", "0", "false"].contains(environmentVariable("GWNODE_STRICT") ?? "")
+    }
+
+    private var refusal: CommandError {
+        CommandError(
+            .failure,
+            "nothing was changed, because the change is harmful; add \(confirmingFlag ?? "--yes") if it is intended")
     }
 
     var refusesHarm: Bool { isStrict && !isConfirmed }
@@ -54,7 +62,7 @@ struct ChangeApproval {
         let response = try client.send(request.adding(refusesHarm ? ["strict=true"] : []), returnsRefusedReview: true)
         guard response.status >= 400 else { return }
         if let review = Self.document(in: response)?.review { show(review) }
-        throw Self.refusal
+        throw refusal
     }
 
     /// Sends a change that the node judges. Returns nil after a dry run.
@@ -104,7 +112,7 @@ struct ChangeApproval {
     }
 
     private func confirm(_ action: String) throws(CommandError) {
-        guard asks else { throw Self.refusal }
+        guard asks else { throw refusal }
         guard Terminal.ask(printable(action)) else { throw CommandError(.failure, "canceled; nothing was changed") }
     }
 

@@ -31,10 +31,10 @@ extension OptionSyntax {
     static let part = OptionSyntax.value("--part", "NAME", "Only this part, or only the main file if NAME is main.")
     static let ifRevision = OptionSyntax.value("--if-revision", "N", "Fail unless revision N is still in force.")
     /// The options that `ChangeApproval` reads.
-    static let approval: [OptionSyntax] = [
+    static let approval: [OptionSyntax] = confirmation + [flag("--dry-run", "Only show what the change would do.")]
+    static let confirmation: [OptionSyntax] = [
         flag("--yes", "Make a harmful change without asking. Without a terminal, gwnode warns and proceeds."),
         flag("--strict", "Fail instead of making a harmful change, unless --yes is given. Default: GWNODE_STRICT."),
-        flag("--dry-run", "Only show what the change would do."),
     ]
     /// The `--yes` of commands that recover a cluster.
     static let proceed = flag("--yes", "Proceed. Without --yes, this is only a dry run.")

@@ -228,9 +228,14 @@ extension ClusterTests {
                 "\(cluster.directory)/backup", try cluster.write("a long passphrase", to: "words")
             )
             try cluster.ask("a", ["snapshot", "save", backup, "--passphrase-file", passphrase])
+            try cluster.ask("a", ["snapshot", "save", "\(backup)-bare"])
             let authority = cluster.text(of: "a/data/tls/ca.crt")
             cluster.kill("a")
             try FileManager.default.removeItem(atPath: "\(cluster.directory)/a")
+
+            let refused = try cluster.run(
+                ["init", "--from", "\(backup)-bare", "--strict"] + cluster.machine("b", host: 2))
+            #expect(!refused.succeeded && refused.output.contains("add --without-key"), "\(refused.output)")
 
             let restore = ["init", "--from", backup]
             let output = try cluster.expectSuccess(
@@ -249,7 +254,7 @@ extension ClusterTests {
             for name in ["b", "c"] { cluster.kill(name) }
             let moved = IPAddress(v4: cluster.virtualAddress.ip.v4 + 1)
             let keyless = try cluster.expectSuccess(
-                restore + ["--without-key", "--address", "\(moved)"] + cluster.machine("d", host: 4))
+                restore + ["--strict", "--without-key", "--address", "\(moved)"] + cluster.machine("d", host: 4))
             try cluster.start("d")
             #expect(try cluster.ask("d", ["config", "show"]).contains("[\"\(moved)\"]"))
             try cluster.expectSuccess(joining(cluster, "e", host: 5, via: 4, JoinedCluster.token(in: keyless)))

@@ -99,9 +99,9 @@ struct BackupFile {
     }
 
     /// Says what is lost if the cluster is restored with these keys, or nil if nothing is.
-    var keyNotice: String? {
+    var keyLoss: String? {
         guard keyring.currentID != nil, keyring.current == nil else { return nil }
-        return "warning: the cluster's encryption key is not restored. Unless the nodes have it, the cluster gets a "
+        return "the cluster's encryption key is not restored. Unless the nodes have it, the cluster gets a "
             + "new one: ACME certificates are ordered again, and secrets and stored certificates must be added again. "
             + "If you have a copy of encryption.key, use --encryption-key FILE, or later `gwnode encryption-key import`."
     }

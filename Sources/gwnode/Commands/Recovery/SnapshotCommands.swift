@@ -22,7 +22,12 @@ struct SnapshotSaveCommand: Command {
             Secrets and private keys in it are sealed. To restore them, you need the cluster's encryption key: include \
             it with --passphrase-file, or save a node's encryption.key separately.
             """,
-        examples: [("gwnode snapshot save /var/backups/gwnode.snapshot", "Take a nightly backup from cron")])
+        examples: [
+            (
+                "gwnode snapshot save /var/backups/gwnode.snapshot --passphrase-file /root/passphrase",
+                "Take a nightly backup from cron, with the encryption key"
+            )
+        ])
 
     private let access: AdminClientOptions
     private let file: String
@@ -154,7 +159,7 @@ struct SnapshotRestoreCommand: Command {
         let incarnation = ClusterIncarnation(token: token, stateChecksum: archive.checksum, members: voters)
         try node.requireEmptyDirectory()
         try checkTLS(of: node.configuration, wasSecured: state.cluster.trust.authority != nil)
-        if let notice = backup.keyNotice { Terminal.writeNotice(notice) }
+        if let loss = backup.keyLoss { Terminal.writeNotice("warning: \(loss)") }
         guard isConfirmed else {
             throw CommandError(
                 .failure,
@@ -169,7 +174,7 @@ struct SnapshotRestoreCommand: Command {
         Terminal.write(
             """
             \(node.directory) holds \(summary(of: archive)), incarnation \(incarnation)
-            Next, on each other machine, before you start any node: gwnode snapshot restore FILE --config NODE-FILE --token \(token)\(keySource.option) --yes
+            Next, on each other machine with its own files, before you start any node: gwnode snapshot restore \(shellQuoted(file)) --config \(shellQuoted(configPath)) --token \(token)\(keySource.option) --yes
 
             """)
     }

@@ -27,7 +27,7 @@ struct InitCommand: Command {
             .value("--timing", "PROFILE", "Failure detection: fast, lan, calm, cautious or wan. Default: lan."),
             .value("--token-file", "FILE", "Use the join token in FILE, or - for standard input. Default: a new one."),
             .value("--from", "BACKUP", "Restore this backup instead of starting with a new configuration."),
-        ] + BackupKeySource.options
+        ] + BackupKeySource.options + OptionSyntax.confirmation
             + MachineOptions.syntax(defaultRaft: "its address in the virtual address's network"),
         summary: "Creates a cluster on this machine.",
         details: """
@@ -36,11 +36,12 @@ struct InitCommand: Command {
             run the command again: it changes nothing on a machine that has a node.
 
             Use --from only if no node of the old cluster is left. Changes made after the backup are lost. In another \
-            network, --address replaces the backup's virtual address.
+            network, --address replaces the backup's virtual address. A restore without the encryption key is a harmful \
+            change, which --without-key confirms.
             """,
         examples: [
             ("gwnode init --address 192.0.2.10 --to 192.0.2.21:8080,192.0.2.22:8080", "On the first machine"),
-            ("gwnode init --from gwnode.snapshot", "After losing all machines"),
+            ("gwnode init --from gwnode.snapshot --passphrase-file /root/passphrase", "After losing all machines"),
         ])
 
     private enum Source {
@@ -55,10 +56,12 @@ struct InitCommand: Command {
     private let timing: FailoverTimingProfile?
     private let tokenPath: String?
     private let machine: MachineOptions
+    private let approval: ChangeApproval
 
     init(_ arguments: ParsedArguments) throws(UsageError) {
         (source, timing) = (try Self.source(arguments), try arguments.choice("--timing"))
         (tokenPath, machine) = (arguments.value("--token-file"), try .init(arguments))
+        approval = ChangeApproval(arguments, confirmedBy: "--without-key")
     }
 
     private static func source(_ arguments: ParsedArguments) throws(UsageError) -> Source {
@@ -89,6 +92,7 @@ struct InitCommand: Command {
         if let node = try installation.configuredNode() { return try resume(node, installation) }
         let token = try tokenPath.map(JoinToken.init(file:)) ?? .random()
         let origin = try Origin(source)
+        if let loss = origin.backup?.keyLoss { try approval.approve(despite: loss, as: "Restore without the key") }
         let gateway = origin.gateway
         let timing = timing ?? origin.backup?.archive.timing
         let outline = ClusterOutline(
@@ -110,7 +114,6 @@ struct InitCommand: Command {
             try installation.finish(nodeFile: text)
             return record
         }
-        if let notice = origin.backup?.keyNotice { Terminal.writeNotice(notice) }
         if origin.backup != nil, timing == nil {
             Terminal.writeNotice(
                 "warning: this backup has no timing, so this node uses lan; you can change it in \(installation.nodeFile)"

@@ -104,11 +104,19 @@ package struct AdminClientOptions: Equatable, Sendable {
             }
         }
         if singleNode && addresses.count != 1 {
+            if expectsLocalService, LocalService.isStopped { throw CommandError(.usage, LocalService.startAdvice) }
             throw CommandError(.usage, "this command needs one node; select it with --config FILE or --admin ADDRESS")
         }
-        return ClusterAdminClient(
+        var client = ClusterAdminClient(
             addresses: addresses, token: try Self.token(tokenPath, allowsPipes: isTokenFromUser),
             identity: try Self.tls(certificate, authority: authority, allowsPipes: self.certificate != nil))
+        client.expectsLocalService = expectsLocalService
+        return client
+    }
+
+    private var expectsLocalService: Bool {
+        if let configPath { return configPath == ServiceEnvironment.nodeFile }
+        return addresses == nil && Self.variable("GWNODE_ADMIN") == nil
     }
 
     private static func token(_ path: String?, allowsPipes: Bool) throws(CommandError) -> AdminToken? {

@@ -20,9 +20,11 @@ package struct ClusterAdminClient: Sendable {
     private static let silentTargetTimeout = Nanoseconds.seconds(5)
     private static let reportTimeout = Nanoseconds.seconds(2)
 
-    private let addresses: [AdminAddress]
+    private var addresses: [AdminAddress]
     private let token: AdminToken?
     private let exchange: @Sendable (AdminClientRequest, AdminAddress) throws(AdminExchangeError) -> AdminClientResponse
+    /// Whether the user has named no other node than that of this machine's service.
+    var expectsLocalService: Bool = false
 
     /// Creates a client. If `identity` is set, TCP endpoints are contacted over TLS.
     package init(addresses: [AdminAddress], token: AdminToken? = nil, identity: AdminClientTLS? = nil) {
@@ -43,12 +45,15 @@ package struct ClusterAdminClient: Sendable {
 
     /// Returns a copy of this client that contacts only `endpoint`.
     func targeting(_ endpoint: AdminAddress) -> ClusterAdminClient {
-        ClusterAdminClient(addresses: [endpoint], token: token, exchange: exchange)
+        var client = self
+        client.addresses = [endpoint]
+        return client
     }
 
     /// A client that passes over older nodes, which would ignore `strict` and `validate` and make the change.
     var requiringReviews: ClusterAdminClient {
-        ClusterAdminClient(addresses: addresses, token: token) { request, address throws(AdminExchangeError) in
+        var client = ClusterAdminClient(addresses: addresses, token: token) {
+            request, address throws(AdminExchangeError) in
             let version: AdminClientResponse
             do throws(AdminExchangeError) { version = try send(.get("/v1/version"), to: address) } catch {
                 throw .notSent(error.reason)
@@ -61,6 +66,8 @@ package struct ClusterAdminClient: Sendable {
             }
             return try exchange(request, address)
         }
+        client.expectsLocalService = expectsLocalService
+        return client
     }
 
     /// A client for each of the nodes.
@@ -90,7 +97,7 @@ package struct ClusterAdminClient: Sendable {
             }
         }
         if let withoutQuorum { return withoutQuorum }
-        throw refusal ?? Self.unreachable(failures)
+        throw refusal ?? unreachable(failures)
     }
 
     /// Returns a copy of this client without the nodes whose version predates feature levels, because those nodes
@@ -108,7 +115,9 @@ package struct ClusterAdminClient: Sendable {
                 "\(oldNodes.joined(separator: ", ")): this node runs an older version of gwnode, which has no \(feature); upgrade it first"
             )
         }
-        return ClusterAdminClient(addresses: newNodes, token: token, exchange: exchange)
+        var client = self
+        client.addresses = newNodes
+        return client
     }
 
     /// Tries the nodes in order until one executes `request`. A request that may already have been executed is retried
@@ -142,7 +151,7 @@ package struct ClusterAdminClient: Sendable {
             case .failure(let error): failures.append("\(address): \(error.reason)")
             }
         }
-        throw unavailableError ?? Self.unreachable(failures)
+        throw unavailableError ?? unreachable(failures)
     }
 
     /// Sends `request` to the first available node and decodes the JSON response body as `type`.
@@ -268,7 +277,10 @@ package struct ClusterAdminClient: Sendable {
         return document
     }
 
-    private static func unreachable(_ failures: [String]) -> CommandError {
+    private func unreachable(_ failures: [String]) -> CommandError {
+        if expectsLocalService, LocalService.isStopped {
+            return CommandError(.unreachable, "no node answered: \(LocalService.startAdvice)")
+        }
         let reasons = failures.joined(separator: "; ")
         return CommandError(
             .unreachable, "no node answered (\(reasons)); is a node running, and is --admin or GWNODE_ADMIN correct?")

@@ -101,6 +101,13 @@ extension NodeConfiguration {
         }
     }
 
+    /// A wildcard on the listener's port also accepts the clients of the virtual addresses, which then get no sockets.
+    /// The loopback provider needs those sockets, because it holds an address by listening on it.
+    private func sharesWildcardWithVirtualAddresses(_ listener: Listener) -> Bool {
+        guard let own = listen[listener.name], virtualAddress != .loopback else { return false }
+        return own.ip.isUnspecified && own.port == listener.port && listener.addresses.isEmpty
+    }
+
     /// Returns a problem for each other socket of this process that would bind the same address and port as the
     /// listener.
     private func conflicts(of listener: Listener, with virtualAddresses: [IPAddress]) -> [String] {
@@ -115,6 +122,11 @@ extension NodeConfiguration {
             guard let endpoint = own.first(where: { listener.ports.contains($0.port) && $0.overlaps(on: virtual) })
             else {
                 return nil
+            }
+            if sharesWildcardWithVirtualAddresses(listener) {
+                guard endpoint.ip.isIPv4, !virtual.isIPv4 else { return nil }
+                return
+                    "listen.\(listener.name): \(endpoint) does not serve the virtual address \(virtual); use [::]:\(endpoint.port)"
             }
             let hint =
                 endpoint.ip == virtual ? "remove it, and set addresses on the listener" : "use another address or port"

@@ -192,4 +192,19 @@ private func problems(in text: String) -> [String] {
                 "listen.web: [::]:8091 is already used by the admin address; use another address or port",
             ])
     }
+
+    @Test(
+        arguments: [
+            ("0.0.0.0:80", "192.0.2.1", nil), ("[::]:80", "192.0.2.1", nil), ("[::]:80", "2001:db8::1", nil),
+            ("0.0.0.0:80", "2001:db8::1", "use [::]:80"), ("0.0.0.0:80", "127.0.0.100", "use another address or port"),
+        ] as [(String, String, String?)])
+    func wildcardConflictsOnlyWithAddressesThatItCannotServe(listen: String, virtual: String, hint: String?) throws {
+        let address = try #require(IPAddress(virtual))
+        let gateway = GatewayConfiguration(
+            virtualAddresses: [address], listeners: [Listener(name: "web", port: 80)], routes: [], upstreams: [])
+        let provider = address.isLoopback ? "'loopback'" : "'netlink', interface: 'eth0'"
+        let node = try read(file(rest: "listen: {web: '\(listen)'}, virtualAddress: {provider: \(provider)}"))
+        let conflict = node.conflicts(with: gateway).first
+        #expect(conflict?.split(separator: "; ").last.map(String.init) == hint)
+    }
 }

@@ -79,6 +79,7 @@ package final class GatewayNode: Sendable {
             ($0.isWitness, $0.timing, $0.confirmsChanges) = (
                 configuration.isWitness, configuration.timing.rawValue, true
             )
+            $0.nodeFile = absolutePath(path)
             $0.adoptsTLS = TLSRecordLayer.forThisMachine == .gwnode
             if hasPeerCache, !configuration.isWitness { $0.cacheSecret = cacheSecret }
         }

@@ -152,7 +152,7 @@ struct CertificatesInitCommand: Command {
             """
             \(files.certificate): the CA certificate; copy it to every node
             \(files.key): the CA key; keep it secret and off the nodes
-            Next: gwnode certificates issue NODEFILE --directory \(directory)
+            Next, with a node file that lists all peers: gwnode certificates issue \(ServiceEnvironment.nodeFile) --directory \(directory)
 
             """)
     }

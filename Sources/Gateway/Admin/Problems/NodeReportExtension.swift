@@ -69,6 +69,8 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var checkPrograms: [String]?
     /// The name of the node's timing profile. Nil for older versions.
     package var timing: String?
+    /// The absolute path of the node file. Nil for older versions.
+    package var nodeFile: String?
     /// Whether the node replies to a `ChangeConfirmation`.
     package var confirmsChanges = false
     /// How far the sender's wall clock is ahead of the receiver's, or nil if a delay could explain the difference.
@@ -160,6 +162,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case upstreamLoads = 188
         case repeatedScalingHooks = 189
         case load = 190
+        case nodeFile = 195
     }
 
     package func encoded(at now: Instant = .now(), wallTime: WallTime? = nil) -> [UInt8] {
@@ -223,6 +226,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if hasHandedOver { write(.hasHandedOver) { $0.write(true) } }
         if let checkPrograms { write(.checkPrograms) { $0.write(list: checkPrograms) { $0.write($1) } } }
         if let timing { write(.timing) { $0.write(timing) } }
+        if let nodeFile { write(.nodeFile) { $0.write(nodeFile) } }
         if confirmsChanges { write(.confirmsChanges) { $0.write(true) } }
         if let wallTime { write(.wallTime) { $0.write(wallTime) } }
         if let unreachablePeers { write(.unreachablePeers, unreachablePeers.write) }
@@ -307,6 +311,7 @@ package struct NodeReportExtension: Equatable, Sendable {
                     reader throws(BinaryDecodingError) in
                     try reader.readString("program", limit: GatewayLimits.nameBytes)
                 }
+            case .nodeFile: nodeFile = try attribute.readString("node file", limit: Self.maxAttributeBytes)
             case .timing: timing = try attribute.readString("timing", limit: GatewayLimits.nameBytes)
             case .confirmsChanges: confirmsChanges = try attribute.readBool("confirms changes")
             case .unreachablePeers: unreachablePeers = try UnreachablePeers(from: &attribute)

@@ -50,7 +50,7 @@ package final class AdminServerTLS {
             case .mutual:
                 .problem(
                     400, "this admin API needs TLS and a client certificate of the cluster's CA",
-                    hint: "use --config NODEFILE, or --ca, --certificate and --key")
+                    hint: "use --config with a node file, or --ca, --certificate and --key")
             case .serverOnly:
                 .problem(400, "this admin API needs TLS and a token", hint: "use https://, or --ca and --token-file")
             }

@@ -208,7 +208,8 @@ package struct ClusterStatusInputs: Sendable {
             cannotHoldAlone: reportExtension?.reasonNotToHoldAlone,
             timing: reportExtension?.timing, clockOffsetSeconds: reportExtension?.clockOffsetSeconds,
             cannotReach: reportExtension?.unreachablePeers?.lasting.map(\.number),
-            remedy: alive == nil ? remedy(for: member) : nil, load: reportExtension?.load)
+            remedy: alive == nil ? remedy(for: member) : nil, load: reportExtension?.load,
+            nodeFile: self.reportExtension(of: member.id)?.nodeFile)
     }
 
     private func remedy(for member: MemberDirectory.Entry) -> String? {

@@ -135,7 +135,8 @@ extension StatusDocument.Node {
     }
 
     func commandWithNodeFile(_ name: String) -> String {
-        remoteCommand("gwnode \(name) --config \(isService ? "/etc/gwnode/node.json5" : "NODEFILE")")
+        guard let path = isService ? "/etc/gwnode/node.json5" : nodeFile else { return "gwnode help \(name)" }
+        return remoteCommand("gwnode \(name) --config \(shellQuoted(path))")
     }
 }
 

@@ -154,6 +154,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var remedy: String?
         /// Absent if the node is unreachable or runs an older version.
         package var load: NodeLoad?
+        /// The path of the node file, as last reported. Absent while unknown, and for older versions.
+        package var nodeFile: String?
     }
 
     package struct Upstream: Codable, Equatable, Sendable {

@@ -28,7 +28,7 @@ final class RollbackController {
 
     init(_ context: NodeContext) {
         self.context = context
-        configPath = context.configPath.hasPrefix("/") ? context.configPath : "NODEFILE"
+        configPath = shellQuoted(absolutePath(context.configPath))
         file = RollbackFile(dataDirectory: context.configuration.dataDirectory)
         intactNode = file.load()
         isSaved = intactNode != nil

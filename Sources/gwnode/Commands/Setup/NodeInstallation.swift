@@ -28,7 +28,7 @@ struct NodeInstallation {
             throw CommandError(
                 .failure, "this machine has no systemctl; use --directory DIR, and start the node yourself")
         }
-        if let directory, absolute("\(directory)/admin.sock").utf8.count > UnixSocket.maxPathLength {
+        if let directory, absolutePath("\(directory)/admin.sock").utf8.count > UnixSocket.maxPathLength {
             throw CommandError(.failure, "the path of \(directory) is too long for a Unix socket; use a shorter one")
         }
     }
@@ -41,7 +41,7 @@ struct NodeInstallation {
     /// Continues with the previous node's data directory if the operator has chosen another one.
     mutating func keepDataDirectory(of previous: PreviousNodeFile) {
         if previous.file.string(at: ["dataDirectory"]) == dataDirectoryInFile { return }
-        movedDataDirectory = absolute(previous.node.dataDirectory)
+        movedDataDirectory = absolutePath(previous.node.dataDirectory)
     }
 
     /// This file exists while a command has written data that no node has used yet. It becomes the node file.
@@ -183,12 +183,6 @@ struct NodeInstallation {
                 "`systemctl \(arguments.joined(separator: " "))` failed with \(termination); see `journalctl -u gwnode`, "
                     + "and run this command again")
         }
-    }
-
-    private func absolute(_ path: String) -> String {
-        guard !path.hasPrefix("/"), let current = getcwd(nil, 0) else { return path }
-        defer { free(current) }
-        return "\(String(cString: current))/\(path)"
     }
 }
 

@@ -19,7 +19,7 @@ import Testing
             {
               "cluster" : "demo",
               "failover" : {
-                "command" : "gwnode run --config NODEFILE",
+                "command" : "gwnode help run",
                 "summary" : "it needs gw3",
                 "toleratedFailures" : 0
               },

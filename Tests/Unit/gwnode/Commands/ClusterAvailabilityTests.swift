@@ -104,6 +104,12 @@ import gwnode
         #expect(ClusterHealth(status).problems.contains { $0.subject == "link from gw2 to gw3" })
     }
 
+    @Test func nodeOnThisMachineIsStartedWithItsOwnFile() throws {
+        var status = try SampleStatus.degraded()
+        status.nodes[2].nodeFile = "/tmp/my demo/gw3.json5"
+        #expect(ClusterAvailability(status).failover().command == "gwnode run --config '/tmp/my demo/gw3.json5'")
+    }
+
     @Test func runningNodeIsNotToldToStart() throws {
         var status = try status("vvd")
         status.nodes[2].remedy = "gwnode join-tokens create"

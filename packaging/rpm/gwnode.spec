@@ -7,7 +7,8 @@ License: Apache-2.0 AND LGPL-2.1-or-later AND MIT AND Zlib AND BSD-3-Clause
 Group: System Environment/Daemons
 Packager: gwnode maintainers <maintainers@gwnode.invalid>
 Requires: ca-certificates
-Requires(post): coreutils, sed, shadow-utils, util-linux
+Requires(post): coreutils, grep, sed, shadow-utils, util-linux
+Recommends: logrotate
 
 # The RPM is built on Debian, and must not depend on that system's defaults.
 %global _binary_payload w12.zstdio

@@ -77,7 +77,6 @@ class Node:
         self.wait_for("a response at the virtual address", lambda: run(*command, check=False).stdout == GREETING)
 
     def rotate_logs(self) -> None:
-        self.write("/etc/logrotate.d/gwnode", example("operate/access-log.md", "postrotate"))
         self.run("logrotate --force /etc/logrotate.d/gwnode")
 
     @contextlib.contextmanager

@@ -65,6 +65,39 @@ def shares_only_its_logs(node):
         check(f"the log's group cannot run `{command}`", holds=not node.succeeds(f"runuser -u shipper -- {command}"))
 
 
+def rotates_without_losing_a_line(node: Node) -> None:
+    node.run(f"""(for batch in $(seq 1000); do
+            curl --silent --fail --rate 100/s "http://{VIP}/?numbered-$batch-[1-10]" > /dev/null
+            echo $((batch * 10)) > sent
+            [ ! -e rotated ] || break
+        done; touch finished) > /dev/null 2>&1 &""")
+    for _ in range(3):
+        node.wait_until(f"grep -q numbered {ACCESS_LOG}")
+        node.rotate_logs()
+    node.run("touch rotated")
+    node.wait_until(f"test -e finished && test $(zcat --force {ACCESS_LOG}* | grep -c numbered) = $(cat sent)")
+    is_readable = node.succeeds(f"runuser -u shipper -- zgrep numbered {ACCESS_LOG}.3.gz")
+    check(f"three rotations keep all {node.run('cat sent')} lines, and compress the older ones", holds=is_readable)
+
+
+def keeps_the_administrators_rotation(node: Node, package: Path) -> None:
+    rule = "/etc/logrotate.d/gwnode"
+    node.run(f"sed -i s/daily/weekly/ {rule}; mv {rule} /etc/logrotate.d/own; /usr/lib/gwnode/after-install")
+    check("the logs get no second rule", holds=not node.succeeds(f"test -e {rule}"))
+    node.run(f"mv /etc/logrotate.d/own {rule}")
+    node.install(package)
+    check("an upgrade keeps an edited rule", holds=node.succeeds(f"grep weekly {rule}"))
+
+
+def says_how_to_start_the_stopped_service(node: Node) -> None:
+    advice = "systemctl start gwnode"
+    for command in "status", "config show", "config rollback --strict", "requests", f"events --config {NODE_FILE}":
+        output = node.machine.execute(f"gwnode {command}").stdout
+        check(f"`gwnode {command}` suggests `{advice}`", holds=advice in output and "8091" not in output)
+    output = node.machine.execute("gwnode status --admin 127.0.0.1:8091").stdout
+    check("a command for another node does not", holds=advice not in output)
+
+
 def reads_keys_of_its_group(node):
     node.run("""openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 \\
         -subj /CN=shop.example.org -addext subjectAltName=DNS:shop.example.org \\
@@ -189,7 +222,7 @@ def is_removed_and_installed_again(node, package):
 
 
 def is_purged(node):
-    node.run("rm /etc/logrotate.d/gwnode; dpkg --purge gwnode; umount /var/{lib,cache}/gwnode")
+    node.run("dpkg --purge gwnode; umount /var/{lib,cache}/gwnode")
     node.run("rmdir /var/{lib,cache}/gwnode")
     left = node.run("find /etc /usr /var /run -name '*gwnode*'")
     check(f"a purge leaves no file {left}", holds=not left)
@@ -200,6 +233,7 @@ def operates(node, package):
     installs(node, package)
     starts_on_its_own_disks(node)
     shares_only_its_logs(node)
+    rotates_without_losing_a_line(node)
     upgrades_in_place(node, package)
     notices_another_installation(node)
     reads_keys_of_its_group(node)
@@ -212,6 +246,8 @@ def operates(node, package):
     runs_hooks(node)
     recovers_offline(node)
     is_removed_and_installed_again(node, package)
+    keeps_the_administrators_rotation(node, package)
+    says_how_to_start_the_stopped_service(node)
     is_purged(node)
 
 

@@ -48,7 +48,7 @@ package enum CommandList {
     static let common: [any Command.Type] = [
         DemoCommand.self, InitCommand.self, JoinCommand.self, StatusCommand.self, EventsCommand.self,
         RequestsCommand.self, ConfigEditCommand.self, ConfigRollbackCommand.self, CertificatesListCommand.self,
-        BackendDrainCommand.self, NodeDrainCommand.self, SnapshotSaveCommand.self,
+        BackendDrainCommand.self, NodeDrainCommand.self, NotificationsTestCommand.self, SnapshotSaveCommand.self,
     ]
 
     package static let syntaxes = all.map { $0.syntax }

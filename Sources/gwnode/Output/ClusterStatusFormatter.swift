@@ -13,6 +13,7 @@ package enum ClusterStatusFormatter {
         let limit = wide ? Int.max : width
         let verdict = ClusterHealth(status)
         var lines = ClusterProblemFormatter.lines(verdict.problems, coloured: coloured, width: limit)
+        lines += ClusterProblemFormatter.omission(of: verdict.omittedProblems ?? 0)
         if !lines.isEmpty { lines.append("") }
         lines += wrapped(headline(status), to: limit)
         lines += featureLevel(status).flatMap { wrapped($0, to: limit) }
@@ -70,7 +71,7 @@ package enum ClusterStatusFormatter {
     }
 
     static func conclusion(_ verdict: ClusterHealth, coloured: Bool) -> String {
-        let count = verdict.problems.count
+        let count = verdict.problems.count + (verdict.omittedProblems ?? 0)
         let isHealthy = verdict.condition == .healthy
         var text = isHealthy ? "healthy" : ""
         if count > 0 {

@@ -96,7 +96,8 @@ package struct StatusScreen {
         var lines = ClusterProblemFormatter.lines(explained, coloured: coloured, width: columns)
         lines += ClusterProblemFormatter.table(shown.dropFirst(explained.count)).lines(
             coloured: coloured, limit: columns)
-        lines += ClusterProblemFormatter.omission(of: health.problems.count - shown.count)
+        lines += ClusterProblemFormatter.omission(
+            of: health.problems.count - shown.count + (health.omittedProblems ?? 0))
         return lines + [""]
     }
 

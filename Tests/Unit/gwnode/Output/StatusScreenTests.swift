@@ -32,7 +32,7 @@ import gwnode
         #expect(lines.count < rows && lines.allSatisfy { $0.count <= columns }, "\(text)")
         let problems = lines.count { $0.hasPrefix("degraded: ") }
         let addresses = lines.count { $0.hasPrefix("virtual address ") }
-        #expect(text.contains("\nand \(32 - problems) more problems\n"), "\(text)")
+        #expect(text.contains("\nand \(40 - problems) more problems\n"), "\(text)")
         #expect(text.contains("--wide shows \(200 - addresses) more addresses"), "\(text)")
         #expect(text.contains("not held by any node") && text.contains("gw3   unreachable"), "\(text)")
     }
@@ -49,6 +49,7 @@ import gwnode
         var problem = try #require(ClusterHealth(status).problems.first)
         problem.what = String(repeating: "long ", count: 30)
         status.problems = Array(repeating: problem, count: 32)
+        status.omittedProblems = 8
         status.upstreams = Array(repeating: status.upstreams[0], count: 500)
         status.virtualAddresses = Array(repeating: status.virtualAddresses[0], count: 200)
         for index in status.virtualAddresses.indices { status.virtualAddresses[index].prefer = "gw\(index)" }

@@ -20,10 +20,19 @@ public final class ProcessHandle: Sendable {
 
     /// Returns whether the process has a pending SIGKILL or its main thread has exited.
     public static func isTerminating(_ pid: pid_t) -> Bool {
-        guard let status = try? readFile("/proc/\(pid)/status", limit: 65536) else { return false }
-        let lines = String(decoding: status, as: UTF8.self).split(separator: "\n")
+        let lines: [Substring] = statusLines(of: pid)
         let pendingSignals = lines.first { $0.hasPrefix("ShdPnd:") }.flatMap { UInt64($0.suffix(16), radix: 16) } ?? 0
         return pendingSignals & 1 << UInt64(SIGKILL - 1) != 0 || lines.contains { $0.hasPrefix("State:\tZ") }
+    }
+
+    /// Returns whether the main thread is runnable or in an uninterruptible wait, such as for a lock in the kernel.
+    public static func isBusy(_ pid: pid_t) -> Bool {
+        statusLines(of: pid).contains { line in line.hasPrefix("State:\tR") || line.hasPrefix("State:\tD") }
+    }
+
+    private static func statusLines(of pid: pid_t) -> [Substring] {
+        let status: [UInt8] = (try? readFile("/proc/\(pid)/status", limit: 65536)) ?? []
+        return String(decoding: status, as: UTF8.self).split(separator: "\n")
     }
 
     public func waitForExit(until deadline: Instant) -> Bool {

@@ -127,7 +127,8 @@ package final class GuardVirtualIPController: VirtualIPController {
         }
         let verdict = responsiveness.check(
             unconfirmedSince: supervisor.view.unconfirmedSince,
-            holdsUntil: held(in: view).isEmpty ? nil : view.state?.holdsUntil, at: now)
+            holdsUntil: held(in: view).isEmpty ? nil : view.state?.holdsUntil, at: now,
+            isBusy: { view.identity.map { identity in ProcessHandle.isBusy(identity.pid) } ?? false })
         if verdict.mustBeReplaced { supervisor.replaceGuard("does not respond") }
 
         if view.resignation == .carrierLost, supervisor.hasStaleInterface() {

@@ -26,6 +26,13 @@ import VirtualIP
         #expect(!verdict.hasMissedLease && !verdict.mustBeReplaced && verdict.nextCheck == at(1650))
     }
 
+    @Test mutating func aGuardThatWaitsForTheKernelGetsMoreTime() {
+        let busy = responsiveness.check(unconfirmedSince: at(110), holdsUntil: at(140), at: at(190)) { true }
+        #expect(!busy.hasMissedLease && busy.nextCheck == at(640))
+        let overdue = checkUnconfirmed(at: busy.nextCheck)
+        #expect(overdue.hasMissedLease && !overdue.mustBeReplaced && overdue.nextCheck == at(5110))
+    }
+
     @Test mutating func aLapseIsReportedOnlyOnceTheGuardResponds() {
         let late = checkUnconfirmed(at: at(150))
         let confirmed = responsiveness.check(unconfirmedSince: nil, holdsUntil: at(190), at: at(160))

@@ -281,24 +281,33 @@ package final class GatewayNode: Sendable {
         context.problems.isStopping.store(true, ordering: .relaxed)
         // The old process of an unconfirmed upgrade must go on, and waits for this one to exit before it rolls back.
         let stopsReplacedProcesses: Bool = isProven
-        let replacedDeadline = stopsReplacedProcesses ? Instant.now() + timeout + .seconds(1) : .zero
         if stopsReplacedProcesses { dataPlane.replacedProcesses.withLock { $0.terminate() } }
         // `members remove` on this node learns of its success when the admin API is gone.
         let isRemoved = failureReason == .removed
         if isRemoved { admin.stop() }
-        mover.handOverBeforeShutdown()
+        let stop = NodeStop(context)
+        let keepsVoting: Bool = !isRemoved && isProven
+        stop.handOver()
+        if keepsVoting { stop.awaitOtherVoters() }
         context.limits.stop()
         raft.perform { $0.shutDown() }
+        // No packet reaches these connections any more, so they would only hold up the drain.
+        if hasGuard { workers.dropConnections(Set(dataPlane.configuration?.virtualAddresses ?? [])) }
+        func haveReplacedProcessesEnded() -> Bool {
+            !stopsReplacedProcesses || dataPlane.replacedProcesses.withLock { $0.running.isEmpty }
+        }
+        // Losing the last channel counts as the old process's exit, which would confirm an unconfirmed upgrade.
+        if stopsReplacedProcesses { _ = inheritedConnections.takeChannels() }
+        var drainEnd: Instant = min(.now() + timeout, stop.deadline)
+        if keepsVoting {
+            drainEnd = stop.drain(until: drainEnd) { workers.haveExited && haveReplacedProcessesEnded() }
+        }
         // The guard has to keep announcing a moved address until the routers know its new route.
         withExtendedLifetime(routeController) {
             raft.stop(graceful: true)
             migration?.stop(isUpgrade: false)
-            // Losing the last channel counts as the old process's exit, which would confirm an unconfirmed upgrade.
-            if stopsReplacedProcesses { _ = inheritedConnections.takeChannels() }
-            workers.stop(drainingUntil: .now() + timeout)
-            sleep(until: replacedDeadline, checkingEvery: .milliseconds(20)) {
-                dataPlane.replacedProcesses.withLock { $0.running.isEmpty }
-            }
+            workers.stop(drainingUntil: drainEnd)
+            sleep(until: drainEnd + .seconds(1), checkingEvery: .milliseconds(20)) { haveReplacedProcessesEnded() }
             mover.forwarder?.finish()
         }
         if !isProven { addressHook?.suspend() }

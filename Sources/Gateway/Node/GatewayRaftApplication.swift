@@ -153,7 +153,7 @@ final class GatewayRaftApplication: RaftApplication {
         result.deadline = min(result.deadline, catchUp.deadline)
         loneHolder.didTurn()
         performOwnershipActions()
-        updateLastResorts(turn.raft)
+        updateLastResorts(turn.raft, connected: turn.connected)
         longLease.update(turn.raft, at: turn.now)
         // Tell the connection migration service which virtual addresses this node holds before publishing them, because
         // other threads may act on them immediately.
@@ -321,12 +321,17 @@ final class GatewayRaftApplication: RaftApplication {
         loneHolder.handleReleaseNotice(from: node, of: lastReports[node]?.report.heldAddresses ?? [])
     }
 
-    private func updateLastResorts(_ raft: RaftCoreStatus) {
+    private func updateLastResorts(_ raft: RaftCoreStatus, connected: [NodeID]) {
         let leader = raft.leader ?? state.cluster.leader?.node
         let withBadDisks = reportExtensions.compactMap { peer, report in report.impairments.affectVotes ? peer : nil }
         let successors = raft.membership.voters.filter { $0 != leader }
+        var leaving: [NodeID] = connected.filter { peer in lastReports[peer]?.reportExtension.stoppingFor != nil }
+        if ownership.withState({ $0.isStopping }) { leaving.append(raft.id) }
+        // A stopping node must not rank below one that is already down.
+        if !leaving.isEmpty { leaving += successors.filter { voter in voter != raft.id && !connected.contains(voter) } }
         var nodes = eligibility.lastResorts(
-            avoiding: state.cluster.drained.union(unfit.asSuccessors).union(withBadDisks), successors: successors)
+            avoiding: state.cluster.drained.union(unfit.asSuccessors).union(withBadDisks + leaving),
+            successors: successors)
         if !placements.isEmpty {
             let loans = state.cluster.loans.all
             let ofLeader = placements.lazy.filter { (loans[$0.key]?.node ?? leader) == leader }.map(\.value)

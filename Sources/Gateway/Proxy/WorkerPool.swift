@@ -19,6 +19,7 @@ package final class WorkerPool: Sendable {
         var nextListener = 0
         var threads: [Thread] = []
         var isStopping = false
+        var exitedThreads: Int = 0
         var hasTransparentListeners = false
         var isTransferredToNewProcess = false
         /// Listening sockets from the old process of an in-place upgrade that no listener has claimed yet.
@@ -103,7 +104,8 @@ package final class WorkerPool: Sendable {
                 signIn: signIn, admissions: admissions)
             let startupResult = try WorkerStartupResult()
             let engine = servesPeers ? .epoll : engine
-            let thread = try Thread(name: servesPeers ? "cache" : "\(options.threadName)-\(index)") {
+            let thread = try Thread(name: servesPeers ? "cache" : "\(options.threadName)-\(index)") { [weak self] in
+                defer { self?.state.withLock { $0.exitedThreads += 1 } }
                 if let processor { _ = clinux_pin_thread(processor) }
                 switch engine {
                 case .ioUring: start.run(IOUringEngine.self, startupResult)
@@ -306,14 +308,24 @@ package final class WorkerPool: Sendable {
     /// packets makes that safe.
     package func makeListenersTransparent() { state.withLock { $0.hasTransparentListeners = true } }
 
-    /// Stops the workers. They accept no more connections and close idle ones, and in-flight requests may finish until
-    /// `deadline`. Returns when all threads have exited.
-    package func stop(drainingUntil deadline: Instant = .zero) {
-        let threads = state.withLock { state -> [Thread] in
-            guard !state.isStopping else { return [] }
+    /// The workers accept no more connections and close idle ones, and in-flight requests may finish until `deadline`.
+    /// Another call replaces the deadline.
+    package func startDraining(until deadline: Instant) {
+        state.withLock { state in
             state.isStopping = true
+            guard state.exitedThreads < state.threads.count else { return }
             for worker in workers { post(.drain(until: deadline), to: worker) }
             peerCacheWorker?.post(.drain(until: deadline))
+        }
+    }
+
+    package var haveExited: Bool { state.withLock { $0.exitedThreads >= $0.threads.count } }
+
+    /// Drains the workers, and returns when all threads have exited.
+    package func stop(drainingUntil deadline: Instant = .zero) {
+        startDraining(until: deadline)
+        let threads = state.withLock { state -> [Thread] in
+            defer { state.threads = [] }
             return state.threads
         }
         for thread in threads { thread.join() }

@@ -200,6 +200,7 @@ package struct AddressOwnership: Sendable {
     private var isBusy: Bool { move != nil || isReserved }
     private var acceptsRequests: Bool { !isBusy && stop == nil }
 
+    package var isStopping: Bool { stop != nil }
     package var isReadyToStop: Bool { if case .ready = stop { true } else { false } }
 
     private var stopDeadline: Instant { if case .waiting(_, let deadline) = stop { deadline } else { .distantFuture } }

@@ -91,6 +91,8 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var upstreamLoads: [String: UpstreamLoad] = [:]
     /// The latest results of the scaling hooks that the node has repeated. The log takes only a decision's first result.
     package var repeatedScalingHooks: [ScalingHookResultCommand] = []
+    /// How long ago the node began to stop, or nil if it is not stopping.
+    package var stoppingFor: Nanoseconds?
 
     package var ownsForwardedConnections: Bool { forwarding?.ownedConnections ?? 0 > 0 }
 
@@ -163,6 +165,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case repeatedScalingHooks = 189
         case load = 190
         case nodeFile = 195
+        case stoppingFor = 197
     }
 
     package func encoded(at now: Instant = .now(), wallTime: WallTime? = nil) -> [UInt8] {
@@ -235,6 +238,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if let canWatchKubernetes { write(.canWatchKubernetes) { $0.write(canWatchKubernetes) } }
         if let promptlyServedChange { write(.promptlyServedChange) { $0.write(promptlyServedChange.number) } }
         if let load { write(.load, load.write) }
+        if let stoppingFor { write(.stoppingFor) { $0.write(stoppingFor.count) } }
         if let longLease { write(.longLease, longLease.write) }
         writeInParts(.activeRequests, Array(activeRequests.prefix(Self.maxBackends))) { writer, entry in
             writer.write(entry.key)
@@ -323,6 +327,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .canWatchKubernetes: canWatchKubernetes = try attribute.readBool("can watch Kubernetes")
             case .promptlyServedChange: promptlyServedChange = LogIndex(try attribute.read())
             case .load: load = try NodeLoad(from: &attribute)
+            case .stoppingFor: stoppingFor = Nanoseconds(try attribute.read(UInt64.self))
             case .longLease: longLease = try LongLeaseStatus(from: &attribute)
             case .activeRequests:
                 let counts = try attribute.readList("active requests", limit: Self.maxPartLength) {

@@ -87,13 +87,9 @@ final class VirtualIPMover: Sendable {
         done()
     }
 
-    /// Blocks until this node has given up its addresses and leadership, or has failed to.
-    func handOverBeforeShutdown() {
-        request { $0.requestStop(waitingUntil: .now() + settings.maxWaitBeforeStop) }
-        sleep(until: .distantFuture, checkingEvery: .milliseconds(1)) {
-            raft.hasStopped || ownership.withState { $0.isReadyToStop }
-        }
-    }
+    func requestStop() { request { $0.requestStop(waitingUntil: .now() + settings.maxWaitBeforeStop) } }
+
+    var isReadyToStop: Bool { ownership.withState { $0.isReadyToStop } }
 
     /// Call this after each turn of the consensus loop.
     func didPublishView() { if ownership.withState({ $0.move != nil }) { viewChanged.signal() } }
@@ -110,7 +106,7 @@ final class VirtualIPMover: Sendable {
     private func run() {
         // Clients wait while their connections are frozen, and busy workers must not prolong that.
         ThreadPriority.raiseBelowConsensus()
-        while !ownership.withState({ $0.isReadyToStop }) {
+        while !isReadyToStop {
             _ = wait(until: .distantFuture)
             guard let purpose = ownership.withState({ $0.move }) else { continue }
             var run = Run(move: PlannedMove(purpose, id: .random(in: 1 ... .max), settings))

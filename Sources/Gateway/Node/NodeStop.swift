@@ -1,0 +1,103 @@
+import Admin
+import Model
+import Posix
+import Proxy
+import Raft
+import State
+import VirtualIP
+
+/// The waits of a stopping node, which share one deadline. docs/internals/addresses.md explains their order.
+struct NodeStop {
+    /// The time that a stop has besides its `moveTimeout`. By default, the sum is 10 s below the unit's `TimeoutStopSec`.
+    private static let baseTimeout: Nanoseconds = .seconds(25)
+    /// How long a drain continues while it may be what keeps the virtual addresses from being served.
+    private static let outageTolerance: Nanoseconds = .seconds(1)
+    private static let pollInterval: Nanoseconds = .milliseconds(2)
+
+    private let context: NodeContext
+    private let startedAt: Instant = .now()
+
+    init(_ context: NodeContext) { self.context = context }
+
+    var deadline: Instant {
+        startedAt + Self.baseTimeout + (context.configuration.moveTimeout ?? NodeConfiguration.defaultDrainTimeout)
+    }
+
+    /// Blocks until this node has given up its addresses and leadership, or has failed to.
+    func handOver() {
+        reportProgress()
+        context.mover.requestStop()
+        wait(until: deadline) { context.raft.hasStopped || context.mover.isReadyToStop }
+    }
+
+    /// Stays while the quorum needs this node because a drain has made two restarts overlap.
+    func awaitOtherVoters() {
+        let readyAt = Instant.now()
+        if mayLeave(drainedFrom: startedAt, until: readyAt) { return }
+        Log.info("stopping: waiting for another voter to return, because the quorum needs this node")
+        // The node may be elected meanwhile, and must then serve.
+        context.raft.perform { application in application.blockIngress(.nothing, for: []) }
+        context.workers.endDeparture()
+        wait(until: deadline) { mayLeave(drainedFrom: startedAt, until: readyAt) }
+    }
+
+    /// Lets requests finish while the node still votes. It accepts no clients any more, so it hurries if no other node
+    /// serves the virtual addresses.
+    ///
+    /// - Returns: The time until which the remaining requests may continue without Raft.
+    func drain(until end: Instant, isFinished: () -> Bool) -> Instant {
+        let drainStart = Instant.now()
+        var (lastBusy, lastServed) = (drainStart, drainStart)
+        context.workers.startDraining(until: end)
+        wait(until: end) {
+            guard let view = context.view.current, !context.raft.hasStopped else { return true }
+            let now = Instant.now()
+            let servesAddresses: Bool = servesAddresses(view)
+            if servesAddresses, view.raft.role == .leader { return true }
+            if !servesAddresses || hasOtherHolder(view) { lastServed = now }
+            if now - lastServed >= Self.outageTolerance { return true }
+            guard isFinished() else {
+                lastBusy = now
+                return false
+            }
+            let wasBrief: Bool = lastBusy - drainStart < Self.outageTolerance
+            return wasBrief || mayLeave(drainedFrom: drainStart, until: lastBusy)
+        }
+        guard let view = context.view.current, servesAddresses(view) else { return end }
+        return min(end, lastServed + Self.outageTolerance)
+    }
+
+    private func servesAddresses(_ view: ClusterStateView) -> Bool {
+        view.state.configuration?.virtualAddresses.isEmpty == false
+            && context.dataPlane.reportExtension.current.canHoldAddresses == true
+    }
+
+    private func hasOtherHolder(_ view: ClusterStateView) -> Bool {
+        view.connected.contains { peer in view.lastReports[peer]?.report.heldAddresses.isEmpty == false }
+    }
+
+    private func mayLeave(drainedFrom start: Instant, until end: Instant) -> Bool {
+        guard let view = context.view.current, !context.raft.hasStopped else { return true }
+        let delay = StopDelay(
+            of: view.raft.id, voters: Array(view.raft.membership.voters), connected: view.connected,
+            stops: view.lastReports.compactMapValues(\.reportExtension.stoppingFor))
+        return Instant.now() >= end + delay.limit(afterDraining: Self.rounded(end - start))
+    }
+
+    private func wait(until end: Instant, for isDone: () -> Bool) {
+        sleep(until: end, checkingEvery: Self.pollInterval) {
+            reportProgress()
+            return isDone()
+        }
+    }
+
+    private func reportProgress() {
+        let elapsed: Nanoseconds = Self.rounded(Instant.now() - startedAt)
+        guard context.dataPlane.reportExtension.current.stoppingFor != elapsed else { return }
+        context.dataPlane.reportExtension.update { report in report.stoppingFor = elapsed }
+        context.events.post(.perform {})
+    }
+
+    /// With whole seconds, reports are rare, and a prompt stop delays nobody.
+    private static func rounded(_ duration: Nanoseconds) -> Nanoseconds { .seconds(UInt64(duration.seconds.rounded())) }
+}

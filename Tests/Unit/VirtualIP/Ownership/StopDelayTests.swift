@@ -1,0 +1,34 @@
+import Posix
+import Raft
+import Testing
+import VirtualIP
+
+/// Node 2 stops, and has drained for 3 s.
+@Suite struct StopDelayTests {
+    private let first: NodeID = NodeID(1)
+    private let second: NodeID = NodeID(2)
+    private let third: NodeID = NodeID(3)
+
+    private func limit(voters: [NodeID]? = nil, connected: [NodeID], stops: [NodeID: Nanoseconds] = [:]) -> Nanoseconds
+    {
+        StopDelay(of: second, voters: voters ?? [first, second, third], connected: connected, stops: stops)
+            .limit(afterDraining: .seconds(3))
+    }
+
+    @Test func aSpareVoterLeavesAtOnce() { #expect(limit(connected: [first, third]) == .zero) }
+
+    @Test func aNeededVoterMakesUpForTheLongerDrain() {
+        #expect(limit(connected: [first]) == .seconds(3))
+        #expect(limit(connected: [first], stops: [third: .seconds(10)]) == .seconds(10))
+    }
+
+    @Test func stoppingNodesDoNotWaitForEachOther() {
+        #expect(limit(connected: [first, third], stops: [first: .seconds(5)]) == .seconds(5))
+        #expect(limit(connected: [first, third], stops: [third: .seconds(5)]) == .zero)
+    }
+
+    @Test func nobodyWaitsForAQuorumThatIsLostAnyway() {
+        #expect(limit(connected: []) == .zero)
+        #expect(limit(voters: [first, second], connected: [first]) == .zero)
+    }
+}

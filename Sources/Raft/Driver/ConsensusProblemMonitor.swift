@@ -32,6 +32,7 @@ struct ConsensusProblemMonitor {
     private(set) var problems: [ConsensusProblem] = []
     private(set) var nextCheck = Instant.zero
     private var stuckFollowers = StuckFollowerDetector()
+    private var joinGrace: JoinGracePeriod = JoinGracePeriod()
     /// The time since which this node has reached a majority of the voters without knowing a leader.
     private var leaderlessSince: Instant?
     /// The index of the leader's snapshot that could not be loaded, and the reason.
@@ -50,8 +51,9 @@ struct ConsensusProblemMonitor {
     ) {
         nextCheck = now + Self.checkInterval
         if let index = snapshot?.index, status.applied >= index { snapshot = nil }
-        var found =
-            peers.compactMap(Self.refusalProblem) + peers.filter(\.losesLargePackets).map(Self.packetLossProblem)
+        let excused = joinGrace.excusedPeers(among: peers.map { peer in (peer.id, peer.refusal) }, at: now)
+        var found = peers.filter { peer in !excused.contains(peer.id) }.compactMap(Self.refusalProblem)
+        found += peers.filter(\.losesLargePackets).map(Self.packetLossProblem)
         found += peers.compactMap(Self.cloneProblem) + [leaderProblem(status, peers, at: now)].compactMap(\.self)
         found += implausibleTerms.sorted { $0.key < $1.key }.map { Self.termProblem($1, of: $0, in: status.term) }
         found += storage + [snapshotLoadProblem, replicationProblem(status, at: now)].compactMap(\.self)

@@ -60,8 +60,8 @@ extension PeerTransport {
         if hasTrustedKey(connection, of: node) { return nil }
         if policy.keys?[node] != nil { return "its key is not the one that the cluster knows for node \(node)" }
         return
-            "node \(local.id) has not learned that node \(node) has joined; if this lasts, start or upgrade a member "
-            + "that both know, or replace node \(local.id)"
+            "node \(local.id) \(JoinGracePeriod.phrase) node \(node) has joined; if this lasts, start or upgrade a "
+            + "member that both know, or replace node \(local.id)"
     }
 
     private func refuse(_ connection: PeerConnection, _ error: TLSError, at now: Instant) {

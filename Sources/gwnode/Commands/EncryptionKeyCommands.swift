@@ -39,7 +39,7 @@ struct EncryptionKeyRotateCommand: Command {
 
     func run() throws(CommandError) {
         let client = try access.makeClient()
-        let id = try client.send(expecting: NewEncryptionKeyDocument.self, .post("/v1/encryption-key/rotate", [])).id
+        var id = try client.send(expecting: NewEncryptionKeyDocument.self, .post("/v1/encryption-key/rotate", [])).id
         var key = try client.send(expecting: EncryptionKeyDocument.self, .get("/v1/encryption-key"))
         var deadline = Instant.now() + Self.stallTimeout
         while key.id != id || !key.sealedWithEarlierKeys.isEmpty {
@@ -52,6 +52,8 @@ struct EncryptionKeyRotateCommand: Command {
                 deadline = .now() + Self.stallTimeout
             }
             key = next
+            // A parallel rotation may have superseded this one, and replaces the old key just as well.
+            id = key.nextId ?? key.id ?? id
         }
         let sealed = counted(key.sealedValues, "value")
         Terminal.write(printable("the encryption key is now \(id), and it seals \(sealed); take a new backup") + "\n")

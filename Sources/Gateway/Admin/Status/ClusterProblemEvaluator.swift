@@ -19,7 +19,7 @@ package enum ClusterProblemEvaluator {
         managedCertificates, blockedForwarding, missingFailover, brokenLinks, mixedTiming, wrongClocks, failedScaling,
         unavailableUpstreams, upstreamsWithoutSelection, downBackends, busyBackends, unmetNeeds,
         addressesWithoutStandby,
-        unknownPreferredNodes, unclaimedExclusiveAddresses,
+        unknownPreferredNodes, unclaimedExclusiveAddresses, drainedCluster,
     ]
 
     /// A problem that a rule has detected in the cluster status. It has no start time, because the status does not
@@ -187,6 +187,17 @@ package enum ClusterProblemEvaluator {
                     + "migrate, such as downloads and gRPC streams; let the network pass frames with a foreign source "
                     + "address, or set forwardConnections: false in the node files")
         }
+    }
+
+    @Sendable private static func drainedCluster(_ status: StatusDocument) -> [Finding] {
+        let gateways: [StatusDocument.Node] = status.nodes.filter { node in !status.isWitness(node) }
+        guard gateways.count > 1, gateways.allSatisfy(\.drained) else { return [] }
+        return [
+            Finding(
+                subject: "drained nodes", severity: .warning, summary: "all gateways are drained",
+                effect: "/readyz fails on all of them, so a load balancer that follows it has no node left",
+                command: "gwnode node undrain \(gateways[0].id)")
+        ]
     }
 
     @Sendable private static func nodes(_ status: StatusDocument) -> [Finding] {

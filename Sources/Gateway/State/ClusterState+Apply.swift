@@ -37,6 +37,8 @@ extension ClusterState {
         case .changeCertificates(let change): apply(change)
         case .changeSecrets(let change): apply(change)
         case .changeIssuerKeys(let change): apply(change)
+        case .conditional(let command, let precondition):
+            if let refusal = precondition.refusal(in: self) { .refused(refusal) } else { apply(command) }
         case .recordCrash(let crash): apply(crash)
         case .updateProblems(let update): apply(update)
         case .raiseLevel(let level, let author, let time): raise(to: level, author: author, at: time)

@@ -49,6 +49,8 @@ package enum ClusterStateCommand: Equatable, Sendable {
     /// Raises the cluster's feature level, which determines the formats that all members must be able to read. The
     /// level never decreases.
     case raiseLevel(FeatureLevel, author: String, at: WallTime)
+    /// A command that is refused unless the precondition holds. It must not be conditional itself.
+    indirect case conditional(ClusterStateCommand, on: CommandPrecondition)
 
     /// Upper bounds on the contents of one command. A command that exceeds them is refused before it enters the log.
     package enum Limit {

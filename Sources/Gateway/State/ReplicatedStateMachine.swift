@@ -69,6 +69,7 @@ extension ClusterStateCommand {
     /// served in a way that a node cannot rediscover by itself.
     fileprivate var isDurableChange: Bool {
         switch self {
+        case .conditional(let command, _): command.isDurableChange
         case .changeSecrets: true
         case .signOut, .importConsumers: true
         case .changeAdminToken: true

@@ -25,6 +25,8 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
     /// The backend cannot be selected, because it is down or not enabled.
     case unusableBackend(BackendKey, state: String)
     case lastBackend(BackendKey)
+    /// A `CommandPrecondition` no longer holds.
+    case concurrentChange
     case staleTerm(Term, current: Term)
     case member(MemberChangeRefusal)
     case secret(SecretChangeRefusal)
@@ -38,11 +40,17 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
     /// The change needs a cluster feature level that the software versions of the listed members do not support.
     case unsupportedByMembers(FeatureLevelRequirement, [String])
 
+    /// Whether another change came between the proposer's checks and its command.
+    package var isConflict: Bool {
+        if case .revisionConflict = self { true } else { self == .concurrentChange }
+    }
+
     /// Whether the same command can succeed later without another change by the operator.
     package var isRetryable: Bool {
         switch self {
         case .trust(let refusal): refusal.isRetryable
         case .member(let refusal): refusal.isRetryable
+        case .concurrentChange: true
         case .secret: false
         case .adminToken, .unusableBackend, .lastBackend: false
         case .revisionConflict, .keyConflict, .unknownBackend, .unknownUpstream, .staleTerm, .registration, .tooMany,
@@ -63,6 +71,8 @@ package enum StateCommandRefusal: Error, Equatable, Sendable, CustomStringConver
             "backend \(backend) is \(state); only a healthy, enabled backend can be selected"
         case .lastBackend(let backend):
             "\(backend.address) has just become the last active backend of \(backend.upstream); drain one at a time"
+        case .concurrentChange:
+            "other changes kept coming first, so nothing was changed; try again"
         case .unknownUpstream(let name):
             "there is no upstream \(name)"
         case .staleTerm(let term, let current):

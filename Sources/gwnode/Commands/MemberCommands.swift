@@ -178,7 +178,7 @@ struct MembersRemoveCommand: Command {
         }
         let name = "\(printable(member.name)) (\(member.id))"
         let isResponder = (try? client.send(expecting: NodeDocument.self, .get("/v1/node")))?.id == member.id
-        try client.send(.delete("/v1/members/\(member.id)" + (isForced ? "?force=true" : "")))
+        try approval.sendApproved(.delete("/v1/members/\(member.id)" + (isForced ? "?force=true" : "")), client)
         if refusal != nil { return Terminal.write("\(name) will be removed once the others can do without it\n") }
         guard try client.waitForRemoval(of: member.id, isResponder: isResponder, RemovalDelay.limit + .seconds(10))
         else {

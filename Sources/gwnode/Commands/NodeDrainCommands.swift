@@ -44,7 +44,8 @@ struct NodeDrainCommand: Command {
         let before = try client.status()
         if waits { try checkWaiting(for: member, before) }
         guard try approval.approve(.drain(member, before), as: "Drain \(name)") else { return }
-        try client.send(.put("/v1/members/\(member.id)/drain" + (waits ? "?wait=true" : ""), []))
+        let path = "/v1/members/\(member.id)/drain"
+        try approval.sendApproved(.put(path + (waits ? "?wait=true" : ""), []), client)
         let last = try follow(member, named: name, client)
         report(on: member, named: name, from: before, to: last, client)
         guard approval.refusesHarm else { return }
@@ -52,9 +53,12 @@ struct NodeDrainCommand: Command {
         let isSafe = try client.wait(Self.reportTimeout) { status in
             !status.nodes.contains { $0.id == member.id && $0.drain?.safeToSwitchOff == false }
         }
-        guard isSafe else {
+        if isSafe { return }
+        // A drain that stayed would count against the next attempt on every other node.
+        guard !member.drained, (try? client.send(.delete(path))) != nil else {
             throw CommandError(.failure, "\(name) stays drained, but is not safe to switch off; see `gwnode status`")
         }
+        throw CommandError(.failure, "\(name) is not safe to switch off, so the drain was undone; see `gwnode status`")
     }
 
     private func report(

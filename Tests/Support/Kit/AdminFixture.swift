@@ -171,7 +171,9 @@ final class FakeNode: AdminServices {
         completion(commit(.register(change)).map { $0 == .unchanged })
     }
 
-    func deregister(_ key: BackendRegistrationKey, _ completion: @escaping AdminCompletion<Void>) {
+    func deregister(
+        _ key: BackendRegistrationKey, _ options: ReviewOptions, _ completion: @escaping AdminCompletion<Void>
+    ) {
         let removal = BackendRegistrationRemoval(key: key, at: WallTime(millisecondsSince1970: 0))
         completion(commit(.deregister(removal)).map { _ in })
     }
@@ -198,7 +200,10 @@ final class FakeNode: AdminServices {
         completion(.success(()))
     }
 
-    func changeMember(_ change: MemberChangeCommand, isForced: Bool, _ completion: @escaping AdminCompletion<Void>) {
+    func changeMember(
+        _ change: MemberChangeCommand, isForced: Bool, _ options: ReviewOptions,
+        _ completion: @escaping AdminCompletion<Void>
+    ) {
         storage.withLock { $0.memberRequests.append(change.request) }
         if change.request == .remove(NodeID(9)) {
             return completion(.failure(.refused(.member(.notMember(NodeID(9))))))

@@ -6,9 +6,6 @@ import State
 extension AdminHandler {
     typealias Rejection = ParsedAdminOperation.Rejection
 
-    /// The maximum number of attempts at a change that keeps conflicting with concurrent ones from other nodes.
-    private static let maxAttempts = 50
-
     func serve(
         _ operation: ConfigurationOperation, for principal: AdminPrincipal, _ options: ReviewOptions,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
@@ -151,7 +148,7 @@ extension AdminHandler {
     ///     text or with the cluster.
     func change(
         expecting expected: [ConfigurationRevision]?, _ options: ReviewOptions, unverified: ConfigurationUpload? = nil,
-        attemptsLeft: Int = maxAttempts, _ respond: @escaping @Sendable (AdminResponse) -> Void,
+        attemptsLeft: Int = AdminLimits.maxAttempts, _ respond: @escaping @Sendable (AdminResponse) -> Void,
         plan: @escaping @Sendable (ClusterState) throws(Rejection) -> PlannedChange
     ) {
         services.readState(options.isDryRun ? .stale : .linearizable) { result in
@@ -189,7 +186,7 @@ extension AdminHandler {
                 return respond(planned.makeResponse(document).markedUnchanged())
             }
             services.apply(upload) { result in
-                guard case .failure(.refused(.revisionConflict)) = result, attemptsLeft > 1 else {
+                guard case .failure(.refused(let refusal)) = result, refusal.isConflict, attemptsLeft > 1 else {
                     return respond(Self.response(result) { planned.makeResponse(RevisionDocument($0)) })
                 }
                 let expected = planned.isBoundToState ? [state.revision] : expected

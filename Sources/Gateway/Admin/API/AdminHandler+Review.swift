@@ -36,23 +36,33 @@ extension AdminHandler {
     }
 }
 
+extension MemberChangeCommand.Request {
+    package func proposedChange(in status: StatusDocument) -> ProposedChange? {
+        switch self {
+        case .drain(let id), .drainWithoutTimeout(let id):
+            status.nodes.first { $0.id == id.number }.map { .drain($0, status) }
+        case .remove(let id): status.nodes.first { $0.id == id.number }.map { .memberRemoval($0, status) }
+        case .add, .promote, .demote, .undrain: nil
+        }
+    }
+}
+
 extension ParsedAdminOperation {
     static func reviewOptions(_ request: AdminRequest) throws(Rejection) -> ReviewOptions {
         guard [nil, "only"].contains(request.query["validate"]) else {
             throw rejection(400, "invalid parameter validate", "use validate=only, or omit it")
         }
-        return ReviewOptions(
+        var options = ReviewOptions(
             isStrict: try isTrue("strict", in: request), isConfirmed: try isTrue("confirm", in: request),
             isDryRun: request.query["validate"] != nil)
+        options.request = request.pending
+        return options
     }
 
     fileprivate func proposedChange(in status: StatusDocument) -> ProposedChange? {
         switch self {
         case .setMode(let backend, let mode): return .backendMode([backend], mode, status)
-        case .changeMember(.drain(let id), _), .changeMember(.drainWithoutTimeout(let id), _):
-            return status.nodes.first { $0.id == id.number }.map { .drain($0, status) }
-        case .changeMember(.remove(let id), _):
-            return status.nodes.first { $0.id == id.number }.map { .memberRemoval($0, status) }
+        case .changeMember(let request, _): return request.proposedChange(in: status)
         case _: return nil
         }
     }

@@ -119,12 +119,13 @@ package struct AdminHandler: Sendable {
             listRegistrations(in: upstream, consistency, respond)
         case .register(let key, let registration): register(registration, as: key, respond)
         case .deregister(let key):
-            services.deregister(key) { result in
+            services.deregister(key, options) { result in
                 respond(Self.response(result) { .json(AcceptedDocument(accepted: true)) })
             }
         case .trust(let operation): serve(operation, author: author, respond)
         case .changeMember(let memberRequest, let isForced):
-            services.changeMember(MemberChangeCommand(memberRequest, author: author, at: .now()), isForced: isForced) {
+            let change = MemberChangeCommand(memberRequest, author: author, at: .now())
+            services.changeMember(change, isForced: isForced, options) {
                 respond(Self.response(accepting: $0))
             }
         case .transferLeadership(let target):
@@ -241,7 +242,7 @@ package struct AdminHandler: Sendable {
         case .adminToken(.exists): 409
         case .revisionConflict, .keyConflict: 412
         case .trust(.unknownToken): 404
-        case .trust, .unusableBackend, .lastBackend: 409
+        case .trust, .unusableBackend, .lastBackend, .concurrentChange: 409
         case .unknownBackend, .unknownUpstream, .registration(.unknown), .consumer: 404
         case .registration(.alreadyConfigured), .registration(.alreadyRegistered), .registration(.notGranted): 409
         case .staleTerm, .member, .tooMany, .unsupportedByMembers: 409

@@ -16,6 +16,8 @@ package struct AdminRequest: Sendable {
     package var author: String
     /// The identity in the client's certificate, on a listener that requires one.
     package var certificate: ClusterCertificateSubject?
+    /// Set by the connection on which the client waits for the response.
+    package var pending: PendingRequest?
 
     /// The header fields that the admin API uses.
     package struct Fields: Sendable {

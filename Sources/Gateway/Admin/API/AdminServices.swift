@@ -53,7 +53,8 @@ package protocol AdminServices: AdminAccessServices {
     func register(
         _ key: BackendRegistrationKey, _ registration: BackendRegistration,
         _ completion: @escaping AdminCompletion<Bool>)
-    func deregister(_ key: BackendRegistrationKey, _ completion: @escaping AdminCompletion<Void>)
+    func deregister(
+        _ key: BackendRegistrationKey, _ options: ReviewOptions, _ completion: @escaping AdminCompletion<Void>)
 
     func changeConsumer(_ change: APIConsumerChange, _ completion: @escaping AdminCompletion<Void>)
     func importConsumers(_ change: APIConsumerImport, _ completion: @escaping AdminCompletion<Void>)
@@ -63,7 +64,9 @@ package protocol AdminServices: AdminAccessServices {
         _ quota: RateLimit, of consumer: String, by author: String, _ completion: @escaping AdminCompletion<Void>)
 
     /// Completes when the request is committed, not when the leader has carried it out.
-    func changeMember(_ change: MemberChangeCommand, isForced: Bool, _ completion: @escaping AdminCompletion<Void>)
+    func changeMember(
+        _ change: MemberChangeCommand, isForced: Bool, _ options: ReviewOptions,
+        _ completion: @escaping AdminCompletion<Void>)
     func transferLeadership(_ move: LeadershipTransferRequest, _ completion: @escaping AdminCompletion<Void>)
     /// Tells this node to hold or release the virtual addresses until a majority returns.
     func orderAddresses(_ order: LoneHolder.Order, _ completion: @escaping AdminCompletion<Void>)

@@ -69,12 +69,15 @@ package struct ReviewOptions: Equatable, Sendable {
     package var isStrict: Bool
     package var isConfirmed: Bool
     package var isDryRun: Bool
+    package var request: PendingRequest?
 
     package init(isStrict: Bool = false, isConfirmed: Bool = false, isDryRun: Bool = false) {
         self.isStrict = isStrict
         self.isConfirmed = isConfirmed
         self.isDryRun = isDryRun
     }
+
+    package var refusesHarm: Bool { isStrict && !isConfirmed }
 
     package func refuses(_ review: ChangeReview) -> Bool {
         !review.harms.isEmpty && !isConfirmed && (isStrict || review.irreversible == true)

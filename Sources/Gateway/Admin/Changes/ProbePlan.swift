@@ -5,25 +5,33 @@ import State
 import TLS
 
 /// The things that are new in a configuration, and that each node therefore tries.
-package struct ProbePlan: Sendable {
-    package struct Backends: Sendable {
+package struct ProbePlan: Equatable, Sendable {
+    package struct Backends: Equatable, Sendable {
         /// Has only the backends and DNS names to try, and always a check.
         package var upstream: Upstream
         /// Whether to try the backends that the node has discovered too, because they are reached in a new way.
         package var includesDiscovered: Bool
     }
 
+    package struct ReplacedRoot: Equatable, Sendable {
+        package var root: String
+        package var index: [String]
+    }
+
+    /// These decide which endpoints and TLS files are new, so plans are equal only if they are.
+    private let formerListeners: [Listener]
     package let addresses: [IPAddress]
     package let hasNewEndpoints: Bool
     package let hasNewTLSFiles: Bool
     package let fileRoots: [String: Set<String>]
     /// The former root and the index files of each new root that replaces one.
-    package private(set) var replacedRoots: [String: (root: String, index: [String])] = [:]
+    package private(set) var replacedRoots: [String: ReplacedRoot] = [:]
     package let backends: [Backends]
 
     package init(_ difference: ConfigurationDifference) {
         let configurations = difference.configurations
         let (old, new) = (configurations.old, configurations.new)
+        formerListeners = old.listeners
         addresses = new.virtualAddresses.filter { address in
             !old.virtualAddresses.contains(address) || old.addressNetworks[address] != new.addressNetworks[address]
         }
@@ -55,7 +63,7 @@ package struct ProbePlan: Sendable {
             guard let former = change.old?.files, let files = change.new?.files, former.root != files.root else {
                 continue
             }
-            replacedRoots[files.root] = (former.root, files.index)
+            replacedRoots[files.root] = ReplacedRoot(root: former.root, index: files.index)
         }
     }
 

@@ -51,6 +51,8 @@ package final class AdminConnection {
     private var closesAfterResponse = false
     private var isHeadRequest = false
     private var peerHasClosed = false
+    private var isHalfClosed: Bool = false
+    private var requestReceivedAt: Instant = .zero
     /// The latest request without its body, so that the credentials of an event stream can be checked again.
     private(set) var latestHead: AdminRequest?
     /// The time at which the connection was accepted or finished its last response.
@@ -103,6 +105,14 @@ package final class AdminConnection {
                 return .close
             }
         }
+    }
+
+    /// Abandons the current request if its client has gone. Over TCP, that looks like the half-close with which tools
+    /// such as socat end a request, so only the time tells them apart.
+    package func detectHangUp(_ readiness: EpollEvents, at now: Instant) {
+        guard phase == .handling, readiness.contains(.peerClosed) else { return }
+        if now - requestReceivedAt < AdminLimits.halfCloseWindow { isHalfClosed = true }
+        if readiness.contains(.hangUp) || !isHalfClosed { latestHead?.pending?.abandon() }
     }
 
     /// Queues the response to the request that `advance` returned.
@@ -187,6 +197,7 @@ package final class AdminConnection {
             closesAfterResponse = true
             queue(.problem(408, "timed out waiting for the complete request"), at: now)
         case .handling:
+            latestHead?.pending?.abandon()
             closesAfterResponse = true
             queue(.problem(504, "the node timed out; a change may still take effect"), at: now)
         case .streaming where output.isEmpty:
@@ -201,7 +212,9 @@ package final class AdminConnection {
     /// return, or nil if `advance` should keep looping.
     private func read(_ fields: borrowing HeaderFieldTable, at now: Instant) -> Step? {
         switch reader.next(fields) {
-        case .request(let request, let isPersistent):
+        case .request(var request, let isPersistent):
+            request.pending = PendingRequest()
+            requestReceivedAt = now
             phase = .handling
             deadline = now + AdminLimits.handlerTimeout
             closesAfterResponse = !isPersistent || peerHasClosed

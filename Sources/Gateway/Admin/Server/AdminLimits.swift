@@ -18,6 +18,10 @@ package enum AdminLimits {
     package static let idleTimeout = Nanoseconds.seconds(60)
     /// The time allowed for the node to process a request.
     package static let handlerTimeout = Nanoseconds.seconds(30)
+    /// How soon after its request a client may shut down its sending side and still count as waiting for the response.
+    package static let halfCloseWindow = Nanoseconds.milliseconds(250)
+    /// The maximum number of attempts at a change that keeps conflicting with concurrent ones.
+    package static let maxAttempts = 50
     /// The time allowed for the client to read a response.
     package static let writeTimeout = Nanoseconds.seconds(30)
     /// How long to wait for the client to close after the last response. Closing earlier could send a TCP reset that

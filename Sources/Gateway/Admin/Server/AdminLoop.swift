@@ -59,7 +59,11 @@ final class AdminLoop: @unchecked Sendable {
         while !isStopping {
             do throws(SystemError) {
                 let count = try poller.wait(timeoutMilliseconds: timeout(from: .now()))
-                for index in 0..<count { handle(poller.event(index).token, at: .now()) }
+                for index in 0..<count {
+                    let (event, now) = (poller.event(index), Instant.now())
+                    handle(event.token, at: now)
+                    connections[event.token]?.detectHangUp(event.readiness, at: now)
+                }
             } catch {
                 Log.error("admin: \(error); the admin API stops")
                 return

@@ -21,6 +21,11 @@ package struct NamedAdminTokens: Equatable, Sendable {
         return entries.values.first { $0.key.digest == digest }
     }
 
+    package func longestExpired(at now: WallTime) -> String? {
+        let expired: [NamedAdminToken] = entries.values.filter { token in token.hasExpired(at: now) }
+        return expired.min { first, second in first.expiresAt ?? now < second.expiresAt ?? now }?.name
+    }
+
     /// Returns the tokens that expire within a week, the earliest first. Those made for less than four weeks are left
     /// out, because nobody plans to renew them.
     package func expiringSoon(at now: WallTime) -> [(name: String, expiry: WallTime)] {

@@ -89,7 +89,8 @@ extension ClusterStateCommand {
         case .decideScaling, .acknowledgeScaling: "a scaling decision"
         case .setBackendMode, .leaderElected, .virtualAddressesMoved, .describeMember, .changeMember, .cleanUpMembers,
             .transferLeadership, .register, .deregister, .expireRegistrations, .rotateTicketKeys, .setStickySecret,
-            .changeLoan, .changeConsumer, .signOut, .importConsumers, .purgeCache, .raiseLevel, .recordCrash:
+            .changeLoan, .changeConsumer, .signOut, .importConsumers, .purgeCache, .raiseLevel, .recordCrash,
+            .conditional:
             "a change"
         }
     }

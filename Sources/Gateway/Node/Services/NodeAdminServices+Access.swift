@@ -20,7 +20,32 @@ extension NodeAdminServices {
             return completion(.failure(.refused(.adminToken(.unknown(name)))))
         }
         let requiredLevel = FeatureLevelRequirement(level: .third, feature: "a named token")
-        commit(.changeAdminToken(change), needing: requiredLevel, by: change.author, completion)
+        retryingConflicts(completion) { completion in
+            commit(.changeAdminToken(change), needing: requiredLevel, by: change.author) { result in
+                guard case .failure(.refused(.tooMany)) = result else { return completion(result) }
+                revokeExpiredToken(by: change.author) { revocation in
+                    // Reporting a conflict repeats the creation.
+                    completion(revocation.flatMap { .failure(.refused(.concurrentChange)) })
+                }
+            }
+        }
+    }
+
+    /// Makes room for a token. Expired ones stay until then, so that their clients learn why they are refused.
+    private func revokeExpiredToken(by author: String, _ completion: @escaping AdminCompletion<Void>) {
+        withCurrentState(orFail: completion) { state in
+            let (limit, now) = (NamedAdminTokens.Limit.tokens, WallTime.now())
+            guard state.adminTokens.entries.count >= limit else { return completion(.success(())) }
+            guard let name = state.adminTokens.longestExpired(at: now) else {
+                let reason = "more than \(limit) tokens, and none has expired; revoke one with `gwnode tokens revoke`"
+                return completion(.failure(.notPossible(reason)))
+            }
+            let revocation = AdminTokenChange(.revoke(name: name), author: author, at: now)
+            // A refusal only means that somebody else has revoked the token.
+            propose(conditional(.changeAdminToken(revocation), on: .expiredToken(name, at: now))) { result in
+                completion(result.map { _ in })
+            }
+        }
     }
 
     func remoteAccess() -> RemoteAccessDocument {

@@ -30,6 +30,7 @@ extension NodeAdminServices {
     }
 
     func apply(_ upload: ConfigurationUpload, _ completion: @escaping AdminCompletion<AppliedConfiguration>) {
+        if upload.options.request?.isAbandoned == true { return completion(.failure(.abandoned)) }
         let (proposal, warnings): (ConfigurationProposal, [String])
         do throws(AdminError) { (proposal, warnings) = try makeProposal(upload) } catch {
             return completion(.failure(error))
@@ -37,23 +38,45 @@ extension NodeAdminServices {
         let files = upload.files.map { (name: $0.displayName, configuration: proposal.ownSettings(of: $0)) }
         checkSecrets(of: files, orFail: completion) { [proposal, warnings] in
             let difference = self.difference(of: proposal)
-            let isStarted = context.probes.probe(difference) { report in
+            let isStarted = probe(difference, for: upload.options.request) { report in
                 let review = ChangeReview(of: .configuration(difference, report), at: .now())
                 if upload.options.refuses(review) { return completion(.failure(.harmful(review))) }
                 let finish: AdminCompletion<ConfigurationRevision?> = { result in
                     completion(result.map { AppliedConfiguration(revision: $0, review: review, warnings: warnings) })
                 }
-                if upload.options.isDryRun { finish(.success(nil)) } else { commit(proposal, finish) }
+                if upload.options.isDryRun { return finish(.success(nil)) }
+                // A secret may have been replaced or removed during the probe.
+                checkSecrets(of: files, orFail: completion) {
+                    commit(proposal, if: CommandPrecondition(secretsOf: files.map(\.configuration)), finish)
+                }
             }
             if !isStarted { completion(.failure(.overloaded)) }
         }
     }
 
+    /// Returns false if too many probes are waiting.
+    private func probe(
+        _ difference: ConfigurationDifference, for request: PendingRequest?,
+        _ completion: @escaping @Sendable (ProbeReport) -> Void
+    ) -> Bool {
+        let plan = ProbePlan(difference)
+        if let report = request?.report(for: plan) {
+            completion(report)
+            return true
+        }
+        return context.probes.probe(difference) { report in
+            request?.record(report, for: plan)
+            completion(report)
+        }
+    }
+
     private func commit(
-        _ proposal: ConfigurationProposal, _ completion: @escaping AdminCompletion<ConfigurationRevision?>
+        _ proposal: ConfigurationProposal, if precondition: CommandPrecondition?,
+        _ completion: @escaping AdminCompletion<ConfigurationRevision?>
     ) {
+        if proposal.upload.options.request?.isAbandoned == true { return completion(.failure(.abandoned)) }
         let (command, needs) = proposal.command(at: .now())
-        propose(command, needing: needs, by: proposal.upload.author) { result in
+        propose(conditional(command, on: precondition), needing: needs, by: proposal.upload.author) { result in
             completion(
                 result.flatMap { outcome in
                     switch outcome {

@@ -8,23 +8,44 @@ import State
 /// The admin services for membership and leadership. Requests go through the Raft log like any other change, so they
 /// reach the leader from any node, even if the leader's admin API is unreachable.
 extension NodeAdminServices {
-    func changeMember(_ change: MemberChangeCommand, isForced: Bool, _ completion: @escaping AdminCompletion<Void>) {
-        if let reason = MemberDirectory(of: view.current, node).refusal(for: change.request) {
+    func changeMember(
+        _ change: MemberChangeCommand, isForced: Bool, _ options: ReviewOptions,
+        _ completion: @escaping AdminCompletion<Void>
+    ) {
+        retryingConflicts(completion) { completion in attempt(change, isForced: isForced, options, completion) }
+    }
+
+    private func attempt(
+        _ change: MemberChangeCommand, isForced: Bool, _ options: ReviewOptions,
+        _ completion: @escaping AdminCompletion<Void>
+    ) {
+        let current = view.current
+        if let reason = MemberDirectory(of: current, node).refusal(for: change.request) {
             return completion(.failure(.refused(.member(reason))))
         }
-        if !isForced {
-            let status = reporter.sources(of: view.current, isStale: true, includesLocalBackends: false).document()
-            if let reason = ClusterAvailability(status).refusal(of: change.request) {
-                let noQuorum = AdminError.unavailable("the cluster has no quorum; see `gwnode status`")
-                return completion(.failure(status.quorum ? .refused(.member(reason)) : noQuorum))
-            }
+        let status = reporter.sources(of: current, isStale: true, includesLocalBackends: false).document()
+        if !isForced, let reason = ClusterAvailability(status).refusal(of: change.request) {
+            let noQuorum = AdminError.unavailable("the cluster has no quorum; see `gwnode status`")
+            return completion(.failure(status.quorum ? .refused(.member(reason)) : noQuorum))
+        }
+        if let proposed = change.request.proposedChange(in: status) {
+            let review = ChangeReview(of: proposed, at: .now())
+            if options.refuses(review) { return completion(.failure(.harmful(review))) }
         }
         if case .add(let record, _) = change.request,
             let reason = node.conflict(withMember: record, virtual: dataPlane.configuration?.virtualAddresses ?? [])
         {
             return completion(.failure(.invalid([reason])))
         }
-        propose(.changeMember(change), needing: [change.request.levelRequirement], by: change.author) {
+        let reliesOnOthers: Bool =
+            switch change.request {
+            case .remove, .demote: true
+            case .drain, .drainWithoutTimeout: options.refusesHarm
+            case .add, .promote, .undrain: false
+            }
+        let precondition = current.map { view in CommandPrecondition(membersOf: view.state) }
+        let command = conditional(.changeMember(change), on: reliesOnOthers ? precondition : nil)
+        propose(command, needing: [change.request.levelRequirement], by: change.author) {
             completion($0.failingIfRefused.map { _ in })
         }
     }

@@ -14,6 +14,10 @@ extension NodeAdminServices {
     private static let keySaveTimeout = Nanoseconds.seconds(5)
 
     func editSecrets(_ edit: SecretEdit, by author: String, _ done: @escaping AdminCompletion<Void>) {
+        retryingConflicts(done) { done in attempt(edit, by: author, done) }
+    }
+
+    private func attempt(_ edit: SecretEdit, by author: String, _ done: @escaping AdminCompletion<Void>) {
         withCurrentState(orFail: done) { state in
             if let refusal = refusal(of: edit, state) { return done(.failure(.refused(.secret(refusal)))) }
             switch edit {
@@ -30,8 +34,9 @@ extension NodeAdminServices {
                     return done(.failure(.refused(.secret(.noPreviousCertificate(name)))))
                 }
                 submit(.setCertificate(name, chain: previous.chain, key: previous.key), by: author, done)
-            case .removeSecret(let name): submit(.removeSecret(name), by: author, done)
-            case .removeCertificate(let name): submit(.removeCertificate(name), by: author, done)
+            case .removeSecret(let name): submit(.removeSecret(name), if: .revision(state.revision), by: author, done)
+            case .removeCertificate(let name):
+                submit(.removeCertificate(name), if: .revision(state.revision), by: author, done)
             }
         }
     }
@@ -74,20 +79,11 @@ extension NodeAdminServices {
         }
     }
 
-    private func submit(_ change: SecretChange.Change, by author: String, _ done: @escaping AdminCompletion<Void>) {
-        commit(.changeSecrets(SecretChange(change, author: author, at: .now())), done)
-    }
-
-    /// Calls `body` on the control thread, with a state that has every change acknowledged so far.
-    private func withCurrentState<Value>(
-        orFail completion: @escaping AdminCompletion<Value>, _ body: @escaping @Sendable (ClusterState) -> Void
+    private func submit(
+        _ change: SecretChange.Change, if precondition: CommandPrecondition? = nil, by author: String,
+        _ done: @escaping AdminCompletion<Void>
     ) {
-        readState(.linearizable) { result in
-            switch result {
-            case .success(let state): body(state)
-            case .failure(let failure): completion(.failure(failure))
-            }
-        }
+        commit(conditional(.changeSecrets(SecretChange(change, author: author, at: .now())), on: precondition), done)
     }
 
     /// Returns the problems with a configuration's secrets and stored certificates, by this node's local state.

@@ -54,8 +54,13 @@ extension NodeAdminServices {
         }
     }
 
-    func deregister(_ key: BackendRegistrationKey, _ completion: @escaping AdminCompletion<Void>) {
-        commit(.deregister(BackendRegistrationRemoval(key: key, at: .now())), completion)
+    func deregister(
+        _ key: BackendRegistrationKey, _ options: ReviewOptions, _ completion: @escaping AdminCompletion<Void>
+    ) {
+        let upstream = dataPlane.configuration?.upstreams.first { $0.name == key.upstream }
+        let sparesLastBackend: Bool = options.refusesHarm && upstream?.scaling?.minimum != 0
+        let command = ClusterStateCommand.deregister(BackendRegistrationRemoval(key: key, at: .now()))
+        commit(conditional(command, on: sparesLastBackend ? .notLastBackend(key) : nil), completion)
     }
 
     func changeConsumer(_ change: APIConsumerChange, _ completion: @escaping AdminCompletion<Void>) {

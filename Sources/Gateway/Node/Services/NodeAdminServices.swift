@@ -51,6 +51,18 @@ struct NodeAdminServices: AdminServices {
         }
     }
 
+    /// Calls `body` on the control thread, with a state that has every change acknowledged so far.
+    func withCurrentState<Value>(
+        orFail completion: @escaping AdminCompletion<Value>, _ body: @escaping @Sendable (ClusterState) -> Void
+    ) {
+        readState(.linearizable) { result in
+            switch result {
+            case .success(let state): body(state)
+            case .failure(let failure): completion(.failure(failure))
+            }
+        }
+    }
+
     /// Runs `body` on the applied state, on the consensus thread. A linearizable read first waits for a read barrier.
     func read<Value>(
         _ consistency: Consistency, _ body: @escaping @Sendable (ReplicatedStateMachine) -> Value,
@@ -142,6 +154,29 @@ struct NodeAdminServices: AdminServices {
 
     func flush() { raft.flushProposals() }
 
+    /// Leaves out the precondition while older nodes may have to read the command.
+    func conditional(_ command: ClusterStateCommand, on precondition: CommandPrecondition?) -> ClusterStateCommand {
+        guard let precondition, view.current?.state.level ?? .released >= CommandPrecondition.level else {
+            return command
+        }
+        return .conditional(command, on: precondition)
+    }
+
+    /// Repeats `attempt`, and with it its checks, while other changes come between those checks and its command.
+    func retryingConflicts(
+        attemptsLeft: Int = AdminLimits.maxAttempts, _ completion: @escaping AdminCompletion<Void>,
+        _ attempt: @escaping @Sendable (@escaping AdminCompletion<Void>) -> Void
+    ) {
+        attempt { result in
+            guard case .failure(.refused(.concurrentChange)) = result, attemptsLeft > 1 else {
+                return completion(result)
+            }
+            withCurrentState(orFail: completion) { _ in
+                retryingConflicts(attemptsLeft: attemptsLeft - 1, completion, attempt)
+            }
+        }
+    }
+
     /// Proposes a command whose only result is whether it was refused.
     func commit(_ command: ClusterStateCommand, _ completion: @escaping AdminCompletion<Void>) {
         propose(command) { completion($0.failingIfRefused.map { _ in }) }
@@ -207,6 +242,7 @@ extension Result<StateCommandOutcome, AdminError> {
 }
 
 extension AdminError {
+    static let abandoned = AdminError.unavailable("the client stopped waiting, so nothing was changed")
     static let overloaded = AdminError.unavailable("this node is overloaded, try again")
 
     init(_ error: ProposalError) {

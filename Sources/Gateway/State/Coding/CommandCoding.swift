@@ -20,6 +20,7 @@ extension ClusterStateCommand {
     package var requiredLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
+        case .conditional(let command, _): max(CommandPrecondition.level, command.requiredLevel)
         case .recordCrash: NodeCrash.level
         case .updateProblems: ProblemHistory.level
         case .signOut, .importConsumers: .third
@@ -97,6 +98,9 @@ extension ClusterStateCommand {
         case .changeSecrets(let change): writer.write(Kind.changeSecrets, change)
         case .changeCertificates(let change): writer.write(Kind.changeCertificates, change)
         case .changeIssuerKeys(let change): writer.write(Kind.changeIssuerKeys, change)
+        case .conditional(let command, let precondition):
+            writer.write(Kind.conditional, precondition)
+            writer.write(bytes: command.encoded())
         case .recordCrash(let crash): writer.write(Kind.recordCrash, crash)
         case .updateProblems(let update): writer.write(Kind.updateProblems, update)
         case .raiseLevel(let level, let author, let time):
@@ -155,6 +159,15 @@ extension ClusterStateCommand {
         case .changeSecrets: self = .changeSecrets(try reader.read())
         case .changeCertificates: self = .changeCertificates(try reader.read())
         case .changeIssuerKeys: self = .changeIssuerKeys(try reader.read())
+        case .conditional:
+            let precondition: CommandPrecondition = try reader.read()
+            let start = reader.offset
+            let command = try reader.readBytes("command", limit: bytes.count)
+            // Nested commands could exhaust the stack.
+            guard command.dropFirst(Self.kindOffset).first != kind.rawValue else {
+                throw .invalid(label: "conditional command", offset: start)
+            }
+            self = .conditional(try ClusterStateCommand(decoding: command), on: precondition)
         case .recordCrash: self = .recordCrash(try reader.read())
         case .updateProblems: self = .updateProblems(try reader.read())
         case .raiseLevel:
@@ -202,6 +215,7 @@ extension ClusterStateCommand {
         case changeIssuerKeys = 22
         case recordCrash = 180
         case updateProblems = 181
+        case conditional = 183
     }
 }
 

@@ -136,6 +136,7 @@ extension JSONSchemaDeriver {
         .init("EncryptionKey", EncryptionKeyDocument.self), .init("NewEncryptionKey", NewEncryptionKeyDocument.self),
         .init("Status", StatusDocument.self), .init("Upstream", StatusDocument.Upstream.self),
         .init("Upgrade", UpgradeDocument.self), .init("Version", VersionDocument.self),
+        .init("NotificationTest", NotificationTestDocument.self),
         .init("Wish", AcceptedDocument.self),
     ]
 

@@ -23,8 +23,12 @@ extension Schema where Value == ACMESettings {
             "Prove control of the names with DNS records (dns-01), as wildcards require: by dynamic updates, or "
                 + "\"hook\" to run the node file's dnsHook. Default: the listeners answer the challenges."
         ).since(.third).example("{ server: \"192.0.2.53\", keyName: \"acme\", key: \"${secret:tsig}\" }"),
-        .acmeProfile, .ordersPerHour,
+        .acmeProfile, .ordersPerHour, .privateHosts,
         make: Value.init
+    ).rule(
+        at: "privateHosts", { !$0.includesPrivateHosts || $0.directory != nil && $0.names.isEmpty },
+        message: "needs the directory of a private CA, and has no effect with names",
+        hint: "set directory and remove names, or remove it"
     ).rule(
         at: "names", { $0.dns != nil || !$0.names.contains { $0.hasPrefix("*.") } },
         message: "a wildcard needs the dns-01 challenge",
@@ -51,6 +55,16 @@ extension SchemaField where Value == String? {
             "profile", Schema<String>.token("a profile name"), parts: .refused,
             "Certificate profile to ask for, among those that the ACME server lists. Default: the server's choice."
         ).since(.third).example("\"shortlived\"")
+    }
+}
+
+extension SchemaField where Value == Bool {
+    fileprivate static var privateHosts: SchemaField {
+        .optional(
+            "privateHosts", .boolean, default: false, parts: .refused,
+            "Also get certificates for the routes' private hosts, such as app.internal. A top-level acme beside "
+                + "listeners turns this on if it has directory and authority."
+        ).since(.fifth)
     }
 }
 

@@ -3,6 +3,14 @@ import Model
 import Posix
 
 extension GatewayConfiguration {
+    /// Returns the hosts that `redirectCertifiedTo` leaves on HTTP, because no certificate for them exists or is ordered.
+    package func hostsLeftOnHTTP(certifiedNames: [String: [String]]) -> [String] {
+        guard listeners.contains(where: { $0.redirectCertifiedTo != nil }) else { return [] }
+        var secure: GatewayConfiguration = self
+        secure.listeners.removeAll { $0.redirectCertifiedTo != nil }
+        return secure.hostsWithoutCertificate(certifiedNames: certifiedNames)
+    }
+
     /// Returns the hosts that are served only over HTTPS, but for which no listener has or orders a certificate.
     ///
     /// - Parameter certifiedNames: The names in each listener's own certificates, by the listener's name.

@@ -27,7 +27,7 @@ extension GatewayConfiguration {
                 + "held by one node at a time. If a node fails, the leader takes over its addresses."),
         .withoutQuorum, .pauseTolerance, .anycast,
         .listeners,
-        .acme, .rateLimits, .authProviders, .policies, .routeDefaults,
+        .acme, .certificatesShorthand, .rateLimits, .authProviders, .policies, .routeDefaults,
         .optional(
             "routes", .routes, default: [], parts: .allowed,
             "Rules that match requests and say how to serve them. The most specific route wins. Required if a "
@@ -41,8 +41,8 @@ extension GatewayConfiguration {
             "Request IDs, W3C Trace Context and the export of spans."),
         .notifications, .parts,
         make: {
-            addresses, spreads, withoutQuorum, pauseTolerance, isAnycast, listeners, _, limits, providers, _, defaults,
-            routes, upstreams, clients, tracing, notifications, grants in
+            addresses, spreads, withoutQuorum, pauseTolerance, isAnycast, listeners, _, _, limits, providers, _,
+            defaults, routes, upstreams, clients, tracing, notifications, grants in
             let needs = addresses.flatMap(\.rule.needs)
             var gateway = GatewayConfiguration(
                 virtualAddresses: addresses.map(\.address), spreadsAddresses: spreads, listeners: listeners,
@@ -68,7 +68,7 @@ extension GatewayConfiguration {
         }
     ).withForwardingRules.preprocessed(TCPForwardingSchema.resolve).preprocessed(BackendURLs.resolve).preprocessed(
         RouteInheritance.resolve
-    ).preprocessed(DefaultACMEListeners.resolve).rule(
+    ).preprocessed(HTTPSShorthand.resolve).rule(
         at: "spreadVirtualAddresses", { !$0.spreadsAddresses || $0.virtualAddresses.count > 1 },
         message: "needs at least two virtual addresses", hint: "add addresses, or remove it"
     ).rule(
@@ -175,12 +175,13 @@ extension Schema where Value == GatewayConfiguration {
 
 extension SchemaField where Value == ACMESettings? {
     /// The gateway file's top-level `acme` key, a shorthand for HTTP and HTTPS listeners with ACME certificates.
-    /// `DefaultACMEListeners` expands it before the schema reads the file.
+    /// `HTTPSShorthand` expands it before the schema reads the file.
     fileprivate static var acme: SchemaField {
         .optional(
             "acme", .acmeSettings, parts: .refused,
-            "Shorthand that replaces listeners: serve HTTPS on port 443 with ACME certificates, and redirect "
-                + "port 80 to it. Takes the same keys as a listener's tls.acme."
+            "Serve HTTPS with ACME certificates: adds the listener https on port 443, and redirects port 80 to it. "
+                + "Beside listeners, it redirects only the hosts that have a certificate. Takes the same keys as a "
+                + "listener's tls.acme."
         ).since(.second).documentedElsewhere.example("{ email: \"ops@example.org\" }")
     }
 }

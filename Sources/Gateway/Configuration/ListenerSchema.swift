@@ -12,6 +12,9 @@ extension Schema where Value == Listener {
         at: "redirectTo", { $0.tls == nil || $0.redirectTo == nil },
         message: "a listener with tls cannot redirect", hint: "use it on a listener without tls"
     ).rule(
+        at: "redirectCertifiedTo", { $0.redirectCertifiedTo == nil || $0.tls == nil && $0.redirectTo == nil },
+        message: "cannot be combined with tls or redirectTo", hint: "remove one of them"
+    ).rule(
         at: "tls", { $0.tls == nil || $0.forwarding?.isPassthrough != true },
         message: "forwarding by server name leaves TLS to the backends",
         hint: "remove tls, or give forwardTo a single upstream"
@@ -35,11 +38,13 @@ extension Schema where Value == Listener {
         message: "alpn is for listeners with forwardTo", hint: "remove it; http2 chooses the versions of HTTP")
 
     private static var httpKeys: SchemaFieldGroup<Listener> {
-        SchemaFieldGroup(name, port, addresses, tls, redirectTo, proxyProtocolFrom, http2, clients, ipv6) {
+        SchemaFieldGroup(
+            name, port, addresses, tls, redirectTo, proxyProtocolFrom, http2, clients, ipv6, redirectCertifiedTo
+        ) {
             var listener = Listener(
                 name: $0, port: $1.lowerBound, tls: $3, redirectTo: $4, proxyProtocolSources: $5, http2: $6)
             (listener.ports, listener.addresses, listener.proxies) = ($1, $2, $7)
-            listener.servesIPv6 = $8
+            (listener.servesIPv6, listener.redirectCertifiedTo) = ($8, $9)
             return listener
         }
     }
@@ -80,6 +85,14 @@ extension Schema where Value == Listener {
             "redirectTo", Schema<String>.name.reference(to: "listeners[].name", "listener"), parts: .refused,
             "Redirect requests to HTTPS (status 308) on the listener with this name, which must have tls or "
                 + "pass TLS through. A route with precedesRedirect is served instead.")
+    }
+
+    private static var redirectCertifiedTo: SchemaField<String?> {
+        .optional(
+            "redirectCertifiedTo", Schema<String>.name.reference(to: "listeners[].name", "listener"), parts: .refused,
+            "Like redirectTo, but only for the hosts that a certificate of that listener covers. Other hosts and IP "
+                + "addresses are served without TLS."
+        ).since(.fifth)
     }
 
     private static var proxyProtocolFrom: SchemaField<[IPNetwork]> {
@@ -181,6 +194,13 @@ extension Schema where Value == GatewayConfiguration {
         rule(
             at: "listeners", { !$0.listeners.isEmpty || $0.routes.isEmpty && !$0.virtualAddresses.isEmpty },
             message: "missing", hint: "add one, as in [{ name: \"web\", port: 80 }]"
+        ).rule(
+            at: "listeners",
+            { gateway in
+                let targets: [String] = gateway.listeners.compactMap(\.redirectCertifiedTo)
+                return !gateway.listeners.contains { $0.tls == nil && targets.contains($0.name) }
+            }, message: "redirectCertifiedTo names a listener that has no tls",
+            hint: "use the name of a listener with tls"
         ).warning(
             unless: { gateway in
                 gateway.virtualAddresses.isEmpty

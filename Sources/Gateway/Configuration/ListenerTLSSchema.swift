@@ -5,7 +5,7 @@ import TLS
 extension Schema where Value == ListenerTLS {
     static let listenerTLS = object(
         .optional(
-            "certificates", .array(of: Schema<CertificateSource>.source, count: 1...maximumCertificates), default: [],
+            "certificates", CertificateSource.list, default: [],
             parts: .refused,
             "Server certificates, selected by the name that the client sends (SNI). The first is the default. "
                 + "A name stands for a certificate from `gwnode certificates add`. Certificates for one name can have "
@@ -66,8 +66,6 @@ extension Schema where Value == ListenerTLS {
         at: "acme", { !$0.listsCertificates || $0.acme?.names.isEmpty != true },
         message: "acme needs names when certificates is also set",
         hint: "list the names that the certificate files do not cover")
-
-    private static var maximumCertificates: Int { 100 }
 }
 
 extension ListenerTLS {
@@ -76,9 +74,22 @@ extension ListenerTLS {
     }
 }
 
-private enum CertificateSource: Sendable {
+enum CertificateSource: Sendable {
     case files(TLSServerSettings.CertificateFiles)
     case stored(String)
+
+    fileprivate static var list: Schema<[CertificateSource]> { .array(of: .source, count: 1...100) }
+}
+
+extension SchemaField where Value == [CertificateSource] {
+    /// The top-level key, which `HTTPSShorthand` expands before the schema reads the file.
+    static var certificatesShorthand: SchemaField {
+        .optional(
+            "certificates", CertificateSource.list, default: [], parts: .refused,
+            "Serve HTTPS with your own certificates, on the same listeners as acme. Takes the same entries as a "
+                + "listener's tls.certificates."
+        ).since(.fifth).documentedElsewhere.example("[\"shop\"]")
+    }
 }
 
 extension Schema where Value == CertificateSource {

@@ -43,7 +43,8 @@ enum TCPForwardingSchema {
         return SchemaFieldGroup(group.fields) { members, reader in
             let forwards = members[forwardTo.key] != nil
             for key in forwards
-                ? ["redirectTo", "http2", "clients"] : [allow.key, deny.key, idleTimeout.key, keepPort.key]
+                ? ["redirectTo", "redirectCertifiedTo", "http2", "clients"]
+                : [allow.key, deny.key, idleTimeout.key, keepPort.key]
             {
                 guard let value = members[key] else { continue }
                 let (message, hint) =

@@ -13,6 +13,8 @@ package final class ListenerSettings: @unchecked Sendable {
     /// If nonzero, the listener redirects requests to the same URL over HTTPS on this port, except on routes that are
     /// exempt from the redirect.
     let redirectPort: UInt16
+    /// The only hosts that are redirected, or nil for all.
+    private let redirectedHosts: CertifiedHosts?
     /// The networks of the load balancers that may connect to this listener and must send a PROXY protocol header. If
     /// empty, anyone may connect and no PROXY header is expected.
     let proxyProtocolSources: [IPNetwork]
@@ -26,12 +28,14 @@ package final class ListenerSettings: @unchecked Sendable {
 
     package init(
         name: String = "", tlsServer: TLSServerContext? = nil, addedFields: String = "", redirectPort: UInt16 = 0,
+        redirectedHosts: CertifiedHosts? = nil,
         proxyProtocolSources: [IPNetwork] = [], acceptsHTTP2: Bool = false, forwardsTCP: Bool = false,
         hasOwnAddresses: Bool = false, passthroughHosts: PassthroughHosts? = nil
     ) {
         self.nameHash = name.isEmpty ? 0 : StableHash.hash(name)
         self.tlsServer = tlsServer
         self.redirectPort = redirectPort
+        self.redirectedHosts = redirectedHosts
         self.forwardsTCP = forwardsTCP
         self.hasOwnAddresses = hasOwnAddresses
         self.passthroughHosts = passthroughHosts
@@ -62,6 +66,11 @@ package final class ListenerSettings: @unchecked Sendable {
             return true
         }
         return isHTTP2 && tlsServer?.mayServe(host) == false
+    }
+
+    @inline(never)
+    func redirectPort(for host: UnsafeRawBufferPointer) -> UInt16 {
+        redirectedHosts?.contains(host) == false ? 0 : redirectPort
     }
 
     func allowsPeer(_ peer: IPAddress) -> Bool {

@@ -38,7 +38,7 @@ public final class ACMECertificateTable: Sendable {
 /// The part of the ACME certificates that one listener serves.
 public struct ListenerACMECertificates: Sendable {
     let table: ACMECertificateTable
-    private let orderedNames: [String]
+    let orderedNames: [String]
     private let names: Set<String>
 
     public init(_ table: ACMECertificateTable, names: [String]) {

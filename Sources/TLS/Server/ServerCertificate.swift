@@ -2,6 +2,9 @@ import COpenSSL
 
 /// An immutable snapshot of a listener's certificate chain and private key.
 public final class ServerCertificate: @unchecked Sendable {
+    /// Precedes the name of a certificate from `gwnode certificates add` in messages.
+    public static let storedPrefix: String = "certificate "
+
     /// The files that the certificate was loaded from, or nil if the cluster stores it.
     public let files: TLSServerSettings.CertificateFiles?
     public let expiry: CertificateExpiry

@@ -137,6 +137,35 @@ public final class TLSServerContext: @unchecked Sendable {
         !rejectsUnknownNames || names.match(String(decoding: host, as: UTF8.self), or: acme) != nil
     }
 
+    /// Returns what a handshake with this server name would present now.
+    public func selection(for name: String) -> CertificateSelection {
+        let own: SNICertificateMap.Match? = match(name)
+        let entries: [CertificateSelection.Entry] =
+            switch own ?? fallback {
+            case .listed(let indices): indices.map { .init(listed: certificates[$0]) }
+            case .acme(let certificate): [.init(source: .acme, name: certificate.expiry.file)]
+            case nil: []
+            }
+        return CertificateSelection(entries: entries, coversName: own != nil)
+    }
+
+    public func hasCertificate(for name: String) -> Bool { match(name) != nil }
+
+    /// The hosts and wildcards of the listed certificates, and those that are ordered by ACME.
+    public var configuredNames: [String] {
+        certificates.flatMap(\.names).map(SNICertificateMap.normalized) + (acme?.orderedNames ?? [])
+    }
+
+    private func match(_ name: String) -> SNICertificateMap.Match? {
+        names.match(name, or: acme, isValid: isValid, isOverdue: isOverdue)
+    }
+
+    /// What clients get if their server name is missing or unknown.
+    private var fallback: SNICertificateMap.Match? {
+        if rejectsUnknownNames { return nil }
+        return certificates.isEmpty ? acme?.first.map(SNICertificateMap.Match.acme) : .listed(indices: defaults)
+    }
+
     /// The certificates for the first name of the first certificate, which must exist.
     private var defaults: [Int] {
         certificates[0].names.first.flatMap { name in names.certificates(for: name, isValid: isValid) } ?? [0]
@@ -239,23 +268,17 @@ public final class TLSServerContext: @unchecked Sendable {
         guard let ssl, let argument else { return SSL_TLSEXT_ERR_NOACK }
         let server = Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue()
         let name: String? = serverName(of: ssl)
-        let match: SNICertificateMap.Match? = name.flatMap { name in
-            server.names.match(name, or: server.acme, isValid: server.isValid, isOverdue: server.isOverdue)
-        }
-        switch match {
-        case .listed(let indices):
-            return server.offer(indices, on: ssl, alert) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL
-        case .acme(let certificate):
-            return present(certificate.certifiedKey, on: ssl, alert) ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL
-        case nil:
-            // A TLS 1.2 session keeps only an acknowledged name, and the policy needs it after a resumption.
-            let success: Int32 = name != nil && server.clientPolicy != nil ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_NOACK
-            if !server.certificates.isEmpty, !server.rejectsUnknownNames {
-                return server.offer(server.defaults, on: ssl, alert) ? success : SSL_TLSEXT_ERR_ALERT_FATAL
+        let match: SNICertificateMap.Match? = name.flatMap(server.match)
+        let isPresented: Bool =
+            switch match ?? server.fallback {
+            case .listed(let indices): server.offer(indices, on: ssl, alert)
+            case .acme(let certificate): present(certificate.certifiedKey, on: ssl, alert)
+            case nil: present(nil, on: ssl, alert)
             }
-            let fallback = server.rejectsUnknownNames ? nil : server.acme?.first
-            return present(fallback?.certifiedKey, on: ssl, alert) ? success : SSL_TLSEXT_ERR_ALERT_FATAL
-        }
+        guard isPresented else { return SSL_TLSEXT_ERR_ALERT_FATAL }
+        // A TLS 1.2 session keeps only an acknowledged name, and the policy needs it after a resumption.
+        let acknowledgesName: Bool = match != nil || name != nil && server.clientPolicy != nil
+        return acknowledgesName ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_NOACK
     }
 
     /// Lets the connection choose among listed certificates. If that fails, sets the alert and returns false.

@@ -81,7 +81,7 @@ struct ConfigurationFileArguments {
 
     static func isMainFile(_ bytes: [UInt8]) -> Bool {
         let root = try? JSON5Parser.parse(bytes)
-        return ["listeners", "acme", "virtualAddresses"].contains { root?.member($0) != nil }
+        return ["listeners", "acme", "certificates", "virtualAddresses"].contains { root?.member($0) != nil }
     }
 
     /// Returns the name of a file without its directory and extension.

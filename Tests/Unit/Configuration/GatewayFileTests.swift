@@ -237,7 +237,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
         (file(listeners: "{}"), "listeners: found an object; use an array of 1 to 256 elements"),
         (
             file(listeners: "[80]"),
-            "listeners[0]: found a number; use an object with name, port, addresses, tls, redirectTo, proxyProtocolFrom, http2, clients, ipv6, forwardTo, allow, deny, idleTimeout, keepPort"
+            "listeners[0]: found a number; use an object with name, port, addresses, tls, redirectTo, proxyProtocolFrom, http2, clients, ipv6, redirectCertifiedTo, forwardTo, allow, deny, idleTimeout, keepPort"
         ),
         (
             file(listeners: "[{name: 'a', port: 80}, {name: 'b', port: 80}]"),

@@ -26,8 +26,11 @@ const listenerProtocols = ({ tls, http2, forwardTo, proxyProtocol }) =>
 
 const listenerCertificates = ({ tls }) => (tls ? [...tls.certificates, ...(tls.acme ? ["ACME"] : [])] : []);
 
-function listenerDestination({ redirectTo, forwardTo }) {
+function listenerDestination({ redirectTo, redirectCertifiedTo, forwardTo }) {
     if (redirectTo) return `redirect to ${redirectTo}`;
+    if (redirectCertifiedTo) {
+        return [pageLink("routes", "routes"), h("small", `hosts with a certificate go to ${redirectCertifiedTo}`)];
+    }
     if (!forwardTo) return pageLink("routes", "routes");
     return forwardTo.map(({ serverName, upstream }) =>
         h("p", serverName && [h("code", serverName), " → "], itemLink("upstreams", upstream)),

@@ -14,6 +14,8 @@ package struct ListenersDocument: Codable, Sendable {
         package var http2: Bool
         /// The name of the listener to which this one redirects its requests. Absent if it serves them.
         package var redirectTo: String?
+        /// The same for a listener that redirects only the hosts that have a certificate.
+        package var redirectCertifiedTo: String?
         /// The networks that must send a PROXY header. It is empty if the PROXY protocol is off.
         package var proxyProtocol: [String]
         /// Absent for a listener without TLS.
@@ -49,6 +51,7 @@ extension ListenersDocument.Entry {
             name: listener.name, port: listener.port, lastPort: listener.lastPort,
             addresses: listener.addresses.isEmpty ? nil : listener.addresses.map(\.description),
             http2: listener.supportsHTTP2, redirectTo: listener.redirectTo,
+            redirectCertifiedTo: listener.redirectCertifiedTo,
             proxyProtocol: listener.proxyProtocolSources.map(\.description),
             tls: listener.tls.map(ListenersDocument.TLSSettings.init),
             forwardTo: listener.forwarding.map(Self.destinations))

@@ -1,3 +1,4 @@
+import HTTP
 import Model
 import Posix
 import State
@@ -24,6 +25,16 @@ extension ChangeReview {
         }
         if !harms.isEmpty, state.level < StoredCertificate.restoreLevel {
             warnings.append("below feature level 5, the cluster does not keep the certificate that is replaced")
+        }
+    }
+
+    mutating func describeOrders(_ configurations: Versions<GatewayConfiguration>) {
+        let known: Set<String> = Set(configurations.old.managedNames().map(\.name))
+        let added: [ACMEManagedName] = configurations.new.managedNames().filter { !known.contains($0.name) }
+        for (directory, names) in Dictionary(grouping: added, by: \.directory).sorted(by: { $0.key < $1.key }) {
+            let noun: String = names.count == 1 ? "a certificate" : "certificates"
+            let server: String = HTTPURL(directory)?.hostPort.host ?? directory
+            effects.append("orders \(noun) for \(listing(names.map(\.name))) from \(server)")
         }
     }
 

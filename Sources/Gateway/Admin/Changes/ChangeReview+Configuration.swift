@@ -20,6 +20,7 @@ extension ChangeReview {
         let networks = NetworkRuleComparison(near: configurations.new.virtualAddresses)
         judgeAddresses(configurations, forecast)
         judgeListeners(difference, networks, at: now)
+        describeOrders(configurations)
         judgeUpstreams(difference, forecast)
         judgeRoutes(difference, forecast, networks)
         harms += difference.displacedRoutes.map(\.description)

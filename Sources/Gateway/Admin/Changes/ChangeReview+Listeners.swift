@@ -27,6 +27,9 @@ extension ChangeReview {
                 ])
             judgeProtocol(listener, subject)
             if listener.differ(in: \.redirectTo) { judgeRedirect(of: listener.new, difference) }
+            if listener.differ(in: \.redirectCertifiedTo) {
+                judgeCertifiedRedirect(of: listener.new, difference, at: now)
+            }
             judge(
                 Versions(
                     listener.old.proxies ?? configurations.old.clients.proxies,
@@ -79,6 +82,28 @@ extension ChangeReview {
         if !lost.isEmpty { harms.append("this redirects \(listing(lost)) to HTTPS without a certificate") }
     }
 
+    private mutating func judgeCertifiedRedirect(
+        of listener: Listener, _ difference: ConfigurationDifference, at now: WallTime
+    ) {
+        let configuration: GatewayConfiguration = difference.configurations.new
+        guard let target = configuration.listeners.first(where: { $0.name == listener.redirectCertifiedTo }) else {
+            return
+        }
+        effects.append("redirects each host from port \(listener.port) to HTTPS once it has a certificate")
+        let subject: String = "port \(listener.port) will redirect to \(target.name)"
+        if target.tls?.settings.clientCertificates?.isRequiredForAllHosts == true {
+            harms.append("\(subject), which requires client certificates")
+        }
+        let plainOnly: [Route] = configuration.routes(of: listener).filter { route in
+            !route.listeners.isEmpty && !route.listeners.contains(target.name) && !route.precedesRedirects
+        }
+        if !plainOnly.isEmpty { harms.append("\(subject), which does not serve \(listing(plainOnly.map(\.label)))") }
+        for certificate in difference.certificates[target.name]?.new ?? []
+        where !certificate.isValid(at: Int(now.secondsSince1970)) {
+            harms.append("\(subject), whose certificate for \(listing(certificate.names)) is not valid now")
+        }
+    }
+
     private mutating func judgeProtocol(_ listener: Versions<Listener>, _ subject: String) {
         let name = listener.map(\.protocolName)
         guard name.old == name.new else {
@@ -94,7 +119,10 @@ extension ChangeReview {
         if listener.old.supportsHTTP2, !listener.new.supportsHTTP2 {
             harms.append("this turns HTTP/2 off on \(subject): gRPC clients will fail")
         }
-        if listener.old.redirectTo != nil, listener.new.redirectTo == nil, listener.new.tls == nil {
+        if listener.old.redirectTo != nil, listener.new.redirectCertifiedTo != nil {
+            harms.append("\(subject) will serve hosts that have no certificate without TLS, instead of redirecting")
+        }
+        if listener.old.redirectTarget != nil, listener.new.redirectTarget == nil, listener.new.tls == nil {
             harms.append("\(subject) will serve its routes without TLS, instead of redirecting")
         }
     }

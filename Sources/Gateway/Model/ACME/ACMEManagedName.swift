@@ -81,10 +81,13 @@ extension GatewayConfiguration {
         if !settings.names.isEmpty {
             return settings.directory == nil ? settings.names.filter(Self.isPublicName) : settings.names
         }
+        func isEligible(_ name: String) -> Bool {
+            settings.includesPrivateHosts ? name.contains(".") && !name.contains("_") : Self.isPublicName(name)
+        }
         let hosts = routes(of: listener).flatMap(\.hosts)
-        let exact = Set(hosts.compactMap(\.exactName).filter(Self.isPublicName))
+        let exact = Set(hosts.compactMap(\.exactName).filter(isEligible))
         if settings.dns == nil { return exact.sorted() }
-        let wildcards = Set(hosts.compactMap(\.wildcardName).filter(Self.isPublicName))
+        let wildcards = Set(hosts.compactMap(\.wildcardName).filter(isEligible))
         return wildcards.union(exact.filter { !wildcards.contains("*" + $0.drop { $0 != "." }) }).sorted()
     }
 
@@ -123,7 +126,7 @@ extension HostPattern {
         return nil
     }
 
-    fileprivate var wildcardName: String? {
+    var wildcardName: String? {
         if case .wildcard(let suffix) = self, isHostName(suffix[...]), suffix.contains(".") { return description }
         return nil
     }

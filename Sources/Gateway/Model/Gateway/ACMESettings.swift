@@ -28,11 +28,13 @@ package struct ACMESettings: Equatable, Sendable {
     package var profile: String?
     /// The limit of the cluster's orders per hour, or nil for `defaultOrdersPerHour`.
     package var ordersPerHour: Int?
+    /// Whether the routes' hosts get certificates even if they are not public names.
+    package var includesPrivateHosts: Bool
 
     package init(
         email: String? = nil, directory: String? = nil, names: [String] = [], caFile: String? = nil,
         externalAccount: ExternalAccount? = nil, dns: DNSChallengeSettings? = nil, profile: String? = nil,
-        ordersPerHour: Int? = nil
+        ordersPerHour: Int? = nil, includesPrivateHosts: Bool = false
     ) {
         self.email = email
         self.directory = directory
@@ -42,6 +44,7 @@ package struct ACMESettings: Equatable, Sendable {
         self.dns = dns
         self.profile = profile
         self.ordersPerHour = ordersPerHour
+        self.includesPrivateHosts = includesPrivateHosts
     }
 
     package static let defaultDirectory = "https://acme-v02.api.letsencrypt.org/directory"

@@ -11,6 +11,8 @@ package struct Listener: Equatable, Sendable {
     package var tls: ListenerTLS?
     /// The name of a TLS listener to which this listener redirects its requests, or nil to serve them.
     package var redirectTo: String?
+    /// The same for only those hosts that a certificate of the named listener covers.
+    package var redirectCertifiedTo: String?
     /// The networks of the load balancers that may connect, each of which must send a PROXY header. If the list is
     /// empty, anyone may connect and the PROXY protocol is off.
     package var proxyProtocolSources: [IPNetwork]
@@ -40,6 +42,9 @@ package struct Listener: Equatable, Sendable {
 
     /// The last port of a range, or nil for a single port.
     package var lastPort: UInt16? { ports.count > 1 ? ports.upperBound : nil }
+
+    /// The listener to which this one redirects some or all hosts.
+    package var redirectTarget: String? { redirectTo ?? redirectCertifiedTo }
 
     package var supportsHTTP2: Bool { http2 ?? (tls != nil && forwarding == nil) }
 

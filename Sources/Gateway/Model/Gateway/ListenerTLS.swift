@@ -48,3 +48,11 @@ package struct ListenerTLS: Equatable, Sendable {
         self.acme = acme
     }
 }
+
+extension GatewayConfiguration {
+    /// Returns the hosts and wildcards that the listener's routes or the server's certificates name.
+    package func serverNames(of listener: Listener, _ server: TLSServerContext) -> Set<String> {
+        let routed: [String] = routes(of: listener).flatMap(\.hosts).compactMap { $0.exactName ?? $0.wildcardName }
+        return Set(routed + server.configuredNames)
+    }
+}

@@ -19,8 +19,8 @@ struct ACMECertificateStore {
         self.table = table
     }
 
-    /// Loads the certificates and challenges that have changed.
-    mutating func update(_ state: ReplicatedACMEState, at level: FeatureLevel, _ keyring: EncryptionKeyring) {
+    /// Loads the certificates and challenges that have changed. Returns true if a certificate has.
+    mutating func update(_ state: ReplicatedACMEState, at level: FeatureLevel, _ keyring: EncryptionKeyring) -> Bool {
         var changed = state.entries.changedKeys(since: known.entries)
         if !changed.isEmpty || level != self.level && !state.entries.isEmpty { isUnsaved = true }
         if keyring != self.keyring {
@@ -36,6 +36,7 @@ struct ACMECertificateStore {
             table.setChallenge(state.challenges[name].flatMap { Self.certificate(for: $0, name) }, of: name)
         }
         (known, self.level, self.keyring) = (state, level, keyring)
+        return !changed.isEmpty
     }
 
     private static func read(_ entry: IssuedACMECertificate, _ name: String, _ keyring: EncryptionKeyring)

@@ -10,12 +10,14 @@ struct CertificateCoverage: Sendable {
     /// Keyed by the listener's name.
     private(set) var names: [String: [String]] = [:]
     private(set) var uncoveredHosts: [String] = []
+    private var hostsLeftOnHTTP: Set<String> = []
 
     init() {}
 
     init(of configuration: GatewayConfiguration, names: [String: [String]]) {
         self.names = names
         uncoveredHosts = configuration.hostsWithoutCertificate(certifiedNames: names)
+        hostsLeftOnHTTP = Set(configuration.hostsLeftOnHTTP(certifiedNames: names)).subtracting(uncoveredHosts)
     }
 
     /// It is only a warning, because the clients may be a CDN that verifies no names.
@@ -23,7 +25,11 @@ struct CertificateCoverage: Sendable {
 
     func warnings(replacing previous: CertificateCoverage) -> [String] {
         let added: [String] = Set(uncoveredHosts).subtracting(previous.uncoveredHosts).sorted()
-        return Self.problem(with: added).map { ["\($0.summary), so \($0.effect)"] } ?? []
+        let plain: [String] = hostsLeftOnHTTP.subtracting(previous.hostsLeftOnHTTP).sorted()
+        return [
+            Self.problem(with: added).map { "\($0.summary), so \($0.effect)" },
+            Self.problem(with: plain).map { "\($0.summary), so clients stay on plain HTTP" },
+        ].compactMap(\.self)
     }
 
     private static func problem(with hosts: [String]) -> ClusterProblem? {

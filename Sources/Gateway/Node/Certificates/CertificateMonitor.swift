@@ -67,7 +67,9 @@ struct CertificateMonitor {
         nextCheck = .now() + .seconds(UInt64(min(untilExpiries.min() ?? .max, Self.checkIntervalSeconds)))
         let interimExpiries = listeners.interimExpiries
         let revocationListUpdates = listeners.revocationListUpdates
+        let servers: [String: TLSServerContext] = listeners.servers
         dataPlane.withState { state in
+            state.tlsServers = servers
             state.problems = problems.filter(\.isUnusable).map(\.problem.summary)
             state.fallbackProblem = problems.first(where: \.usesPreviousFiles)?.problem.summary
             state.certificateCoverage = coverage

@@ -26,7 +26,7 @@ final class DataPlaneCertificates {
     /// Applies the cluster's certificates and session ticket keys.
     func adopt(_ served: ClusterState, _ keyring: EncryptionKeyring) {
         if listeners.adopt(served.secrets, keyring) { check() }
-        acme.update(served.certificates, at: served.level, keyring)
+        if acme.update(served.certificates, at: served.level, keyring) { listeners.scheduleRedirectUpdate() }
         listeners.adopt(served.ticketKeys)
     }
 
@@ -42,6 +42,7 @@ final class DataPlaneCertificates {
 
     /// Reloads the files that have changed. Returns true if `upstreamContexts` has changed.
     func refresh() -> Bool {
+        listeners.updateRedirectsIfDue()
         let (listenersChanged, upstreamsChanged) = (listeners.refresh(), upstreams.refresh())
         if monitor.reloadAndTestIfDue() || listenersChanged || upstreamsChanged { check() }
         return upstreamsChanged

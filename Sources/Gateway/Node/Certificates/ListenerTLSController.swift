@@ -11,6 +11,10 @@ import TLS
 final class ListenerTLSController {
     private typealias KeyPair = TLSServerSettings.CertificateFiles
 
+    /// How long a new redirect waits, so that all nodes have opened the HTTPS port and loaded the certificate. The
+    /// certificates that arrive meanwhile share one update.
+    private static let redirectDelay: Nanoseconds = .seconds(1)
+
     private let node: NodeConfiguration
     private let publish: (ListenerSettingsMap) -> Void
     private let tickets = SessionTicketKeyRing()
@@ -37,6 +41,9 @@ final class ListenerTLSController {
     private var routesUseClientCertificates = false
     /// The TLS state by listener name. A listener that cannot serve TLS has no entry.
     private var tlsStates: [String: ListenerTLSState] = [:]
+    /// The listeners that served all hosts until now, and redirect none before `nextRedirectUpdate`.
+    private var delayedRedirects: Set<String> = []
+    private var nextRedirectUpdate: Instant?
 
     init(node: NodeConfiguration, publish: @escaping (ListenerSettingsMap) -> Void) {
         self.node = node
@@ -44,7 +51,10 @@ final class ListenerTLSController {
     }
 
     func adopt(_ gateway: GatewayConfiguration) {
+        let serving: Set<String> = Set(listeners.filter { $0.redirectTarget == nil }.map(\.name))
         self.gateway = gateway
+        delayedRedirects = serving.intersection(listeners.filter { $0.redirectCertifiedTo != nil }.map(\.name))
+        if !delayedRedirects.isEmpty { scheduleRedirectUpdate() }
         (managed, acmeNames) = ([:], [:])
         for listener in listeners {
             guard let acme = listener.tls?.acme else { continue }
@@ -80,6 +90,17 @@ final class ListenerTLSController {
         let haveChanged = [directories.refresh(), certificates.refresh(), authorities.refresh()].contains(true)
         if haveChanged { updateTLSStates() }
         return haveChanged
+    }
+
+    func scheduleRedirectUpdate() {
+        guard nextRedirectUpdate == nil, listeners.contains(where: { $0.redirectCertifiedTo != nil }) else { return }
+        nextRedirectUpdate = .now() + Self.redirectDelay
+    }
+
+    func updateRedirectsIfDue() {
+        guard let due = nextRedirectUpdate, Instant.now() >= due else { return }
+        (nextRedirectUpdate, delayedRedirects) = (nil, [])
+        publish(makePlan())
     }
 
     func reload() {
@@ -138,12 +159,23 @@ final class ListenerTLSController {
         if listener.tls != nil, server == nil { return nil }
         return ListenerSettings(
             name: listener.name, tlsServer: server, addedFields: listener.tls?.strictTransport?.headerLine ?? "",
-            redirectPort: listener.redirectTo.flatMap { ports[$0] } ?? 0,
+            redirectPort: listener.redirectTarget.flatMap { ports[$0] } ?? 0,
+            redirectedHosts: redirectedHosts(of: listener),
             proxyProtocolSources: listener.proxyProtocolSources,
             acceptsHTTP2: listener.supportsHTTP2 && listener.redirectTo == nil, forwardsTCP: listener.forwarding != nil,
             hasOwnAddresses: !listener.addresses.isEmpty,
             passthroughHosts: gateway.flatMap { PassthroughHosts(of: listener, in: $0) })
     }
+
+    private func redirectedHosts(of listener: Listener) -> CertifiedHosts? {
+        guard let target = listener.redirectCertifiedTo else { return nil }
+        guard let gateway, let server = tlsStates[target]?.server, !delayedRedirects.contains(listener.name) else {
+            return CertifiedHosts([])
+        }
+        return CertifiedHosts(gateway.serverNames(of: listener, server).filter(server.hasCertificate))
+    }
+
+    var servers: [String: TLSServerContext] { tlsStates.mapValues(\.server) }
 
     // MARK: Problem reporting
 

@@ -29,7 +29,8 @@ struct StoredCertificateCache {
             return .failure(TLSError("this node lacks its encryption key; if that is lost, add the certificate again"))
         }
         return Result { () throws(TLSError) in
-            try ServerCertificate(chain: certificate.chain, key: try PrivateKey.read(key), name: "certificate \(name)")
+            try ServerCertificate(
+                chain: certificate.chain, key: try PrivateKey.read(key), name: ServerCertificate.storedPrefix + name)
         }
     }
 }

@@ -34,6 +34,8 @@ package final class DataPlaneState: Sendable {
         var certificatesReadAt = Instant.zero
         var certificateExpiries: [CertificateExpiry] = []
         var revocationListUpdates: [String: Int] = [:]
+        /// Keyed by the listener's name.
+        var tlsServers: [String: TLSServerContext] = [:]
         var certificateCoverage: CertificateCoverage = CertificateCoverage()
         var interimCertificateExpiries: [String: Int] = [:]
         /// The listener settings that the workers currently use.

@@ -16,18 +16,12 @@ extension NodeAdminServices {
         _ request: RequestToExplain, _ configuration: GatewayConfiguration, _ consumers: APIConsumers,
         usableBackends: (String) -> [String]
     ) -> Result<ExplanationDocument, RequestToExplainError> {
-        let explain = ExplanationDocument.explainer { dataPlane.withState { $0.consumers } }
-        let uncovered: [String] = dataPlane.withState { $0.certificateCoverage.uncoveredHosts }
-        return explain(request, configuration, consumers, usableBackends).map { document in
-            guard let url = HTTPURL(request.url), url.isHTTPS, uncovered.contains(url.hostPort.host.lowercased()) else {
-                return document
-            }
-            var extended: ExplanationDocument = document
-            let decision: String = "none on \(node.node.name) covers this host now, so clients get a TLS error"
-            extended.steps.insert(.init(step: "certificate", decision: decision), at: 0)
-            return extended
-        }
+        let servers: [String: TLSServerContext] = tlsServers()
+        let explain = ExplanationDocument.explainer(tlsServers: servers) { dataPlane.withState { $0.consumers } }
+        return explain(request, configuration, consumers, usableBackends)
     }
+
+    func tlsServers() -> [String: TLSServerContext] { dataPlane.withState { $0.tlsServers } }
 
     func apply(_ upload: ConfigurationUpload, _ completion: @escaping AdminCompletion<AppliedConfiguration>) {
         if upload.options.request?.isAbandoned == true { return completion(.failure(.abandoned)) }
@@ -92,9 +86,11 @@ extension NodeAdminServices {
     private func difference(of proposal: ConfigurationProposal) -> ConfigurationDifference {
         let state = proposal.upload.baseState ?? view.current?.state ?? ClusterState()
         var difference = proposal.difference(from: state, reusing: dataPlane.files, at: .now())
-        let redirected: [Versions<Listener>] = difference.listeners.filter { $0.differ(in: \.redirectTo) }
+        let redirected: [Versions<Listener>] = difference.listeners.filter {
+            $0.differ(in: \.redirectTo) || $0.differ(in: \.redirectCertifiedTo)
+        }
         let targets: [Listener] = difference.configurations.new.listeners.filter { target in
-            redirected.contains { $0.new.redirectTo == target.name }
+            redirected.contains { $0.new.redirectTarget == target.name }
         }
         for listener in targets.map({ Versions($0, $0) }) + difference.listeners {
             guard let old = listener.old.tls, let new = listener.new.tls,

@@ -19,6 +19,9 @@ struct RequestRoutingExplainer: RequestStepRunner {
     private let configuration: GatewayConfiguration
     private let headers: BackendRequestHeaders
     private let consumers: APIConsumerDirectory
+    private let tlsServers: [String: TLSServerContext]
+    /// The name of the listener to which the request's host is redirected.
+    private var redirectTarget: String?
     private var variables: RequestVariables?
     private var consumer: UnsafePointer<CompiledAPIConsumer>?
     private var explainedLimits = 0
@@ -35,7 +38,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
     ///   requests.
     init(
         _ request: SyntheticRequest, from peer: IPAddress, in configuration: GatewayConfiguration,
-        _ consumers: APIConsumerDirectory,
+        _ consumers: APIConsumerDirectory, tlsServers: [String: TLSServerContext],
         usableBackends: (String) -> [String]
     ) {
         self.configuration = configuration
@@ -44,12 +47,13 @@ struct RequestRoutingExplainer: RequestStepRunner {
         headers = request.headers(
             from: peer, request.listener(in: configuration)?.proxies ?? configuration.clients.proxies, tracing: tracing)
         self.consumers = consumers
+        self.tlsServers = tlsServers
         buffer = .allocate(byteCount: Self.bufferSize, alignment: 16)
         defer { buffer.deallocate() }
         guard let listener = listener(for: request) else { return }
         var redirected = document
         explainRoute(request, on: listener, usableBackends: usableBackends)
-        guard listener.redirectTo != nil, document.status == Int(LocalResponse.httpsRedirect.status) else { return }
+        guard redirectTarget != nil, document.status == Int(LocalResponse.httpsRedirect.status) else { return }
         // The route has no say in a listener's redirect, and would only distract.
         redirected.status = document.status
         document = redirected
@@ -126,9 +130,30 @@ struct RequestRoutingExplainer: RequestStepRunner {
             record("listener", "no listener for \(request.isSecure ? "https" : "http")")
             return nil
         }
-        let redirect = listener.redirectTo.map { ": redirects all requests to \($0)" } ?? ""
+        redirectTarget = listener.redirectTo
+        var redirect: String = listener.redirectTo.map { ": redirects all requests to \($0)" } ?? ""
+        if let target = listener.redirectCertifiedTo {
+            if tlsServers[target]?.hasCertificate(for: String(decoding: request.host, as: UTF8.self)) == true {
+                redirectTarget = target
+                redirect = ": redirects this host to \(target), which has a certificate for it"
+            } else {
+                redirect = ": serves this host while \(target) has no certificate for it"
+            }
+        }
         record("listener", "\(listener.name), port \(listener.port)\(redirect)")
+        if request.isSecure, let server = tlsServers[listener.name] {
+            record(
+                "certificate", Self.describe(server.selection(for: String(decoding: request.serverName, as: UTF8.self)))
+            )
+        }
         return listener
+    }
+
+    private static func describe(_ selection: CertificateSelection) -> String {
+        let names: String = selection.entries.map(\.description).joined(separator: " or ")
+        if selection.coversName { return names }
+        let effect: String = names.isEmpty ? "a TLS error" : "the default, \(names)"
+        return "none covers this host now, so clients get \(effect)"
     }
 
     /// Names the route that would match if its part had no grant.
@@ -159,7 +184,7 @@ struct RequestRoutingExplainer: RequestStepRunner {
             targets: RouteUpstreamIndexMap.RouteTargets(upstreams: Array(0..<Int32(route.upstreams.count)), mirror: -1),
             clients: clients, runtime: RouteCountersOwner(workers: 1), limits: Dictionary(limits) { first, _ in first },
             providers: configuration.authProviders, issuers: [:], in: arena)
-        let redirectPort = configuration.listeners.first { $0.name == listener.redirectTo }?.port ?? 0
+        let redirectPort = configuration.listeners.first { $0.name == redirectTarget }?.port ?? 0
         return Subject(
             request: request, route: route, plan: arena.copy(plan), redirectPort: redirectPort, listener: listener)
     }
@@ -460,7 +485,8 @@ extension ExplanationDocument {
     ///   requests.
     package init(
         of request: RequestToExplain, in configuration: GatewayConfiguration, consumers: APIConsumers = APIConsumers(),
-        reusing directory: APIConsumerDirectory = .none, usableBackends: (String) -> [String]
+        reusing directory: APIConsumerDirectory = .none, tlsServers: [String: TLSServerContext] = [:],
+        usableBackends: (String) -> [String]
     ) throws(RequestToExplainError) {
         if let connection = try Self.ofTCPConnection(request, in: configuration, usableBackends: usableBackends) {
             self = connection
@@ -470,6 +496,7 @@ extension ExplanationDocument {
         self =
             RequestRoutingExplainer(
                 sample, from: request.client, in: configuration, APIConsumerDirectory(consumers, reusing: directory),
+                tlsServers: tlsServers,
                 usableBackends: usableBackends
             )
             .document
@@ -478,14 +505,16 @@ extension ExplanationDocument {
     /// Returns the function behind the admin API's explain operations.
     ///
     /// - Parameter directory: Returns the consumers that are compiled already.
-    package static func explainer(reusing directory: @escaping @Sendable () -> APIConsumerDirectory)
+    package static func explainer(
+        tlsServers: [String: TLSServerContext] = [:], reusing directory: @escaping @Sendable () -> APIConsumerDirectory
+    )
         -> @Sendable (RequestToExplain, GatewayConfiguration, APIConsumers, (String) -> [String])
         -> Result<ExplanationDocument, RequestToExplainError>
     {
         { request, configuration, consumers, usableBackends in
             Result { () throws(RequestToExplainError) in
                 try ExplanationDocument(
-                    of: request, in: configuration, consumers: consumers, reusing: directory(),
+                    of: request, in: configuration, consumers: consumers, reusing: directory(), tlsServers: tlsServers,
                     usableBackends: usableBackends)
             }
         }

@@ -71,6 +71,18 @@ struct WorkerListeners {
         return configured.first { $0.nameHash == nameHash } ?? ofSocket
     }
 
+    /// Returns the HTTPS port to which a request for the host is redirected, or 0.
+    @inline(__always)
+    func redirectPort(
+        of client: UnsafeMutablePointer<ClientConnection>, for host: @autoclosure () -> UnsafeRawBufferPointer
+    ) -> UInt16 {
+        guard client.pointee.redirectPort != 0 else { return 0 }
+        let current: ListenerSettings = settings(of: client)
+        // The last request on a removed listener must not escape its redirect.
+        guard current.nameHash == client.pointee.listenerNameHash else { return client.pointee.redirectPort }
+        return current.redirectPort(for: host())
+    }
+
     mutating func close(_ listener: ListenerID) {
         guard contains(listener) else { return }
         byPort[ports[listener.value]]?.removeAll { $0.listener == listener }

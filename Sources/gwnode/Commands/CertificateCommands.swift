@@ -9,30 +9,15 @@ import Posix
 import Raft
 import TLS
 
-struct CertificatesListCommand: Command {
-    static let syntax = CommandSyntax(
-        name: "certificates list", section: .secure,
-        options: OptionSyntax.access + [.format, .stale], summary: "Lists the certificates added to the cluster.")
-
-    private let options: CommonOptions
-
-    init(_ arguments: ParsedArguments) throws(UsageError) { options = try CommonOptions(arguments) }
-
-    func run() throws(CommandError) {
-        let document = try options.get(StoredCertificatesDocument.self, at: "/v1/certificates")
-        let rows = document.certificates.map { [$0.name, $0.expiresAt, $0.author, $0.hosts.joined(separator: ", ")] }
-        options.format.write(document, or: TextTable(["CERTIFICATE", "EXPIRES", "BY", "HOSTS"], rows).text)
-    }
-}
-
 struct CertificatesAddCommand: Command {
     static let syntax = CommandSyntax(
         name: "certificates add", section: .secure,
         operands: "NAME FILE...", operandCount: 2...16, options: OptionSyntax.access + OptionSyntax.approval,
         summary: "Stores a certificate for listeners, or replaces it.",
         details: """
-            The PEM files contain the certificate, then its intermediates, and anywhere its private key. A listener \
-            uses it with `certificates: ["NAME"]`. To renew it, add it again: all nodes serve the new one at once.
+            The PEM files contain the certificate, then its intermediates, and anywhere its private key. To serve \
+            it, write `certificates: ["NAME"]` at the top level of the gateway file, or in a listener's tls. \
+            To renew it, add it again: all nodes serve the new one at once.
             """,
         examples: [("gwnode certificates add shop fullchain.pem privkey.pem", "Store a certificate as shop")])
 
@@ -70,7 +55,7 @@ struct CertificatesAddCommand: Command {
         }
         let (hosts, end) = (certificate.names.joined(separator: ", "), certificate.expiry.seconds)
         let summary = "certificate \(name) is stored, for \(hosts), until \(WallTime(secondsSince1970: end).day)"
-        Terminal.write(printable(summary) + "; use it in a listener's tls as certificates: [\"\(name)\"]\n")
+        Terminal.write(printable(summary) + "; serve it with certificates: [\"\(name)\"] in the gateway file\n")
     }
 }
 

@@ -167,6 +167,8 @@ def certificates(page: Dashboard, _: Site) -> None:
     page.sees_row("Certificates", "^partners stored.example.org stored expires soon")
     page.sees_row("Certificates", "^acme.example.org ACME not issued yet .*next attempt at")
     assert [row.split()[0] for row in page.rows("Certificates")[:2]] == ["acme.example.org", "partners"]
+    page.sees_row("Hosts", r"^stored.example.org \w+ covered partners \(stored\)")
+    page.sees_row("Hosts", r"^acme.example.org \w+ (gets the default|no certificate)")
     page.search("stored.example")
     page.sees_only("Certificates", "^partners ")
 

@@ -9,11 +9,11 @@ const certificatesPage = {
     view: () => {
         // Files can change without an event, so the list is also reloaded every minute.
         const version = `${state.revision} ${lastEventOf("certificate")} ${Math.floor(Date.now() / 60_000)}`;
-        return card(
-            "Certificates",
-            `files are those of ${state.node.name}`,
-            loaded(useDocument("certificates", "/v1/certificates?stale", version), certificateTable),
-        );
+        const list = useDocument("certificates", "/v1/certificates?stale", version);
+        return [
+            card("Certificates", `files are those of ${state.node.name}`, loaded(list, certificateTable)),
+            card("Hosts", `what ${state.node.name} presents to each`, loaded(list, hostCertificateTable)),
+        ];
     },
 };
 
@@ -78,6 +78,32 @@ function certificateTable({ certificates, files = [] }) {
             textColumn("Expires", certificate => formatDate(certificate.expiresAt)),
             numberColumn("Days left", daysLeft, days => (days < 0 ? dash : formatNumber(days))),
             { title: "Notes", class: "long", cell: certificateNote },
+        ],
+    });
+}
+
+function hostCertificateTable({ hosts = [] }) {
+    const presented = ({ certificates }) =>
+        certificates.map(({ name, source }) => `${name} (${source === "acme" ? "ACME" : source})`).join(" or ");
+    const coverage = ({ covered, certificates }) => {
+        if (covered) return ["covered", "good"];
+        return [certificates.length ? "gets the default" : "no certificate", "warn"];
+    };
+    return table({
+        name: "Hosts",
+        items: [...hosts].sort((a, b) => a.covered - b.covered),
+        key: ({ listener, host }) => `${listener} ${host}`,
+        empty: "No host is served over TLS.",
+        text: entry => [entry.host, entry.listener, presented(entry), coverage(entry)[0]],
+        columns: [
+            { ...textColumn("Host", entry => entry.host), class: "long" },
+            textColumn("Listener", entry => entry.listener),
+            textColumn(
+                "State",
+                entry => coverage(entry)[0],
+                entry => condition(...coverage(entry)),
+            ),
+            { ...textColumn("Certificate", entry => presented(entry) || dash), class: "long" },
         ],
     });
 }

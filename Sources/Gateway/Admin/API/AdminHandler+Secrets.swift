@@ -1,3 +1,5 @@
+import Configuration
+import Model
 import State
 import TLS
 
@@ -8,7 +10,11 @@ extension AdminHandler {
             services.readState(consistency) { respond(Self.response($0) { .json(SecretsDocument($0.secrets)) }) }
         case .listCertificates(let consistency):
             let loaded = services.metrics().certificates
-            withState(consistency, respond) { .json(StoredCertificatesDocument($0, loaded: loaded)) }
+            withState(consistency, respond) { [services] state in
+                let configuration: GatewayConfiguration? = try? Self.activeFiles(state, services).merged
+                return .json(
+                    StoredCertificatesDocument(state, loaded: loaded, configuration, servers: services.tlsServers()))
+            }
         case .describeKey(let consistency):
             services.readState(consistency) { respond(Self.response($0) { .json(EncryptionKeyDocument($0)) }) }
         case .edit(let edit):

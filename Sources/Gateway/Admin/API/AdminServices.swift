@@ -3,6 +3,7 @@ import Model
 import Posix
 import Raft
 import State
+import TLS
 import VirtualIP
 
 /// What the admin API must know to admit a request.
@@ -37,6 +38,8 @@ package protocol AdminServices: AdminAccessServices {
     func apply(_ upload: ConfigurationUpload, _ completion: @escaping AdminCompletion<AppliedConfiguration>)
     /// Returns the files that this node serves, so that they need not be parsed again.
     func servedFiles() -> AssembledConfiguration?
+    /// Returns the TLS contexts that this node serves, by the listener's name.
+    func tlsServers() -> [String: TLSServerContext]
     /// Describes how the proxy would route and handle a hypothetical request, for `gwnode explain`.
     func explain(
         _ request: RequestToExplain, _ configuration: GatewayConfiguration, _ consumers: APIConsumers,

@@ -48,13 +48,53 @@ package struct StoredCertificatesDocument: Codable, Sendable {
         package var expiresAt: String
     }
 
+    package struct Managed: Codable, Sendable {
+        package var name: String
+        package var hosts: [String]
+        /// This and the next two times are absent until the certificate has been issued.
+        package var issuedAt: String?
+        package var expiresAt: String?
+        package var renewsAt: String?
+        /// The time of the last attempt, if that has failed.
+        package var failedAt: String?
+        package var problem: String?
+        package var help: String?
+    }
+
+    package struct Host: Codable, Sendable {
+        package var host: String
+        package var listener: String
+        /// One for each key type. It is empty if the handshake is refused.
+        package var certificates: [Reference]
+        /// False if the host gets the listener's default certificate, or none.
+        package var covered: Bool
+    }
+
+    package struct Reference: Codable, Sendable {
+        /// `acme`, `stored` or `file`.
+        package var source: String
+        package var name: String
+    }
+
+    /// The certificates from `gwnode certificates add`.
     package var certificates: [Entry]
     /// The certificate and CA files that the responding node has loaded, sorted by path. Older versions omit this key.
     package var files: [File]?
+    /// The certificates that the cluster orders by ACME. Older versions omit this key.
+    package var acme: [Managed]?
+    /// What the responding node presents for each host. Older versions omit this key.
+    package var hosts: [Host]?
 
     /// - Parameter loaded: The certificates that the node has loaded. Stored ones are called `certificate NAME`.
-    init(_ state: ClusterState, loaded: [CertificateExpiry]) {
-        let fromFiles = loaded.filter { !$0.file.hasPrefix("certificate ") }
+    init(
+        _ state: ClusterState, loaded: [CertificateExpiry], _ configuration: GatewayConfiguration?,
+        servers: [String: TLSServerContext]
+    ) {
+        acme = (configuration?.managedNames() ?? []).map { Managed($0, state.certificates) }.sorted {
+            $0.name < $1.name
+        }
+        hosts = configuration.map { Host.all(in: $0, servers) } ?? []
+        let fromFiles = loaded.filter { !$0.file.hasPrefix(ServerCertificate.storedPrefix) }
         files = Dictionary(fromFiles.map { ($0.file, $0.seconds) }, uniquingKeysWith: min).sorted { $0.key < $1.key }
             .map { File(path: $0.key, expiresAt: WallTime(secondsSince1970: $0.value).description) }
         certificates = state.secrets.certificates.sorted { $0.key < $1.key }.map { name, stored in
@@ -64,6 +104,36 @@ package struct StoredCertificatesDocument: Codable, Sendable {
                 expiresAt: WallTime(secondsSince1970: leaf?.notAfterSeconds ?? 0).description,
                 changedAt: stored.at.description, author: stored.author)
         }
+    }
+}
+
+extension StoredCertificatesDocument.Managed {
+    fileprivate init(_ managed: ACMEManagedName, _ state: ReplicatedACMEState) {
+        func timestamp(_ seconds: Int64?) -> String? { seconds.map { WallTime(secondsSince1970: Int($0)).description } }
+        let (entry, failure) = (state.entries[managed.name], state.failures[managed.name])
+        self.init(
+            name: managed.name, hosts: managed.identifiers, issuedAt: timestamp(entry?.notBeforeSeconds),
+            expiresAt: timestamp(entry?.notAfterSeconds), renewsAt: timestamp(entry?.renewalSeconds),
+            failedAt: failure?.at.description, problem: failure?.reason, help: failure?.help)
+    }
+}
+
+extension StoredCertificatesDocument.Host {
+    fileprivate static func all(in configuration: GatewayConfiguration, _ servers: [String: TLSServerContext]) -> [Self]
+    {
+        var hosts: [Self] = []
+        for listener in configuration.listeners {
+            guard let server = servers[listener.name] else { continue }
+            for name in configuration.serverNames(of: listener, server) {
+                let selection: CertificateSelection = server.selection(for: name)
+                let references: [StoredCertificatesDocument.Reference] = selection.entries.map { entry in
+                    .init(source: entry.source.rawValue, name: entry.name)
+                }
+                hosts.append(
+                    Self(host: name, listener: listener.name, certificates: references, covered: selection.coversName))
+            }
+        }
+        return hosts.sorted { ($0.host, $0.listener) < ($1.host, $1.listener) }
     }
 }
 

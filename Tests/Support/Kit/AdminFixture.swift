@@ -131,6 +131,8 @@ final class FakeNode: AdminServices {
         snapshot(consistency, completion)
     }
 
+    func tlsServers() -> [String: TLSServerContext] { [:] }
+
     func explain(
         _ request: RequestToExplain, _ configuration: GatewayConfiguration, _ consumers: APIConsumers,
         usableBackends: (String) -> [String]
@@ -242,16 +244,17 @@ final class FakeNode: AdminServices {
 
     func editSecrets(_ edit: SecretEdit, by author: String, _ completion: @escaping AdminCompletion<Void>) {
         let sealed = SealedSecret(keyID: Self.sealingKey.id, bytes: [])
-        let change: SecretChange.Change =
-            switch edit {
-            case .setSecret(let name, _): .setSecret(name, sealed)
-            case .removeSecret(let name): .removeSecret(name)
-            case .setCertificate(let name, let bundle): .setCertificate(name, chain: bundle.chain, key: sealed)
-            case .removeCertificate(let name): .removeCertificate(name)
-            case .restoreCertificate(let name):
-                .setCertificate(
-                    name, chain: storage.withLock { $0.state.previousCertificates[name]?.chain ?? [] }, key: sealed)
-            }
+        let change: SecretChange.Change
+        switch edit {
+        case .setSecret(let name, _): change = .setSecret(name, sealed)
+        case .removeSecret(let name): change = .removeSecret(name)
+        case .setCertificate(let name, let bundle): change = .setCertificate(name, chain: bundle.chain, key: sealed)
+        case .removeCertificate(let name): change = .removeCertificate(name)
+        case .renewCertificate: return completion(.success(()))
+        case .restoreCertificate(let name):
+            change = .setCertificate(
+                name, chain: storage.withLock { $0.state.previousCertificates[name]?.chain ?? [] }, key: sealed)
+        }
         completion(commit(.changeSecrets(SecretChange(change, author: author, at: .now()))).map { _ in })
     }
 

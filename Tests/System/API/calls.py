@@ -180,6 +180,7 @@ CALLS_WITH_TLS = [
     ("listSecrets", "/v1/secrets", None, {}, 200),
     ("putCertificate", "/v1/certificates/shop", "A CERTIFICATE", {}, 200),
     ("restoreCertificate", "/v1/certificates/shop/restore", b"", {}, 404),
+    ("renewCertificate", "/v1/acme/certificates/shop.test/renew", b"", {}, 404),
     ("putCertificate", "/v1/certificates/shop?validate=only&strict=true", "A CERTIFICATE", {}, 200),
     ("listCertificates", "/v1/certificates", None, {}, 200),
     ("getEncryptionKey", "/v1/encryption-key", None, {}, 200),
@@ -299,8 +300,8 @@ def check(nodes):
     need_lost_quorum = {"holdAddresses", "releaseAddresses"}
     # This needs an identity provider, which Tests/System/Browser/sign_in.py has.
     need_provider = {"signOut"}
-    # This needs feature level 5, which Tests/System/Changes has.
-    need_newest_level = {"restoreCertificate"}
+    # These need feature level 5, which Tests/System/Changes and Tests/Interop/ACME have.
+    need_newest_level = {"restoreCertificate", "renewCertificate"}
     shown = {name for name, *_, status in CALLS + CALLS_WITH_TLS if status < 300}
     shown |= {"rotateAuthority", "getAuthority", "demoteMember"}
     forgotten = set(caller.operations) - need_lost_quorum - need_provider - need_newest_level - shown

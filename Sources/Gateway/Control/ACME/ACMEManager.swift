@@ -145,7 +145,10 @@ package struct ACMEManager {
         let isWanted =
             state.isDue(managed, keyID: key.id, suggestion: suggestion, at: inputs.wallTime)
             || state.failures[name] != nil || order(of: managed, state) != nil
-        return isWanted && jobs[name] == nil && failures[name] == nil && pauses[name]?.isOver(inputs) != false
+        // `certificates renew` shortens the replicated backoff.
+        let isShortened: Bool = state.failures[name].map { $0.retryAt <= $0.at + ACMEBackoff.minimum } ?? false
+        return isWanted && jobs[name] == nil && failures[name] == nil
+            && pauses[name]?.isOver(inputs, isShortened: isShortened) != false
             && state.mayAttempt(name, inputs.revision, at: inputs.wallTime)
     }
 

@@ -13,8 +13,8 @@ struct ACMEPause {
     }
 
     /// A new configuration may have removed the cause, so it shortens the pause to the minimum.
-    func isOver(_ inputs: ACMEInputs) -> Bool {
-        inputs.now >= start + (inputs.revision == revision ? length : ACMEBackoff.minimum)
+    func isOver(_ inputs: ACMEInputs, isShortened: Bool = false) -> Bool {
+        inputs.now >= start + (inputs.revision == revision && !isShortened ? length : ACMEBackoff.minimum)
     }
 }
 

@@ -2,6 +2,7 @@ import Admin
 import Configuration
 import Model
 import Posix
+import Raft
 import State
 import Synchronization
 import TLS
@@ -37,6 +38,11 @@ extension NodeAdminServices {
             case .removeSecret(let name): submit(.removeSecret(name), if: .revision(state.revision), by: author, done)
             case .removeCertificate(let name):
                 submit(.removeCertificate(name), if: .revision(state.revision), by: author, done)
+            case .renewCertificate(let name):
+                let term: Term = max(state.leader?.term ?? .zero, state.certificates.term)
+                let change = ACMEStateChange(.requestRenewal(name: name), term: term, at: .now())
+                let level = FeatureLevelRequirement(level: change.change.requiredLevel, feature: "certificates renew")
+                commit(.changeCertificates(change), needing: level, by: author, done)
             }
         }
     }
@@ -48,6 +54,9 @@ extension NodeAdminServices {
             let configuration = dataPlane.withState { $0.unresolvedConfiguration }
             return configuration.flatMap { state.refusal(of: value, for: name, in: $0, dataPlane.keyring) }
         case .setCertificate, .restoreCertificate: return nil
+        case .renewCertificate(let name):
+            let isManaged = configuration(in: state)?.managedNames().contains { $0.name == name } == true
+            return isManaged ? nil : .unknownCertificate(name)
         case .removeSecret(let name):
             guard state.secrets.values[name] != nil else { return .unknownSecret(name) }
             return configuration(in: state)?.secretNames.contains(name) == true ? .inUse("the secret \(name)") : nil

@@ -19,20 +19,22 @@ package struct ACMEStateChange: Equatable, Sendable {
         /// The leader is about to add this TXT record.
         case addDNSRecord(DNSChallengeRecord, name: String)
         case forgetDNSRecord(DNSChallengeRecord)
+        /// An operator wants a new certificate now. This is the only change that any node may propose.
+        case requestRenewal(name: String)
 
         package var requiredLevel: FeatureLevel {
-            let isLegacy =
-                switch self {
-                case .account: true
-                case .order(let order): order.options == ACMEOrderOptions()
-                case .issued(_, let entry): entry.options == ACMEOrderOptions() && entry.suggestedRenewalSeconds == nil
-                case .failed(_, let failure, _):
-                    max(failure.reason.utf8.count, failure.help.utf8.count)
-                        <= ReplicatedACMEState.Limit.textBytes(at: .second)
-                case .remove(let names): names.count <= GatewayLimits.legacyManagedNames
-                case .countOrder, .scheduleRenewal, .addDNSRecord, .forgetDNSRecord: false
-                }
-            return isLegacy ? .second : .third
+            switch self {
+            case .account: .second
+            case .order(let order): order.options == ACMEOrderOptions() ? .second : .third
+            case .issued(_, let entry):
+                entry.options == ACMEOrderOptions() && entry.suggestedRenewalSeconds == nil ? .second : .third
+            case .failed(_, let failure, _):
+                max(failure.reason.utf8.count, failure.help.utf8.count)
+                    <= ReplicatedACMEState.Limit.textBytes(at: .second) ? .second : .third
+            case .remove(let names): names.count <= GatewayLimits.legacyManagedNames ? .second : .third
+            case .countOrder, .scheduleRenewal, .addDNSRecord, .forgetDNSRecord: .third
+            case .requestRenewal: .fifth
+            }
         }
     }
 

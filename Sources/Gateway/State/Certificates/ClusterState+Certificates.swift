@@ -21,8 +21,9 @@ extension ReplicatedACMEState {
     package mutating func apply(_ change: ACMEStateChange, at level: FeatureLevel) -> StateCommandOutcome {
         guard change.term >= term else { return .refused(.staleTerm(change.term, current: term)) }
         // Leaders never propose such a change. Refusing it keeps every snapshot readable.
-        if level < .third, change.change.requiredLevel == .third {
-            return .refused(.unsupportedByMembers(FeatureLevelRequirement(level: .third, feature: "acme"), []))
+        let required: FeatureLevel = change.change.requiredLevel
+        if level < required, required >= .third {
+            return .refused(.unsupportedByMembers(FeatureLevelRequirement(level: required, feature: "acme"), []))
         }
         var next = self
         next.term = change.term
@@ -83,8 +84,19 @@ extension ReplicatedACMEState {
             recentOrders.add(number - recentOrders.total, atMinute: change.at.minutesSince1970)
         case .scheduleRenewal(let name, let seconds):
             var entry = entries[name]
+            // A suggestion of the CA must not cancel an operator's request.
+            if level >= .fifth, entry?.isScheduledRenewalDue(at: change.at) == true { return .unchanged }
             entry?.suggestedRenewalSeconds = seconds
             setEntry(entry, of: name)
+        case .requestRenewal(let name):
+            if var entry = entries[name] {
+                entry.suggestedRenewalSeconds = min(entry.renewalSeconds, change.at.secondsSince1970)
+                setEntry(entry, of: name)
+            }
+            if var failure = failures[name] {
+                failure.retryAt = failure.at + ACMEBackoff.minimum
+                failures[name] = failure
+            }
         case .addDNSRecord(let record, let name):
             if dnsRecords[record] == nil, dnsRecords.count == Limit.dnsRecords {
                 return .refused(.tooMany(what: "TXT records that have yet to be removed", limit: Limit.dnsRecords))

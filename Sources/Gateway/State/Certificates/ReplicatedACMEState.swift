@@ -92,7 +92,8 @@ package struct ReplicatedACMEState: Equatable, Sendable {
             return true
         }
         let earliest = WallTime(secondsSince1970: Int(entry.notBeforeSeconds)) + ACMEBackoff.minimum
-        return now >= earliest && now.secondsSince1970 >= suggestion ?? entry.renewalSeconds
+        guard now >= earliest else { return false }
+        return entry.isScheduledRenewalDue(at: now) || now.secondsSince1970 >= suggestion ?? entry.renewalSeconds
     }
 
     /// Returns whether a certificate for `name` may be ordered again, because the backoff after the last failure has
@@ -173,7 +174,7 @@ package struct IssuedACMECertificate: Equatable, Sendable {
     package var notBeforeSeconds: Int64
     package var notAfterSeconds: Int64
     package var options = ACMEOrderOptions()
-    /// The renewal time that follows from the CA's renewal information (RFC 9773), if it has any.
+    /// The renewal time that follows from the CA's renewal information (RFC 9773), or from an operator's request.
     package var suggestedRenewalSeconds: Int64?
 
     package init(directory: String, chain: [UInt8], key: SealedSecret, notBeforeSeconds: Int64, notAfterSeconds: Int64)
@@ -189,6 +190,10 @@ package struct IssuedACMECertificate: Equatable, Sendable {
     /// is when a third of the lifetime remains.
     package var renewalSeconds: Int64 {
         suggestedRenewalSeconds ?? notBeforeSeconds + max(0, notAfterSeconds - notBeforeSeconds) / 3 * 2
+    }
+
+    func isScheduledRenewalDue(at now: WallTime) -> Bool {
+        suggestedRenewalSeconds.map { $0 <= now.secondsSince1970 } ?? false
     }
 
     /// Returns the context that binds a sealed private key to its certificate, so that it cannot be substituted for

@@ -157,6 +157,7 @@ extension ACMEStateChange: BinaryCodable {
             change = .scheduleRenewal(name: try reader.readName(), seconds: try reader.read())
         case 8 where reader.level >= .third: change = .addDNSRecord(try reader.read(), name: try reader.readName())
         case 9 where reader.level >= .third: change = .forgetDNSRecord(try reader.read())
+        case 10 where reader.level >= .fifth: change = .requestRenewal(name: try reader.readName())
         case _: throw .invalid(label: "certificate change", offset: offset)
         }
         self.init(change, term: try reader.read(), at: try reader.read())
@@ -197,6 +198,9 @@ extension ACMEStateChange: BinaryCodable {
         case .forgetDNSRecord(let record):
             writer.write(UInt8(9))
             writer.write(record)
+        case .requestRenewal(let name):
+            writer.write(UInt8(10))
+            writer.write(name)
         }
         writer.write(term)
         writer.write(at)

@@ -115,6 +115,7 @@ struct RequestGenerator {
             return [path + #" {"role": "configure", "parts": ["<text:shop>"], "ttlSeconds": <number:60>}"#]
         case .listSecrets, .listCertificates, .getEncryptionKey, .rotateEncryptionKey: return [path]
         case .removeSecret: return [path.replacing("{secret}", with: "<text:chat>")]
+        case .renewCertificate: return [path.replacing("{host}", with: "<text:shop.test>")]
         case .removeCertificate, .restoreCertificate: return [path.replacing("{certificate}", with: "<text:shop>")]
         case .putCertificate: return [path.replacing("{certificate}", with: "<text:shop>") + #" {"pem": "<text:a>"}"#]
         // These nodes have no TLS, so every valid request would wait in vain for them to share an encryption key.

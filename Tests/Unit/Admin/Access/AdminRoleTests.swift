@@ -53,6 +53,7 @@ import Testing
         (configuring, "putBackend removeBackend listSecrets"),
         (reading, "listCertificates getEncryptionKey"),
         ([.admin], "restoreCertificate"),
+        ([.admin], "renewCertificate"),
         ([.admin], "putSecret removeSecret putCertificate removeCertificate rotateEncryptionKey exportSnapshot"),
         ([.admin], "upgradeNode addMember removeMember promoteMember demoteMember"),
         ([.admin], "getSnapshot listKeys getKey putKey deleteKey"),

@@ -185,7 +185,37 @@ import Testing
         #expect(http.port == 80 && http.redirectTo == "https" && https.port == 443)
         #expect(https.tls?.acme == ACMESettings(email: "ops@example.org") && loaded.levelRequirement?.level == .second)
         #expect(loaded.value.certificateDiagnostics().warnings.first?.contains("there will be no certificate") == true)
-        #expect(throws: ConfigurationProblems.self) { try read("listeners: [{ name: \"web\", port: 80 }],") }
+        #expect(throws: ConfigurationProblems.self) { try read("listeners: [{ name: \"web\", port: 443 }],") }
+    }
+
+    @Test(arguments: ["acme: {}", "certificates: ['shop']"])
+    func shorthandExtendsExistingListeners(shorthand: String) throws {
+        let listeners = "[{ name: 'web', port: 80, ipv6: false }, { name: 'other', port: 81 }]"
+        let text = "{ \(shorthand), listeners: \(listeners), routes: [] }"
+        let loaded = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
+        #expect(loaded.value.listeners.map(\.port) == [80, 81, 443])
+        #expect(loaded.value.listeners.map(\.redirectCertifiedTo) == ["https", nil, nil])
+        #expect(loaded.value.listeners.map(\.servesIPv6) == [false, true, false])
+        #expect(loaded.levelRequirement?.level == .fifth)
+    }
+
+    @Test func requestedRenewalOutlastsSuggestionsAndShortensTheBackoff() throws {
+        var state = ClusterState()
+        _ = state.apply(.raiseLevel(.fifth, author: "anna", at: Self.timestamp))
+        _ = state.apply(change(.issued(name: "a.test", try certificate(from: 0))))
+        let refusal = ACMEError.refused(ACMEProblem(type: "urn:ietf:params:acme:error:dns"), retryAfter: nil)
+        let revision = ConfigurationRevision(1)
+        let failure = state.certificates.failureRecord(
+            refusal, of: "a.test", revision: revision, level: .fifth, at: Self.timestamp)
+        _ = state.apply(change(.failed(name: "a.test", failure, endsOrder: true)))
+        let request = change(.requestRenewal(name: "a.test"))
+        #expect(try ClusterStateCommand(decoding: request.encoded()) == request)
+        #expect(state.apply(request) == .applied)
+        #expect(state.apply(change(.scheduleRenewal(name: "a.test", seconds: 3000))) == .unchanged)
+        #expect(
+            state.certificates.isDue(managedName("a.test"), keyID: sealingKey.id, suggestion: 3000, at: Self.timestamp))
+        #expect(!state.certificates.mayAttempt("a.test", revision, at: Self.timestamp))
+        #expect(state.certificates.mayAttempt("a.test", revision, at: Self.timestamp + ACMEBackoff.minimum))
     }
 
     @Test(arguments: [

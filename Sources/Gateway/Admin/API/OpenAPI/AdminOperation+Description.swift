@@ -94,13 +94,19 @@ extension AdminOperation {
         case .putSecret: .secretChange("Sets a secret.", .secret, body: .document(SecretDocument.self))
         case .removeSecret: .secretChange("Removes a secret that the configuration does not use.", .secret)
         case .listCertificates:
-            .readOperation(.secrets, "All stored certificates, without their keys.", StoredCertificatesDocument.self)
+            .readOperation(
+                .secrets, "All certificates, without their keys, and which one each host gets.",
+                StoredCertificatesDocument.self)
         case .putCertificate:
             .secretChange(
                 "Adds or replaces a certificate.", .certificate, body: .document(CertificateBundleDocument.self))
         case .removeCertificate: .secretChange("Removes a certificate that no listener uses.", .certificate)
         case .restoreCertificate:
             .secretChange("Swaps a certificate with the version that it has replaced.", .certificate)
+        case .renewCertificate:
+            .secretChange(
+                "Starts to order an ACME certificate again. The list of certificates shows the outcome.", .certifiedHost
+            )
         case .getEncryptionKey:
             .readOperation(.secrets, "The ID of the encryption key, and what it seals.", EncryptionKeyDocument.self)
         case .rotateEncryptionKey:

@@ -108,6 +108,7 @@ extension OpenAPIOperation.Parameter {
         ["type": "string", "pattern": ConsumerImportDocument.Consumer.namePattern])
     static let secret = path("secret", "The name of a secret.", name)
     static let certificate = path("certificate", "The name of a stored certificate.", name)
+    static let certifiedHost = path("host", "The host name or wildcard of an ACME certificate.", ["type": "string"])
     static let consumerKey = path("id", "The key's ID, as shown in the list of consumers.", ["type": "string"])
     static let node = path(
         "id", "The id of a node.",

@@ -17,6 +17,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     case listJoinTokens, createJoinToken, revokeJoinToken, getAuthority, rotateAuthority
     case listEvents, getSnapshot, getLive, watch
     case listSecrets, putSecret, removeSecret, listCertificates, putCertificate, removeCertificate, restoreCertificate
+    case renewCertificate
     case getEncryptionKey, rotateEncryptionKey, exportSnapshot
     case listKeys, getKey, putKey, deleteKey
     case listConsumers, putConsumer, removeConsumer, makeConsumerKey, removeConsumerKey, putConsumerPassword,
@@ -96,6 +97,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .putCertificate: .init(.put, "/v1/certificates/{certificate}")
         case .removeCertificate: .init(.delete, "/v1/certificates/{certificate}")
         case .restoreCertificate: .init(.post, "/v1/certificates/{certificate}/restore")
+        case .renewCertificate: .init(.post, "/v1/acme/certificates/{host}/renew")
         case .getEncryptionKey: .init(.get, "/v1/encryption-key")
         case .rotateEncryptionKey: .init(.post, "/v1/encryption-key/rotate")
         case .listRequests: .init(.get, "/v1/requests")
@@ -189,7 +191,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         case .listCertificates, .getEncryptionKey: .role(.read)
         case .listSecrets: .role(.configure)
         case .putSecret, .removeSecret, .putCertificate, .removeCertificate, .restoreCertificate: .role(.admin)
-        case .rotateEncryptionKey, .exportSnapshot: .role(.admin)
+        case .renewCertificate, .rotateEncryptionKey, .exportSnapshot: .role(.admin)
         case .listKeys, .getKey, .putKey, .deleteKey: .role(.admin)
         case .listConsumers, .putConsumer, .removeConsumer, .makeConsumerKey, .removeConsumerKey: .role(.admin)
         case .putConsumerPassword, .removeConsumerPassword, .importConsumers, .signOut: .role(.admin)

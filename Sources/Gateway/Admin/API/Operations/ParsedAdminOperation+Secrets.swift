@@ -22,6 +22,8 @@ package enum SecretEdit: Sendable {
     case removeCertificate(String)
     /// Swaps a certificate with the version that it has replaced.
     case restoreCertificate(String)
+    /// Has the ACME certificate of this name ordered again.
+    case renewCertificate(String)
 }
 
 extension ParsedAdminOperation {

@@ -138,6 +138,7 @@ package enum ParsedAdminOperation: Sendable {
         case .listCertificates: .secrets(.listCertificates(try consistency(request)))
         case .putCertificate: .secrets(.edit(try certificate(request, path)))
         case .removeCertificate: .secrets(.edit(.removeCertificate(try path.name(of: "certificate"))))
+        case .renewCertificate: .secrets(.edit(.renewCertificate(path["host"].lowercased())))
         case .restoreCertificate: .secrets(.edit(.restoreCertificate(try path.name(of: "certificate"))))
         case .getEncryptionKey: .secrets(.describeKey(try consistency(request)))
         case .rotateEncryptionKey: .secrets(.rotateKey)

@@ -104,8 +104,14 @@ class Authority:
         wait_for("Pebble", lambda: accepts(self.port))
 
     def break_name(self, name: str) -> None:
+        self.change_name("set-servfail", name)
+
+    def repair_name(self, name: str) -> None:
+        self.change_name("clear-servfail", name)
+
+    def change_name(self, action: str, name: str) -> None:
         body = json.dumps({"host": name}).encode()
-        request = urllib.request.Request(f"http://127.0.0.1:{self.names}/set-servfail", body)
+        request = urllib.request.Request(f"http://127.0.0.1:{self.names}/{action}", body)
         urllib.request.urlopen(request).close()
 
     def root_certificate(self) -> bytes:

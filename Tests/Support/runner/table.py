@@ -137,6 +137,7 @@ SYSTEM = [
     ),
     namespaced("upgrade", python("System/Upgrade/main.py"), arguments=["--lab"], cores=0.5),
     system("acme", python("Interop/ACME/main.py"), requires=PEBBLE, cores=0.2),
+    system("https", unshared("", python("Interop/ACME/one_step.py")), requires=PEBBLE, uses_ports=False, cores=0.2),
     CLIENTS,
     system(
         "packaging",
@@ -521,6 +522,7 @@ NIGHTLY = [
         uses_ports=False,
     ),
     nightly("all-notifications", python("System/Notifications/main.py"), requires=NAMESPACE_TOOLS),
+    nightly("acme-renew", unshared("", f"{python('Interop/ACME/one_step.py')} --renew"), requires=PEBBLE),
     nightly("acme-scale", python("Interop/ACME/scale.py"), requires=PEBBLE),
     replace(
         CLIENTS, name="all-clients", requires=[*CLIENTS.requires, Requirement("php", "setup-clients")], allowed_skips=[]

@@ -1,4 +1,5 @@
 """Makes every call of the OpenAPI document and holds the answers against it, with a validator that is not ours."""
+
 import json
 import time
 import urllib.error
@@ -220,7 +221,9 @@ class Caller:
         OpenAPIV31SpecValidator(self.document).validate()
         self.operations = {
             operation["operationId"]: (method.upper(), operation)
-            for methods in self.document["paths"].values() for method, operation in methods.items()}
+            for methods in self.document["paths"].values()
+            for method, operation in methods.items()
+        }
         self.configuration = send(f"{admins[0]}/v1/config", "GET", None, self.token)[2]
         self.count = 0
         self.key = ""

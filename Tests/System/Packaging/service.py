@@ -1,7 +1,6 @@
 """Installs, operates, upgrades, removes and purges the Debian package on a machine with systemd."""
 
 import argparse
-import re
 import socket
 import time
 from pathlib import Path
@@ -204,8 +203,7 @@ def runs_hooks(node):
 
 def recovers_offline(node):
     node.wait_until("gwnode status")
-    # Without --yes, force-new-cluster exits with 1.
-    node.run(re.sub(r"(?m) +# shows what it would do$", " || true", example("operate/backup.md", "force-new-cluster")))
+    node.run(example("operate/backup.md", "force-new-cluster"))
     node.wait_until_served()
 
 

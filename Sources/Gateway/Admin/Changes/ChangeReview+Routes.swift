@@ -79,6 +79,12 @@ extension ChangeReview {
 
     private mutating func describe(_ change: RouteChange) {
         let subject = change.requests.subject
+        if let old = change.old, let new = change.new, old.part == new.part, old.priority != new.priority,
+            old.target != new.target, change.wasNamed != change.isNamed
+        {
+            // A route with a priority, such as a maintenance page, hides other routes without removing them.
+            return effects.append("sends \(subject) to \(new.target) instead of \(old.target)")
+        }
         guard change.wasNamed, change.isNamed, let old = change.old, let new = change.new else {
             if change.wasNamed { effects.append("removes \(subject)") }
             if change.isNamed { effects.append("adds \(subject)") }

@@ -289,6 +289,12 @@ private let gatewayFile = """
         #expect(try review("APP", "retries: 1").effects == ["changes retries of upstream app"])
     }
 
+    @Test func aHiddenRouteIsNotCalledRemoved() throws {
+        let effects = try review("ROUTE", "{ host: 'shop.test', priority: 1, respond: { status: 503 } },").effects
+        #expect(effects.contains("sends route shop.test/v1 to a fixed 503 response instead of upstream api"))
+        #expect(!effects.contains { $0.hasPrefix("removes") })
+    }
+
     @Test func probesOnlyWhatIsNew() throws {
         #expect(ProbePlan(try difference("APP", "retries: 1")).isEmpty)
         #expect(ProbePlan(try difference("'blog.test'", "'news.test'")).isEmpty)

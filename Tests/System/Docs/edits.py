@@ -114,4 +114,4 @@ def apply(edit: str, file: str) -> str:
 
 
 def is_whole_file(text: str) -> bool:
-    return re.match(r"(//.*\n)*\{", text) is not None
+    return re.match(r"(//.*\n)*\{\n", text) is not None

@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
+from edits import is_whole_file
 from pages import Block
 
 NODE = """cluster: "x", node: { id: 1, name: "gw1" }, dataDirectory: "data",
@@ -56,6 +57,8 @@ def wrong_block(binary: Path, block: Block) -> str:
     """Leaves the edits that guides.py applies to that test."""
     if block.file and "not run" not in block.notes:
         return ""
+    if not (block.file or FRAGMENT.match(block.text) or is_whole_file(block.text)):
+        return "a fragment's first line must say where it belongs, such as `// In a route:`"
     return wrong_example(binary, block.text)
 
 

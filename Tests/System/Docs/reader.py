@@ -23,6 +23,9 @@ OBSERVATION = re.compile(
     r"(curl|grep|tail|cat|ls|ip|journalctl|openssl s_client|for .*; do curl"
     r"|gwnode (status|events|requests|explain|limits|\S+ (list|show)))\b"
 )
+# These commands print less on a terminal, and the pages show what a reader sees there.
+SHORT_ON_TERMINAL = re.compile(r"^(gwnode (?:status|events)[\w -]*)(?:#.*)?$", re.MULTILINE)
+ON_TERMINAL = r"NO_COLOR=1 script --quiet --return --command 'stty cols 160 rows 50; \1' /dev/null"
 EXPORTS = "/run/exports"
 
 
@@ -93,6 +96,7 @@ class Reader:
     def execute(self, machine: Container, script: str, typed: str | None) -> tuple[int, str]:
         for word, secret in self.secrets.items():
             script = re.sub(rf"(?<![\w$]){word}(?![\w=])", secret, script)
+        script = SHORT_ON_TERMINAL.sub(ON_TERMINAL, script)
         # On a terminal, curl shows no progress meter beside a response.
         session = f"""curl() {{ command curl --no-progress-meter "$@"; }}
             export USER=root EDITOR=true; source {EXPORTS}; trap 'export -p > {EXPORTS}' EXIT\n{script}"""

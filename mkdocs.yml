@@ -38,6 +38,7 @@ nav:
   - Start:
       - start/installation.md
       - start/quick-start.md
+      - start/first-week.md
       - start/concepts.md
       - start/containers.md
       - start/coming-from.md

@@ -3,13 +3,14 @@
 import http.server
 import socket
 import ssl
+import subprocess  # noqa: TC003
 import threading
 from pathlib import Path
 
 from lab.certificates import make_certificate
 from lab.network import add_switch, inside
 from lab.pebble import Authority, SerialGate
-from lab.process import spawn
+from lab.process import spawn, stop
 from lab.systemd import Container
 
 VIP, CLIENT = "192.0.2.10", "192.0.2.100"
@@ -48,7 +49,7 @@ class EchoHandler(http.server.BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode(errors="replace")
         with self.server.log.open("a") as log:
-            log.write(f"{self.headers['Host']}{self.path} {body.strip()}\n")
+            log.write(f"{self.headers['Host']}{self.path} {' '.join(body.split())}\n")
         head = f"{self.requestline}\n{self.headers}".encode()
         self.send_response_only(200)
         self.send_header("Content-Type", "text/plain")
@@ -65,8 +66,10 @@ class Services:
 
     def __init__(self, binary: Path, folder: Path) -> None:
         add_switch(*(f"{host}/24" for host in (RECEIVER, NAME_SERVER, ECHO_SERVER, DEAD_SERVER, *WEB_SERVERS.values())))
-        for name, host in WEB_SERVERS.items():
-            spawn([str(binary), "demo-backend", "--listen", f"{host}:8080", "--name", name], folder / "web.log")
+        self.binary, self.folder = binary, folder
+        self.web_servers: dict[str, subprocess.Popen[bytes]] = {}
+        for name in WEB_SERVERS:
+            self.start_web_server(name)
         EchoServer((ECHO_SERVER, 8080), folder / "echo.log")
         start_name_server(folder)
 
@@ -81,6 +84,13 @@ class Services:
         self.pebble = Authority(folder, 80, 443, VIP, CERTIFICATE_SECONDS)
         self.roots = authority.path.read_text() + (folder / "pebble.crt").read_text()
         self.roots += self.pebble.root_certificate().decode()
+
+    def start_web_server(self, name: str) -> None:
+        command = [str(self.binary), "demo-backend", "--listen", f"{WEB_SERVERS[name]}:8080", "--name", name]
+        self.web_servers[name] = spawn(command, self.folder / "web.log")
+
+    def stop_web_server(self, name: str) -> None:
+        stop(self.web_servers.pop(name))
 
     def connect(self, machine: Container) -> None:
         """Makes a running machine find and trust these servers."""

@@ -18,6 +18,8 @@ QUICK_START = ROOT / "docs/start/quick-start.md"
 NODE_FILE = "/etc/gwnode/node.json5"
 ADDRESSES = {"gw1": "192.0.2.11", "gw2": "192.0.2.12", "gw3": "192.0.2.13", "client": CLIENT}
 TEST_SETTINGS = "[Service]\nEnvironment=GWNODE_ASSERTIONS=1 GWNODE_ACME_LOOPBACK_ONLY=1\n"
+# The filter removes the access log.
+EVENT_LOG = "journalctl --unit='gwnode*' --output=short-precise | grep -vF ': {' | tail -n 100"
 SYSLOG_SERVER = 'module(load="imtcp")\ninput(type="imtcp" port="514")\n'
 
 
@@ -91,5 +93,5 @@ def booted(test: str, binary: Path, debian: int = 12) -> Iterator[Testbed]:
             for node in testbed.nodes:
                 # A machine that is off cannot be asked.
                 with contextlib.suppress(OSError):
-                    print(f"the journal of {node.name}:\n{node.journal()}", flush=True)
+                    print(f"the journal of {node.name}:\n{node.execute(EVENT_LOG).stdout}", flush=True)
             raise

@@ -76,7 +76,7 @@ def booted(test: str, binary: Path, debian: int = 12) -> Iterator[Testbed]:
         with ThreadPoolExecutor() as pool:
             # The default compression takes half a minute.
             build = pool.submit(
-                run, "env", "DPKG_DEB_COMPRESSOR_LEVEL=0", ROOT / "packaging/debian/build", binary, STAGE
+                run, "env", "DPKG_DEB_COMPRESSOR_TYPE=none", ROOT / "packaging/debian/build", binary, STAGE
             )
             list(pool.map(stack.enter_context, machines.values()))
         package_name = re.findall(r"gwnode_\S+\.deb", QUICK_START.read_text())[0]

@@ -96,6 +96,25 @@ import Testing
         #expect(connection.deadline == now + AdminLimits.headTimeout)
     }
 
+    private func startRequest() -> PendingRequest? {
+        send("GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        guard case .request(let request) = connection.advance(fields, at: start) else { return nil }
+        return request.pending
+    }
+
+    @Test func aTimeoutAbandonsTheRequest() {
+        let request = startRequest()
+        connection.expire(at: connection.deadline)
+        #expect(request?.isAbandoned == true)
+    }
+
+    @Test(arguments: [false, true]) func onlyALateHalfCloseAbandonsTheRequest(isLate: Bool) {
+        let request = startRequest()
+        if !isLate { connection.detectHangUp(.peerClosed, at: start) }
+        connection.detectHangUp(.peerClosed, at: start + AdminLimits.halfCloseWindow)
+        #expect(request?.isAbandoned == isLate)
+    }
+
     @Test func closesWhenClientDisconnects() {
         send("GET /li")
         shutdown(pair.client.raw, Int32(SHUT_WR))

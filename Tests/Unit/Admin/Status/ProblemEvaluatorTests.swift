@@ -38,6 +38,15 @@ import VirtualIP
 
     @Test func healthyClusterHasNoProblems() { #expect(Self.healthy.currentProblems().all == []) }
 
+    @Test func drainingAllGatewaysIsAProblem() {
+        var status = Self.healthy.document()
+        for index in status.nodes.indices {
+            status.nodes[index].drained = true
+            let summaries = ClusterProblemEvaluator.problems(of: status, at: .now()).map(\.summary)
+            #expect(summaries.contains("all gateways are drained") == (index == status.nodes.count - 1))
+        }
+    }
+
     @Test func aFollowerWithASlowDiskPromisesNoFailover() {
         var sources = Self.healthy
         #expect(sources.document().failover?.toleratedFailures == 1)

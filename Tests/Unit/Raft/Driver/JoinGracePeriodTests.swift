@@ -1,0 +1,17 @@
+import Posix
+import Raft
+import Testing
+
+@Suite struct JoinGracePeriodTests {
+    @Test func onlyARecentJoinExcusesARefusal() {
+        var grace = JoinGracePeriod()
+        let refusals: [(peer: NodeID, reason: String?)] = [
+            (NodeID(2), "it refuses this node: node 2 has not learned that node 1 has joined"),
+            (NodeID(3), "its key is not the one that the cluster knows for node 3"), (NodeID(4), nil),
+        ]
+        let excused: [Set<NodeID>] = [Nanoseconds.seconds(0), .seconds(9), .seconds(10)].map { elapsed in
+            grace.excusedPeers(among: refusals, at: Instant.zero + elapsed)
+        }
+        #expect(excused == [[NodeID(2)], [NodeID(2)], []])
+    }
+}

@@ -19,6 +19,8 @@ const certificatesPage = {
 
 /** The node warns equally early. */
 const expiryWarningDays = 14;
+// RFC 5280 gives a certificate that never expires a date in the year 9999.
+const maxShownDays = 36_500;
 
 const daysLeft = ({ expiresAt }) => (expiresAt ? Math.floor((Date.parse(expiresAt) - Date.now()) / 86_400_000) : null);
 
@@ -76,7 +78,7 @@ function certificateTable({ certificates, files = [] }) {
                 certificate => condition(...certificate.condition),
             ),
             textColumn("Expires", certificate => formatDate(certificate.expiresAt)),
-            numberColumn("Days left", daysLeft, days => (days < 0 ? dash : formatNumber(days))),
+            numberColumn("Days left", daysLeft, days => (days < 0 || days > maxShownDays ? dash : formatNumber(days))),
             { title: "Notes", class: "long", cell: certificateNote },
         ],
     });

@@ -33,6 +33,7 @@ class Server(ThreadingHTTPServer):
         self.address = f"127.0.0.1:{port}"
         self.url = f"http://{self.address}{CREDENTIAL}"
         self.status = 200
+        self.refused_node = ""
         self.heartbeats = 0
         self.messages: list[dict[str, Any]] = []
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -59,7 +60,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        status = self.server.status
+        status = 403 if message["node"] == self.server.refused_node else self.server.status
         if status == 200:
             self.server.messages.append(message)
         self.respond(status)
@@ -191,6 +192,41 @@ def failed_disks(site: Site) -> None:
     site.expect_silence()
 
 
+def refused_leader(site: Site) -> None:
+    site.chat.refused_node = f"gw{site.leader}"
+    site.apply(notifications={"webhooks": [site.chat.url]})
+    site.cluster.stop(site.standbys[0])
+    site.chat.expect("started", "is unreachable", timeout=45)
+    site.chat.refused_node = ""
+    site.expect_silence()
+
+
+def shared_backend(site: Site) -> None:
+    servers = {"shop": site.first, "api": site.second}
+    dead = f"127.0.0.1:{free_ports(1)[0]}"
+    site.apply(
+        routes=[{"host": f"{name}.test", "upstream": name} for name in servers],
+        upstreams=[{"name": name, "backends": [server.address, dead]} for name, server in servers.items()],
+    )
+    site.chat.expect("started", "in 2 upstreams")
+    site.first.shutdown()
+    site.first.server_close()
+    message = site.chat.expect("started", "upstream shop has no usable backend")
+    check("it names the responses", holds="502 or 503" in message["text"])
+    Server(site.first.server_port)
+    site.chat.expect("ended", "upstream shop has no usable backend")
+
+
+def outage_on_hung_disks(site: Site) -> None:
+    site.apply(routes=[{"upstream": "shop"}], upstreams=[{"name": "shop", "backends": [site.first.address]}])
+    site.cluster.wait_for_status(0)
+    trouble = site.storage.frozen()
+    site.first.shutdown()
+    site.first.server_close()
+    wait_for("a message about the outage", lambda: "shop has no usable backend" in str(site.chat.messages), 60)
+    trouble.repair()
+
+
 def planned_work(site: Site) -> None:
     cluster = site.cluster
     for node in cluster.nodes:
@@ -210,7 +246,17 @@ def planned_work(site: Site) -> None:
 
 SCENARIOS = {
     scenario.__name__: scenario
-    for scenario in (dead_standby, dead_leader, lost_quorum, dead_server, failed_disks, planned_work)
+    for scenario in (
+        dead_standby,
+        dead_leader,
+        lost_quorum,
+        dead_server,
+        failed_disks,
+        refused_leader,
+        shared_backend,
+        outage_on_hung_disks,
+        planned_work,
+    )
 }
 
 

@@ -22,6 +22,14 @@ struct RecentCrashesTests {
         #expect(problem(atHour: 125) == nil)
     }
 
+    @Test(arguments: [(599, true), (600, false)])
+    func threeCrashesInTenMinutesAreALoop(seconds: Int, isLoop: Bool) {
+        let lines = (0..<3).map { number in "36000\(number)000 the gateway crashed with SIGILL; pid \(number + 1)\n" }
+        let now = WallTime(secondsSince1970: 360_000 + seconds)
+        let recent = RecentCrashes(among: CrashReport.parse(file: Array(lines.joined().utf8)), at: now)
+        #expect((recent.loopProblem(file: "crashes", at: now) != nil) == isLoop)
+    }
+
     @Test func aClockThatWasFarAheadLeavesNoLastingWarning() {
         #expect(problem(atHour: 1) == nil)
     }

@@ -43,9 +43,11 @@ extension ClusterStatusInputs {
             }
             for var problem in reportExtension.problems.all {
                 if problem.subject == disqualifying?.subject { problem.severity = max(problem.severity, .degraded) }
+                let isCrashLoop = problem.subject == ProblemGroup.crashLoopSubject
                 problem.subject = "\(name) \(problem.subject)"
                 problem.summary = "\(name): \(problem.summary)"
                 var group = ProblemGroup(problem, reporter: id)
+                if isCrashLoop { group.expectation = .recurring }
                 if member?.drained == true, problem.severity < .outage { group.expectation = .maintenance }
                 reported.append(group)
             }

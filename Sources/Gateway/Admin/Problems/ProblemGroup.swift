@@ -7,6 +7,8 @@ import State
 package struct ProblemGroup: Equatable, Sendable {
     /// Says whether a problem may be part of normal operation.
     package enum Expectation: Comparable, Sendable {
+        /// It has happened several times already, and the node may not live long enough for a delay.
+        case recurring
         case unexpected
         /// An upstream is starting its first backend.
         case waking
@@ -16,8 +18,12 @@ package struct ProblemGroup: Equatable, Sendable {
         case notice
     }
 
+    package static let crashLoopSubject: String = "crash loop"
+
     package var problem: ClusterProblem
     package var causes: [ProblemCause]
+    /// The dead backends behind an upstream's outage. They do not identify it, because other outages may share them.
+    package var underlyingCauses: [ProblemCause] = []
     /// The subjects that the problems would have on their own.
     package var subjects: [String]
     package var expectation: Expectation = .unexpected
@@ -43,6 +49,7 @@ package struct ProblemGroup: Equatable, Sendable {
             var known = Set(first.causes)
             for member in members.dropFirst() {
                 merged.causes += member.causes.filter { cause in known.insert(cause).inserted }
+                merged.underlyingCauses += member.underlyingCauses
                 merged.subjects += member.subjects
                 // What follows from the absence of a drained node is as expected as that absence.
                 if !first.concernsMembers { merged.expectation = min(merged.expectation, member.expectation) }

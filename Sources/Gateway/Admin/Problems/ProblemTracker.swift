@@ -35,6 +35,7 @@ package struct ProblemTracker: Sendable {
     }
 
     private var firstSeen: [Key: Instant] = [:]
+    private var recurrence: ProblemRecurrence = ProblemRecurrence()
     private var previouslyOpen: [ProblemChange] = []
     private var recoveries: [ProblemCause: [Instant]] = [:]
     private var memberCauses: Set<ProblemCause> = []
@@ -54,6 +55,7 @@ package struct ProblemTracker: Sendable {
         let groups = groups.filter { group in group.expectation != .notice }
         let openCauses = Set(history.open.flatMap(\.causes))
         memberCauses = memberCauses.intersection(openCauses).union(groups.filter(\.concernsMembers).flatMap(\.causes))
+        let underlying = Set(groups.flatMap(\.underlyingCauses))
         var positions: [ProblemCause: [Int]] = [:]
         for (position, group) in groups.enumerated() {
             for cause in group.causes { positions[cause, default: []].append(position) }
@@ -62,9 +64,12 @@ package struct ProblemTracker: Sendable {
             let related = Set(open.causes.flatMap { cause in positions[cause] ?? [] }).sorted()
             let current = related.map { position in groups[position] }
             if let worsening = worsening(of: open, to: current, known: openCauses, time) { return worsening }
-            return open.causes.contains(where: isUnknown) ? nil : recovery(of: open, to: current, time)
+            let mayPersist = open.causes.contains { cause in
+                isUnknown(cause) || underlying.contains(cause) && positions[cause] == nil
+            }
+            return mayPersist ? nil : recovery(of: open, to: current, time)
         }
-        return due(starts(among: groups, history, known: openCauses, time) + ofOpenProblems, at: now)
+        return due(starts(among: groups, history, known: openCauses, time) + ofOpenProblems, known: openCauses, at: now)
     }
 
     /// Starts all delays over, for a time in which this node cannot judge.
@@ -112,7 +117,10 @@ package struct ProblemTracker: Sendable {
             return Difference(change: end, delay: delay)
         }
         let remaining = open.causes.filter(Set(current.flatMap(\.causes)).contains)
-        let hasImproved = worst.severity < open.problem.severity
+        let hasEndedAnOutage =
+            worst.severity == .outage
+            && open.causes.contains { cause in cause.reporter == nil && !remaining.contains(cause) }
+        let hasImproved = worst.severity < open.problem.severity || hasEndedAnOutage
         guard hasImproved || remaining != open.causes else { return nil }
         let change = open.followed(by: hasImproved ? .improved : .narrowed, worst, causes: remaining, at: time)
         return Difference(change: change, delay: delay)
@@ -120,17 +128,25 @@ package struct ProblemTracker: Sendable {
 
     private static func delay(of group: ProblemGroup) -> Nanoseconds {
         switch group.expectation {
+        case .recurring: .zero
         case .unexpected: group.problem.severity == .warning ? Delay.minor : Delay.standard
         case .waking: Delay.minor
         case .maintenance, .notice: Delay.maintenance
         }
     }
 
-    private mutating func due(_ differences: [Difference], at now: Instant) -> [ProblemChange] {
+    private mutating func due(_ differences: [Difference], known: Set<ProblemCause>, at now: Instant) -> [ProblemChange]
+    {
         let seen = differences.flatMap(\.keys).map { key in (key, firstSeen[key] ?? now) }
-        firstSeen = Dictionary(seen, uniquingKeysWith: min)
-        let deadlines = differences.map { difference in
-            (difference.keys.compactMap { key in firstSeen[key] }.min() ?? now) + difference.delay
+        let previous = exchange(&firstSeen, with: Dictionary(seen, uniquingKeysWith: min))
+        for (key, start) in previous where firstSeen[key] == nil && (key.kind == .started || key.kind == .worsened) {
+            recurrence.record(key.cause, from: start, to: now)
+        }
+        recurrence.prune(reported: known, at: now)
+        let deadlines = differences.map { difference -> Instant in
+            let start = difference.keys.compactMap { key in firstSeen[key] }.min() ?? now
+            let elapsed = min(recurrence.elapsed(before: difference.change), difference.delay)
+            return start + (difference.delay - elapsed)
         }
         guard let earliest = deadlines.min(),
             !deadlines.contains(where: { deadline in now < deadline && deadline <= earliest + Delay.batch })

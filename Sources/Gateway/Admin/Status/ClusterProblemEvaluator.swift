@@ -40,7 +40,8 @@ package enum ClusterProblemEvaluator {
                 ClusterProblem(subject, severity, summary: summary, effect: effect, command: command, since: since))
             (group.expectation, group.concernsMembers) = (upstream?.expectation ?? expectation, concernsMembers)
             if let down = upstream?.downBackends, !down.isEmpty {
-                group.causes = down.map { backend in ProblemCause("backend \(backend.address)") }
+                let backends = down.map { backend in ProblemCause("backend \(backend.address)") }
+                if severity == .outage { group.underlyingCauses = backends } else { group.causes = backends }
             }
             return group
         }
@@ -253,11 +254,16 @@ package enum ClusterProblemEvaluator {
             guard let problem = certificate.problem ?? (hasExpired ? "the current one has expired" : nil) else {
                 return nil
             }
-            let effect =
-                validUntil.map { "the current certificate stays in use until \($0.prefix(10))" }
-                ?? "its HTTPS clients are refused"
+            let (severity, effect): (ClusterProblem.Severity, String) =
+                if let validUntil {
+                    (.warning, "the current certificate stays in use until \(validUntil.prefix(10))")
+                } else if certificate.servedOverHTTP == true {
+                    (.degraded, "it is still served over plain HTTP, but its HTTPS clients are refused")
+                } else {
+                    (.outage, "its HTTPS clients are refused")
+                }
             return Finding(
-                subject: "ACME certificate \(certificate.name)", severity: validUntil == nil ? .outage : .warning,
+                subject: "ACME certificate \(certificate.name)", severity: severity,
                 summary: "no new certificate for \(certificate.name): \(problem)",
                 effect: effect + (certificate.help.map { "; \($0)" } ?? ""))
         }.sorted { $0.severity > $1.severity }

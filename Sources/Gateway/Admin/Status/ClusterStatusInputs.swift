@@ -33,6 +33,8 @@ package struct ClusterStatusInputs: Sendable {
     package var directory: MemberDirectory
     package var leader: NodeID?
     package var hasQuorum: Bool
+    /// Whether the log stores nothing although there is a quorum, so that the replicated health is frozen.
+    package var isLogStalled: Bool = false
     package var isStale: Bool
     /// For each name of ACME that a listed certificate serves too, its expiry in seconds since the Unix epoch.
     package var interimCertificateExpiries: [String: Int] = [:]
@@ -230,7 +232,8 @@ package struct ClusterStatusInputs: Sendable {
         let record = state.backends[key] ?? ReplicatedBackendState()
         let (isHealthy, reason) = effectiveHealth(of: key, record, locality)
         let isSelected =
-            hasQuorum ? state.selectedBackends[key.upstream] == key.address : localBackends[key]?.isSelected == true
+            followsCluster(on: key)
+            ? state.selectedBackends[key.upstream] == key.address : localBackends[key]?.isSelected == true
         return StatusDocument.Backend(
             address: backend.address.description, weight: backend.weight, mode: record.mode.rawValue,
             healthy: isHealthy,
@@ -289,17 +292,23 @@ package struct ClusterStatusInputs: Sendable {
         return "down on \(names.joined(separator: ", ")): \(first.verdict.reason)"
     }
 
-    /// Returns a backend's health according to the cluster's verdict while there is a quorum, and according to this
+    private func followsCluster(on backend: BackendKey) -> Bool {
+        hasQuorum && (!isLogStalled || localBackends[backend] == nil)
+    }
+
+    /// Returns a backend's health according to the cluster's verdict while that is current, and according to this
     /// node's own verdict otherwise.
     private func effectiveHealth(of key: BackendKey, _ record: ReplicatedBackendState, _ locality: BackendLocality)
         -> (isHealthy: Bool, reason: String)
     {
         let local = localBackends[key]
         let localVerdict = local?.verdict ?? .unknown
-        let verdict = hasQuorum ? record.summaryVerdict(on: key, locality) : localVerdict
+        let verdict = followsCluster(on: key) ? record.summaryVerdict(on: key, locality) : localVerdict
         if verdict.status == .down { return (false, verdict.reason) }
         if verdict.isBusy { return (true, verdict.reason) }
-        if hasQuorum, locality.isLocal(key.address), let reason = describeDownCopies(record) { return (true, reason) }
+        if followsCluster(on: key), locality.isLocal(key.address), let reason = describeDownCopies(record) {
+            return (true, reason)
+        }
         if localVerdict.status == .down {
             return (true, "up for the cluster, unreachable from this node: \(localVerdict.reason)")
         }
@@ -311,16 +320,19 @@ package struct ClusterStatusInputs: Sendable {
     private var certificateDocuments: [StatusDocument.Certificate]? {
         let managed = configuration?.managedNames() ?? []
         if managed.isEmpty { return nil }
+        let plainNames = configuration?.namesServedUntilCertified ?? []
         return managed.map { managed in
             let entry = state.certificates.entries[managed.name]
             let failure = state.certificates.failures[managed.name]
+            let isFirst = entry == nil && interimCertificateExpiries[managed.name] == nil
             return StatusDocument.Certificate(
                 name: managed.name, apex: managed.identifiers.dropFirst().first,
                 expiresAt: entry.map { Self.timestamp($0.notAfterSeconds) },
                 renewsAt: entry.map { Self.timestamp($0.renewalSeconds) }, problem: failure?.reason,
                 help: failure?.help,
                 retriesAt: failure?.retryAt.description,
-                listedUntil: interimCertificateExpiries[managed.name].map { Self.timestamp(Int64($0)) })
+                listedUntil: interimCertificateExpiries[managed.name].map { Self.timestamp(Int64($0)) },
+                servedOverHTTP: isFirst && plainNames.contains(managed.name) ? true : nil)
         }
     }
 
@@ -385,6 +397,16 @@ package struct ClusterStatusInputs: Sendable {
     }
 }
 
+extension GatewayConfiguration {
+    /// The names of ACME on the listeners to which clients are redirected only once there is a certificate.
+    fileprivate var namesServedUntilCertified: Set<String> {
+        let targets = listeners.compactMap(\.redirectCertifiedTo)
+        var secure = self
+        secure.listeners.removeAll { listener in !targets.contains(listener.name) }
+        return Set(secure.wantedNames().map(\.name))
+    }
+}
+
 /// The number of connections that one node has open on a listener with `forwardTo`.
 package struct OpenTCPConnections: Equatable, Sendable {
     package var listener: String
@@ -424,6 +446,8 @@ extension StatusDocument {
 
     /// The effect on clients while an upstream has no backend for them.
     package func refusal(by upstream: Upstream) -> String {
-        tcpListeners?.contains { $0.upstreams.contains(upstream.name) } == true ? "a TCP reset" : "503"
+        if tcpListeners?.contains(where: { $0.upstreams.contains(upstream.name) }) == true { return "a TCP reset" }
+        // Backends that are down are still tried as a last resort.
+        return upstream.downBackends.isEmpty ? "503" : "502 or 503"
     }
 }

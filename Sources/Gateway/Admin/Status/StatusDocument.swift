@@ -63,6 +63,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var retriesAt: String?
         /// The expiry time of a certificate for the same name in the listener's `certificates`. Absent if there is none.
         package var listedUntil: String?
+        /// True while the name awaits its first certificate on a listener with `redirectCertifiedTo`. Otherwise absent.
+        package var servedOverHTTP: Bool?
     }
 
     package struct VirtualAddress: Codable, Equatable, Sendable {

@@ -28,11 +28,9 @@ struct CrashMonitor {
         nextCheck = now + Self.interval
         context.crashes.refresh()
         let recent = RecentCrashes(among: context.crashes.reports, at: .now())
-        if let problem = recent.problem(file: context.crashes.path) {
-            context.dataPlane.reportExtension.update { $0.problems.record(problem) }
-        } else {
-            context.dataPlane.reportExtension.resolveProblem(RecentCrashes.subject)
-        }
+        let file = context.crashes.path
+        let problems = [recent.problem(file: file), recent.loopProblem(file: file, at: .now())].compactMap(\.self)
+        context.dataPlane.reportExtension.update { $0.problems.replace(RecentCrashes.subject, with: problems) }
         announce(recent.reports.suffix(Self.maxAnnounced))
         proposeMissingEvents()
     }

@@ -12,7 +12,9 @@ struct LocalProblemFile {
     /// A file that is missing or damaged counts as empty, which at worst repeats a message.
     init(dataDirectory: String) {
         path = "\(dataDirectory)/problems"
-        history = (try? Self.decode(readFile(path, limit: Self.maxBytes))) ?? ProblemHistory()
+        history =
+            FileDeadline.enforce { [path] in try? Self.decode(readFile(path, limit: Self.maxBytes)) }
+            ?? ProblemHistory()
     }
 
     mutating func apply(_ update: ProblemHistory.Update) {

@@ -45,17 +45,18 @@ struct ProblemController {
         let changes = Instant.now() >= nextEvaluation ? evaluate(view) : (replicated: [], local: [])
         recordLocally(changes.local, after: view.displayed.state.journal)
         var failures = localSender.deliver(localFile.history)
-        if view.isEstablishedLeader {
-            let history = view.state.problems
+        let (history, turn) = (view.state.problems, view.deliveryTurn)
+        if view.isEstablishedLeader || turn != nil && replicatedSender.isAhead(of: history) {
             if !proposals.contains(history.version),
-                let update = replicatedSender.update(of: history, adding: changes.replicated)
+                let update = replicatedSender.update(
+                    of: history, adding: view.isEstablishedLeader ? changes.replicated : [])
             {
                 proposals.propose(.updateProblems(update), for: history.version)
             }
-            failures += replicatedSender.deliver(history)
         }
+        failures += replicatedSender.deliver(history, turn: turn)
         let sendsHeartbeats = view.raft.hasQuorum ? view.raft.role == .leader : !view.heldAddresses.isEmpty
-        if let heartbeat, sendsHeartbeats, servesClients {
+        if let heartbeat, sendsHeartbeats, servesClients, !replicatedSender.reachesNobody {
             heartbeat.sendIfDue(nil)
             if let problem = heartbeat.problem { failures.append(problem) }
         }
@@ -78,7 +79,7 @@ struct ProblemController {
             let pause = (CPUTime.ofThread - cpuTime) * Self.pauseFactor
             nextEvaluation = .now() + min(max(pause, Self.pauses.lowerBound), Self.pauses.upperBound)
         }
-        let sources = reporter.sources(of: view, isStale: true, includesLocalBackends: !view.raft.hasQuorum)
+        let sources = reporter.sources(of: view, isStale: true, includesLocalBackends: !view.isLogCurrent)
         let status = sources.documentWithoutProblems()
         let groups = sources.problemGroups(of: status)
         servesClients = ClusterAvailability(status).servesClients
@@ -90,7 +91,7 @@ struct ProblemController {
         logStoppedAt = isLogStopped ? logStoppedAt ?? time : nil
         let isReplicated = view.state.level >= ProblemHistory.level
         var replicated: [ProblemChange] = []
-        if isReplicated, view.raft.hasQuorum {
+        if isReplicated, view.isLogCurrent {
             replicated = replicatedTracker.changes(
                 from: view.state.problems, to: groups, at: now, time, isUnknown: isUnreported)
         } else {
@@ -101,7 +102,7 @@ struct ProblemController {
         let tracksAll = !isReplicated && !isLogStopped
         let stoppedLog = logStoppedAt.map { since in [self.stoppedLog(among: groups, since: since)] } ?? []
         let local = localTracker.changes(from: localFile.history, to: tracksAll ? groups : stoppedLog, at: now, time) {
-            cause in tracksAll ? isUnreported(cause) : cause.subject != ClusterProblemEvaluator.quorumSubject
+            cause in tracksAll ? isUnreported(cause) : !cause.subject.hasPrefix(ClusterProblemEvaluator.quorumSubject)
         }
         return (replicated, local)
     }
@@ -109,7 +110,7 @@ struct ProblemController {
     /// Names this node, because the others may have a quorum without it.
     private func stoppedLog(among groups: [ProblemGroup], since: WallTime) -> ProblemGroup {
         let subject = ClusterProblemEvaluator.quorumSubject
-        let worst = groups.first?.problem
+        let worst = groups.first(where: \.underlyingCauses.isEmpty)?.problem
         let stall = ClusterProblem(
             subject, max(worst?.severity ?? .degraded, .degraded),
             summary: "the cluster cannot store changes" + (worst.map { problem in "; \(problem.summary)" } ?? ""),
@@ -118,6 +119,12 @@ struct ProblemController {
         var group = groups.first { group in group.problem.subject == subject } ?? ProblemGroup(stall)
         group.problem.summary += " (seen from \(context.configuration.node.name))"
         group.concernsMembers = true
+        // The log cannot record the outages of upstreams either, so this problem changes with them.
+        let outages = groups.filter { other in !other.underlyingCauses.isEmpty && other.expectation == .unexpected }
+        guard servesClients, !outages.isEmpty else { return group }
+        group.problem.severity = .outage
+        group.problem.effect = (outages.map(\.problem.summary) + [group.problem.effect]).joined(separator: "; ")
+        group.causes += outages.flatMap(\.causes).map { cause in ProblemCause("\(subject) and \(cause.subject)") }
         return group
     }
 
@@ -131,6 +138,13 @@ struct ProblemController {
 }
 
 extension ClusterStateView {
+    /// The leader delivers first. Followers take turns after it, because it may be unable to reach a webhook.
+    fileprivate var deliveryTurn: Int? {
+        if isEstablishedLeader { return 0 }
+        guard raft.role != .leader, isLogCurrent, !raft.isReplaying else { return nil }
+        return 1 + connected.count { peer in peer != raft.leader && peer.number < raft.id.number }
+    }
+
     /// Whether this node leads, and has applied all that earlier leaders have committed.
     fileprivate var isEstablishedLeader: Bool {
         raft.role == .leader && raft.hasQuorum && !raft.isReplaying && state.leader?.term == raft.term

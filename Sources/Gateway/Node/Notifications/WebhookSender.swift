@@ -5,8 +5,14 @@ import State
 
 /// Delivers the changes of one `ProblemHistory` to each webhook at its own pace. Confined to the control thread.
 struct WebhookSender {
+    /// Outlasts a request, and keeps the retries of different nodes apart.
+    private static let turnDelay: Nanoseconds = .seconds(13)
+    private static let undeliverableAge: Nanoseconds = .seconds(90)
+
     private let node: NodeConfiguration
     private var channels: [NotificationChannel] = []
+    /// For each webhook that is behind, since when it has made no progress.
+    private var backlogs: [String: (delivered: UInt64, turn: Int, since: Instant)] = [:]
 
     init(_ node: NodeConfiguration) { self.node = node }
 
@@ -26,10 +32,21 @@ struct WebhookSender {
     }
 
     /// Starts the requests that are due, and returns the problems of the webhooks that are behind.
-    func deliver(_ history: ProblemHistory) -> [ClusterProblem] {
-        channels.compactMap { channel in
-            let missing = history.count(after: delivered(by: channel, of: history))
+    ///
+    /// - Parameter turn: The number of nodes that get to try before this one, or nil if it must not send.
+    mutating func deliver(_ history: ProblemHistory, turn: Int? = 0) -> [ClusterProblem] {
+        let (now, previous) = (Instant.now(), exchange(&backlogs, with: [:]))
+        guard let turn else { return [] }
+        return channels.compactMap { channel in
+            let count = delivered(by: channel, of: history)
+            let missing = history.count(after: count)
             guard missing > 0 else { return nil }
+            var since = now
+            if let known = previous[channel.receiver.name], known.delivered == count, known.turn == turn {
+                since = known.since
+            }
+            backlogs[channel.receiver.name] = (count, turn, since)
+            guard now - since >= Self.turnDelay * UInt64(turn) else { return nil }
             let changes = Array(history.undelivered.suffix(missing))
             channel.sendIfDue(
                 NotificationDocument(
@@ -37,6 +54,17 @@ struct WebhookSender {
                 changeCount: history.changeCount)
             return channel.problem
         }
+    }
+
+    /// Whether changes have long been waiting for every webhook, so that nobody hears of problems.
+    var reachesNobody: Bool {
+        let stuck = backlogs.values.count { backlog in Instant.now() - backlog.since >= Self.undeliverableAge }
+        return stuck > 0 && stuck == channels.count
+    }
+
+    /// Whether this node has delivered changes that `history` still lists as undelivered.
+    func isAhead(of history: ProblemHistory) -> Bool {
+        channels.contains { channel in channel.delivered > history.delivered[channel.receiver.name] ?? .max }
     }
 
     /// A new webhook gets only what happens from now on.

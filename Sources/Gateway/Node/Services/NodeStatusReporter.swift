@@ -89,6 +89,7 @@ struct NodeStatusReporter: Sendable {
             state: view?.displayed.state ?? ClusterState(),
             configuration: dataPlane.configuration,
             localBackends: includesLocalBackends ? dataPlane.localBackends(at: now) : [:])
+        sources.isLogStalled = view?.isLogStalled == true
         sources.problemStartTimes = problemStartTimes
         sources.interimCertificateExpiries = dataPlane.withState { $0.interimCertificateExpiries }
         sources.refusedPeers = (context.raft.status?.peers ?? []).filter {

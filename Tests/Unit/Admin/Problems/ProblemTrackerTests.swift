@@ -45,6 +45,32 @@ import Testing
         observe([], expecting: [.ended])
     }
 
+    @Test(arguments: [(ClusterProblem.Severity.outage, 2), (.degraded, 5)])
+    mutating func addsUpWhatKeepsReturning(severity: ClusterProblem.Severity, tolerated: Int) {
+        let failure = group("a", severity: severity)
+        for _ in 0..<tolerated {
+            observe([failure], seconds: 10)
+            observe([], seconds: 5)
+        }
+        observe([failure], seconds: 10, expecting: [.started])
+        observe([], expecting: [.ended])
+        observe([failure], seconds: 10)
+    }
+
+    @Test mutating func aCrashLoopIsDueAtOnce() {
+        var loop = group("a", severity: .warning)
+        loop.expectation = .recurring
+        observe([loop], seconds: 1, expecting: [.started])
+    }
+
+    @Test mutating func anOutageDoesNotResolveItsDeadBackend() {
+        var outage = group("shop", severity: .outage)
+        outage.underlyingCauses = group("a", "b").causes
+        observe([group("a")], expecting: [.started])
+        observe([outage], expecting: [.started])
+        observe([], expecting: [.ended, .ended])
+    }
+
     @Test mutating func effectsOfOneFailureShareAnUpdate() {
         observe([group("a")], seconds: 3)
         observe([group("a"), group("b")], expecting: [.started, .started])

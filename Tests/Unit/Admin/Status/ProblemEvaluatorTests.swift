@@ -75,6 +75,11 @@ import VirtualIP
             summaries.count == 11
                 && summaries.isSuperset(of: ["n0.test: the current one has expired", "n1.test: no", "3 other names"]))
         #expect(sources.currentProblems().all.allSatisfy { $0.severity == .outage })
+        if var plain = sources.configuration?.listeners[0] {
+            (plain.redirectCertifiedTo, plain.name, plain.tls) = (plain.name, "plain", nil)
+            sources.configuration?.listeners.append(plain)
+        }
+        #expect(sources.currentProblems().all.count { $0.severity == .outage } == 1, "the others are served over HTTP")
         for name in names { sources.interimCertificateExpiries[name] = 1 << 33 }
         #expect(Set(sources.currentProblems().all.map(\.severity)) == [.warning], "listed certificates serve the names")
     }

@@ -18,6 +18,7 @@ from lab.checks import check
 from lab.cluster import Cluster
 from lab.ports import free_ports
 from lab.waiting import TIMEOUT, wait_for
+from races import overlapping_changes
 
 NO_QUORUM = 2
 
@@ -182,6 +183,7 @@ def main(binary):
         worse_certificates(operator)
         with Path("/dev/full").open("w") as full:
             check("lost output fails", holds=operator.run("config show", stdout=full).returncode == 1)
+        overlapping_changes(cluster)
         with_a_dead_node(operator, first)
 
 

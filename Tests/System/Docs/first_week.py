@@ -70,7 +70,7 @@ def check_backup_timer(testbed: Testbed) -> None:
     check("the next backup is due at night", holds=" 03:00:00 " in due)
     node.run(f"rm {BACKUPS}")
     # A container cannot have a clock of its own, so the timer is made to fire every second.
-    write(node, "/run/systemd/system/gwnode-backup.timer.d/soon.conf", "[Timer]\nOnCalendar=*:*:*\nAccuracySec=1ms\n")
+    write(node, "/etc/systemd/system/gwnode-backup.timer.d/soon.conf", "[Timer]\nOnCalendar=*:*:*\nAccuracySec=1ms\n")
     node.run("systemctl daemon-reload; systemctl restart gwnode-backup.timer")
     wait_for("the timer's backup", lambda: node.succeeds(f"ls {BACKUPS}"))
     node.run("systemctl stop gwnode-backup.timer")

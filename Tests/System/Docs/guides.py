@@ -10,8 +10,8 @@ from lab.checks import CheckError
 from reader import GATEWAY_FILE, Reader
 from testbed import NODE_FILE, QUICK_START, Testbed, booted, write
 
-# The suites `first-week`, `packaging` and `image` follow these pages, and `make benchmark` the last ones.
-ELSEWHERE = ["quick-start.md", "first-week.md", "installation.md", "containers.md", "benchmarks/*"]
+# The suites `first-week`, `packaging`, `image` and `docs` check these pages, and `make benchmark` the last ones.
+ELSEWHERE = ["quick-start.md", "first-week.md", "installation.md", "containers.md", "commands.md", "benchmarks/*"]
 MEMBERS = "gwnode status --stale --format json | jq '.nodes[] | .id, .name'"
 
 

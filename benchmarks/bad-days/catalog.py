@@ -4,6 +4,7 @@ import math
 import os
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import crowds
@@ -99,6 +100,18 @@ def holder_is_partitioned(day: Day) -> None:
 @scenario("deaths")
 def majority_is_lost(day: Day) -> None:
     day.cause(*map(day.side.powered_off, day.standbys()))
+
+
+@scenario("deaths", seconds=30)
+def staggered_restarts(day: Day) -> None:
+    machines = [day.holder(), *day.standbys()]
+
+    def restart(position: int) -> None:
+        time.sleep(4 * position)
+        day.side.stopped(machines[position]).repair()
+
+    with ThreadPoolExecutor(len(machines)) as pool:
+        list(pool.map(restart, range(len(machines))))
 
 
 @scenario("lease")

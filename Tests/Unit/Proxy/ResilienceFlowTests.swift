@@ -98,6 +98,22 @@ import Testing
         #expect(gateway.stats.retriesRefused > 0)
     }
 
+    @Test func lostConnectionsDoNotExhaustTheDefaultBudget() throws {
+        let dropping = try TestBackend { socket, backend in backend.record(try socket.readMessage()) }
+        let closing = try TestBackend { socket, _ in
+            _ = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+            _ = try socket.readMessage()
+        }
+        for backends in [[dropping, try TestBackend(named: "well")], [closing]] {
+            let gateway = try gateway(
+                backends, retry: RetryPolicy(backoff: .zero), ejection: EjectionPolicy(consecutiveFailures: 0))
+            let client = try gateway.connect()
+            for _ in 0..<250 { try #require(try client.get().status == 200) }
+            #expect(gateway.stats.retriesRefused == 0)
+        }
+    }
+
     @Test func ejectsUnreachableBackendUnlessItIsTheLast() throws {
         let (dead, healthy) = (try TestBackend(named: "dead"), try TestBackend(named: "well"))
         dead.stop()

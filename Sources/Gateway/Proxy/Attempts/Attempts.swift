@@ -8,6 +8,8 @@ struct Attempts {
     enum RetryCost {
         /// The retry is not charged to the upstream's retry budget, because no backend can have received the request.
         case none
+        /// A backend may have received the request, but the retry is free. See `recordLostConnection`.
+        case waived
         case due, paid
     }
 
@@ -47,6 +49,7 @@ struct Attempts {
     /// The index of the backend that the client's sticky session names, or -1 for none.
     var stickyBackend: Int32 = -1
     var retryCost = RetryCost.none
+    private var hasLostConnection: Bool = false
     /// Whether the next attempt must open a new connection, because a pooled one turned out to be dead.
     var needsFreshConnection = false
     var wait = WaitState()
@@ -87,6 +90,18 @@ struct Attempts {
         failedBackends |= 1 &<< UInt64(truncatingIfNeeded: backend)
         retryCost = cost
         if !staysSticky || cost == .paid { tried.insert(backend) }
+    }
+
+    /// Records that a connection ended after the request may have arrived, and returns the cost of a retry.
+    ///
+    /// A backend that dies drops all its requests at once, and one that closes idle connections unannounced drops a
+    /// steady share. Neither is a retry storm, so the default budget does not count a request's first loss.
+    mutating func recordLostConnection(wasReused: Bool, at now: Instant) -> RetryCost {
+        defer { hasLostConnection = true }
+        guard !hasLostConnection, let upstream, upstream.pointee.retry.budget == RetryBudgetSettings() else {
+            return .due
+        }
+        return wasReused || upstream.pointee.hasAlternative(to: current.backendIndex, tried, now) ? .waived : .due
     }
 
     /// Returns how much longer a TLS or HTTP/2 handshake may take that has reached the default connect timeout, or nil.

@@ -32,8 +32,10 @@ extension Worker where E: ~Copyable {
             }
             let delivery = deliveryState(slot, connection)
             let event: ExchangeEvent = isReset ? .backendLost(delivery) : .backendEOF(delivery)
-            let cost: Attempts.RetryCost = delivery == .possiblyReceived ? .due : .none
             if connection.pointee.hasResponded { return handleEvent(event, request) }
+            let cost: Attempts.RetryCost =
+                delivery == .possiblyReceived
+                ? request.pointee.attempts.recordLostConnection(wasReused: connection.pointee.isReused, at: now) : .none
             // PHP leaves the end of a request unread, so a killed script shows as a reset.
             let wasRead = delivery == .possiblyReceived && (!isReset || connection.pointee.wire == .fastCGI)
             if wasRead, now - request.pointee.attempts.current.startedAt >= options.timings.longAttempt {

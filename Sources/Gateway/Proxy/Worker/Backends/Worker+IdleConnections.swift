@@ -116,7 +116,8 @@ extension Worker where E: ~Copyable {
         else { return rejectInvalidResponse(error, request) }
         recordExcessData(connection)
         if failOverToHedge(request) { return }
-        request.pointee.attempts.recordStaleConnection(cost: .due)
+        let cost: Attempts.RetryCost = request.pointee.attempts.recordLostConnection(wasReused: true, at: now)
+        request.pointee.attempts.recordStaleConnection(cost: cost)
         handleEvent(.retry(.malformedResponse(error)), request)
     }
 

@@ -96,6 +96,7 @@ struct BackendConnection {
     /// actually applied.
     var announcedKeepAlive = Nanoseconds(.max)
     var keepAlive = Nanoseconds.zero
+    /// For an HTTP/2 connection, this stays at the time when it was established.
     var idleSince = Instant.zero
     /// An intrusive link in the list of idle connections, or in the queue of streams that wait for an HTTP/2
     /// connection.

@@ -244,6 +244,31 @@ import Testing
         #expect(try client.readMessage().status == 502)
     }
 
+    @Test func oneForgottenConnectionInvalidatesTheOthers() throws {
+        let backend = try TestBackend { socket, backend in
+            if backend.connectionCount > 2 { return try Self.serve(socket, "new") }
+            let oneStream: [UInt8] = [0, 3, 0, 0, 0, 1]
+            let peer = try HTTP2TestPeer(serving: socket, settings: oneStream)
+            let request = try peer.readRequest()
+            backend.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
+            guard backend.waitForRelease() else { return }
+            try socket.dropIncomingPackets()
+            try peer.respond(request, "old")
+            _ = try peer.next(.goAway)
+        }
+        let gateway = try Self.gateway(backend)
+        let clients = try (0..<2).map { _ in try gateway.connect() }
+        for client in clients { try client.send(TestSocket.get) }
+        #expect(backend.waitForRequests(2))
+        backend.release()
+        for client in clients { #expect(try client.readMessage().text == "old") }
+        let post = "POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n"
+        try clients[0].send(post)
+        #expect(gateway.wait { gateway.avoidance(backend.address) != nil })
+        try clients[1].send(post)
+        #expect(try clients[1].readMessage().text == "new")
+    }
+
     @Test func aLostConnectionIsReplaced() throws {
         let backend = try TestBackend { socket, _ in
             let peer = try HTTP2TestPeer(serving: socket)

@@ -31,7 +31,11 @@ extension Worker where E: ~Copyable {
     {
         var index = 0
         while let connectionSlot = http2Pool.connection(index, to: backend.runtimeID) {
-            if hasStreamCapacity(connectionSlot, for: demand) {
+            // A firewall that has forgotten one connection has probably forgotten the others too.
+            if backend.counters.pointee.isConnectionValid(
+                idleSince: backendConnections[connectionSlot].pointee.idleSince),
+                hasStreamCapacity(connectionSlot, for: demand)
+            {
                 guard let slot = backendConnections.insert(BackendConnection(to: backend, isStream: true)) else {
                     return nil
                 }
@@ -177,6 +181,7 @@ extension Worker where E: ~Copyable {
             return handleHTTP2ConnectFailed(slot, ECONNREFUSED)
         }
         connection.pointee.isEstablished = true
+        connection.pointee.idleSince = now
         if case .tcp = connection.pointee.address {
             DeadPeerDetection.enableKeepAlive(on: engine.descriptor(slot), connection.pointee.http2)
         }

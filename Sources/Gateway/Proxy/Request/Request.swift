@@ -35,6 +35,7 @@ struct Request {
         var isRead = true
         /// Whether the backend has sent 100 Continue, or the client has started to send the body without waiting for that.
         var isExpected = false
+        var rateCheck: UploadRateCheck = UploadRateCheck()
         /// The decoded length of the body so far. It is only counted for chunked bodies.
         var decodedBytes: UInt64 = 0
         /// The number of request body bytes received since the body timeout was armed, to enforce a minimum rate. For a

@@ -81,14 +81,14 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Rearms the body timer if the client has sent the minimum amount since the last check. Otherwise the request
-    /// times out.
+    /// Rearms the body timer if the client has sent enough since the last check. Otherwise the request times out.
     private mutating func handleRequestBodyTimeout(_ request: UnsafeMutablePointer<Request>) {
         let hasMinimumRate = request.pointee.uploadIdleTimeout == nil
         let minBytes = hasMinimumRate ? clientTimeouts.minimumBytes(in: clientTimeouts.requestBody) : 0
         // The uploads of one HTTP/2 connection share its link. A duplex stream has an idle timeout instead.
         let shared = request.pointee.isDuplex ? 0 : engine.takeConnectionReceiveProgress(request.pointee.client)
-        if max(request.pointee.body.bytesSinceCheck, shared) > minBytes {
+        let received: Int = max(request.pointee.body.bytesSinceCheck, shared)
+        if request.pointee.body.rateCheck.endWindow(bytes: received, minimum: minBytes) {
             armRequestBodyTimer(request)
         } else {
             handleEvent(.timeout(.request), request)

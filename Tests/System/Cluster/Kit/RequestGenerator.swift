@@ -78,7 +78,7 @@ struct RequestGenerator {
             return [path]
         // An upgrade takes no values and replaces the process, and a watch never ends.
         case .upgradeNode, .watch: return []
-        case .holdAddresses, .releaseAddresses, .listListeners, .listRateLimits: return [path]
+        case .holdAddresses, .releaseAddresses, .listListeners, .listRateLimits, .testNotifications: return [path]
         case .getConfiguration: return [path + "?revision=<number:1>"]
         case .putConfiguration: return [path + "?message=<text:why>&name=<text:file> " + gatewayFile]
         case .listParts, .listRoutes, .removePart: return [path + "?part=<text:shop>"]

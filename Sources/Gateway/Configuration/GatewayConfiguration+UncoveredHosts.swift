@@ -3,6 +3,13 @@ import Model
 import Posix
 
 extension GatewayConfiguration {
+    /// Each listener with `redirectCertifiedTo`, and its target.
+    package var certifiedRedirects: [(plain: Listener, secure: Listener)] {
+        listeners.compactMap { plain in
+            listeners.first { other in other.name == plain.redirectCertifiedTo }.map { secure in (plain, secure) }
+        }
+    }
+
     /// Returns the hosts that `redirectCertifiedTo` leaves on HTTP, because no certificate for them exists or is ordered.
     package func hostsLeftOnHTTP(certifiedNames: [String: [String]]) -> [String] {
         guard listeners.contains(where: { $0.redirectCertifiedTo != nil }) else { return [] }

@@ -20,10 +20,8 @@ struct HTTPSShorthand {
             reader.inside(key: first.key) { reader in
                 reader.requireLevel(.fifth)
                 guard let own = members[index].value.elements else { return }
-                if own.contains(where: { $0["name"]?.string == secureName || port(of: $0) == 443 }) {
-                    return reader.report(
-                        at: first.keyOffset, "adds the listener https on port 443, but listeners has that name or port",
-                        "move it into that listener's tls")
+                if let conflict = conflict(with: own) {
+                    return reader.report(at: first.keyOffset, conflict.message, conflict.hint)
                 }
                 members[index].value.content = .array(shorthand.listeners(extending: own, tls: tls))
             }
@@ -32,6 +30,21 @@ struct HTTPSShorthand {
                 shorthand.member("listeners", .array([shorthand.redirectingListener, shorthand.secureListener(tls)])))
         }
         return JSON5Value(content: .object(members), offset: file.offset, end: file.end)
+    }
+
+    /// One added listener can stand beside plain HTTP, but cannot guess which of several sites or rules it is for.
+    private static func conflict(with own: [JSON5Value]) -> (message: String, hint: String)? {
+        let subject: String = "adds the listener https on port 443"
+        if own.contains(where: { $0["name"]?.string == secureName || port(of: $0) == 443 }) {
+            return ("\(subject), but listeners has that name or port", "move it into that listener's tls")
+        }
+        if own.contains(where: { $0["forwardTo"] == nil && $0["tls"] != nil }) {
+            return ("\(subject), which would lack the settings of your HTTPS listener", "move it into a listener's tls")
+        }
+        if own.count(where: { port(of: $0) == 80 }) > 1 {
+            return ("\(subject), but several listeners have port 80", "add a listener with tls for each of them")
+        }
+        return nil
     }
 
     private static func port(of listener: JSON5Value) -> Int? {

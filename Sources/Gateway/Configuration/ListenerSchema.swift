@@ -196,11 +196,25 @@ extension Schema where Value == GatewayConfiguration {
             message: "missing", hint: "add one, as in [{ name: \"web\", port: 80 }]"
         ).rule(
             at: "listeners",
-            { gateway in
-                let targets: [String] = gateway.listeners.compactMap(\.redirectCertifiedTo)
-                return !gateway.listeners.contains { $0.tls == nil && targets.contains($0.name) }
-            }, message: "redirectCertifiedTo names a listener that has no tls",
+            { gateway in gateway.certifiedRedirects.allSatisfy { redirect in redirect.secure.tls != nil } },
+            message: "redirectCertifiedTo names a listener that has no tls",
             hint: "use the name of a listener with tls"
+        ).rule(
+            at: "listeners",
+            { gateway in
+                gateway.certifiedRedirects.allSatisfy { redirect in
+                    redirect.secure.tls?.settings.clientCertificates == nil
+                }
+            }, message: "redirectCertifiedTo would let clients avoid the clientCertificates of its target",
+            hint: "use redirectTo, which serves nothing over plain HTTP"
+        ).rule(
+            at: "listeners",
+            { gateway in
+                gateway.certifiedRedirects.allSatisfy { plain, secure in
+                    (plain.addresses + gateway.virtualAddresses).filter(plain.isServed).allSatisfy(secure.isServed)
+                }
+            }, message: "redirectCertifiedTo names a listener that is not served on the same addresses",
+            hint: "give both listeners the same addresses and ipv6"
         ).warning(
             unless: { gateway in
                 gateway.virtualAddresses.isEmpty

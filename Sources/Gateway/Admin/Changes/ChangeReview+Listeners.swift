@@ -91,9 +91,6 @@ extension ChangeReview {
         }
         effects.append("redirects each host from port \(listener.port) to HTTPS once it has a certificate")
         let subject: String = "port \(listener.port) will redirect to \(target.name)"
-        if target.tls?.settings.clientCertificates?.isRequiredForAllHosts == true {
-            harms.append("\(subject), which requires client certificates")
-        }
         let plainOnly: [Route] = configuration.routes(of: listener).filter { route in
             !route.listeners.isEmpty && !route.listeners.contains(target.name) && !route.precedesRedirects
         }

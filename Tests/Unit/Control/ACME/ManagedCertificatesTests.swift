@@ -199,6 +199,21 @@ import Testing
         #expect(loaded.levelRequirement?.level == .fifth)
     }
 
+    @Test(arguments: [
+        ("acme: {},", "{ name: 'a', port: 80, addresses: ['10.0.0.1'] }, { name: 'b', port: 80 }", "several listeners"),
+        ("acme: {},", "{ name: 'a', port: 8443, tls: { certificates: ['a'] } }", "lack the settings"),
+        ("", "PLAIN, { name: 's', port: 443, addresses: ['10.0.0.1'], tls: { acme: {} } }", "same addresses"),
+        ("", "PLAIN, { name: 's', port: 443, tls: { acme: {}, clientCertificates: { authority: '/a' } } }", "avoid"),
+    ])
+    func httpsIsRefusedWhereItWouldLoseOrAdmitClients(shorthand: String, listeners: String, problem: String) {
+        let all = listeners.replacing("PLAIN", with: "{ name: 'web', port: 80, redirectCertifiedTo: 's' }")
+        let text = "{ \(shorthand) virtualAddresses: ['10.0.0.1', '10.0.0.2'], listeners: [\(all)], routes: [] }"
+        let error = #expect(throws: ConfigurationProblems.self) {
+            _ = try GatewayConfiguration.load(Array(text.utf8), file: "g", as: .new)
+        }
+        #expect(error.map { "\($0)" }?.contains(problem) == true)
+    }
+
     @Test func requestedRenewalOutlastsSuggestionsAndShortensTheBackoff() throws {
         var state = ClusterState()
         _ = state.apply(.raiseLevel(.fifth, author: "anna", at: Self.timestamp))

@@ -41,8 +41,10 @@ extension ChangeReview {
         if sites.isEmpty { return }
         let routes: [Route] = configuration.routesByFile.flatMap(\.routes)
         let rules: [Route] = routes.filter { $0.isProtected && !$0.everyHost }
+        let shared: [Route] = routes.filter { $0.hosts.contains(.any) && !$0.everyHost }
         for (requests, site) in sites.prefix(Self.maxLines) {
             let own: [Route] = routes.filter { $0.hosts.contains(requests.host) }
+            judgeSharedPaths(of: site, requests, own: own, shared: shared)
             for other in rules where !other.hosts.contains(requests.host) {
                 guard Self.guardsOtherNames(other, of: site, beside: requests, among: routes) else { continue }
                 let ownPaths: Set<String> = Set(own.lazy.filter { $0.match == other.match }.flatMap(\.paths))
@@ -51,6 +53,21 @@ extension ChangeReview {
                     "the access rules of \(listing(other.paths)) will not apply to the new host \(requests.host)")
             }
         }
+    }
+
+    /// Naming a host that the routes without one have served so far also takes their longer paths from it.
+    private mutating func judgeSharedPaths(of site: Route, _ requests: RouteKey, own: [Route], shared: [Route]) {
+        guard requests.host != .any, requests.path == "/",
+            shared.contains(where: { route in route.paths.contains("/") && Versions(route, site).sharesContent })
+        else { return }
+        let hidden: [Route] = shared.filter { route in
+            route.action != site.action && !route.isProtected && route.priority <= site.priority
+                && !route.excludes(site)
+        }
+        let lost: [String] = Set(hidden.flatMap(\.paths)).subtracting(own.flatMap(\.paths)).sorted()
+        if lost.isEmpty { return }
+        harms.append(
+            "the routes for \(listing(lost)) will no longer apply to \(requests.host); give them `everyHost: true`")
     }
 
     private static func guardsOtherNames(

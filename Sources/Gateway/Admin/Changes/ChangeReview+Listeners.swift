@@ -8,7 +8,14 @@ extension ChangeReview {
         _ difference: ConfigurationDifference, _ networks: NetworkRuleComparison, at now: WallTime
     ) {
         let configurations = difference.configurations
+        harms += configurations.map(Self.conflictsOfCertifiedRedirects).added
         guard configurations.differ(in: \.listeners) else { return }
+        if configurations.old.requiresClientCertificates, !configurations.new.requiresClientCertificates,
+            configurations.new.httpListeners.count > configurations.old.httpListeners.count,
+            configurations.new.routes.contains(where: \.listeners.isEmpty)
+        {
+            harms.append("a new listener will serve routes without the client certificates that they need now")
+        }
         describe(
             "listener",
             configurations.map { configuration in configuration.listeners.map { "\($0.name) on port \($0.port)" } })
@@ -90,14 +97,34 @@ extension ChangeReview {
             return
         }
         effects.append("redirects each host from port \(listener.port) to HTTPS once it has a certificate")
+        effects.append("needs port \(target.port) open in your firewalls, and any proxy in front in trustedProxies")
         let subject: String = "port \(listener.port) will redirect to \(target.name)"
-        let plainOnly: [Route] = configuration.routes(of: listener).filter { route in
-            !route.listeners.isEmpty && !route.listeners.contains(target.name) && !route.precedesRedirects
-        }
-        if !plainOnly.isEmpty { harms.append("\(subject), which does not serve \(listing(plainOnly.map(\.label)))") }
         for certificate in difference.certificates[target.name]?.new ?? []
         where !certificate.isValid(at: Int(now.secondsSince1970)) {
             harms.append("\(subject), whose certificate for \(listing(certificate.names)) is not valid now")
+        }
+    }
+
+    /// With `redirectCertifiedTo`, a client may reach a site through either listener, so its rules must hold on both.
+    private static func conflictsOfCertifiedRedirects(in configuration: GatewayConfiguration) -> [String] {
+        configuration.certifiedRedirects.flatMap { plain, secure -> [String] in
+            let tied: [Route] = configuration.routesByFile.flatMap { file in
+                file.routes.filter { route in
+                    route.listeners.contains(plain.name) != route.listeners.contains(secure.name)
+                }
+            }
+            if tied.isEmpty { return [] }
+            let onPlain: [CompetingRoute] = CompetingRoute.all(of: configuration.routes(of: plain))
+            return CompetingRoute.all(of: tied).compactMap { rule -> String? in
+                if rule.route.listeners.contains(secure.name) {
+                    guard rule.isBypassed(among: onPlain) else { return nil }
+                    return
+                        "port \(plain.port) will serve \(rule.key) without its access rules; remove the route's listeners"
+                }
+                if rule.route.precedesRedirects { return nil }
+                return
+                    "port \(plain.port) will redirect to \(secure.name), where the route \(rule.key) and its rules do not apply"
+            }
         }
     }
 
@@ -184,5 +211,28 @@ extension Listener {
     fileprivate var protocolName: String {
         let name = forwarding == nil ? (tls == nil ? "HTTP" : "HTTPS") : (tls == nil ? "TCP" : "TLS")
         return proxyProtocolSources.isEmpty ? name : "\(name) with the PROXY protocol"
+    }
+}
+
+extension CompetingRoute {
+    /// Whether its requests reach the same content with less protection on a listener that has only `others`.
+    fileprivate func isBypassed(among others: [CompetingRoute]) -> Bool {
+        guard route.isProtected else { return false }
+        let wider: [CompetingRoute] = others.filter { other in
+            (other.includesHost(of: self) || includesHost(of: other)) && other.includesPath(of: self)
+        }
+        guard let substitute = wider.min(by: { one, other in one.outranks(other) })?.route else { return false }
+        if route.refusesAll { return !substitute.refusesAll }
+        return Versions(route, substitute).sharesContent
+            && Versions(route.behavior, substitute.behavior).losesProtection
+    }
+}
+
+extension GatewayConfiguration {
+    fileprivate var requiresClientCertificates: Bool {
+        let serving: [Listener] = httpListeners.filter { listener in listener.redirectTo == nil }
+        return !serving.isEmpty
+            && serving.allSatisfy { listener in listener.tls?.settings.clientCertificates?.isRequiredForAllHosts == true
+            }
     }
 }

@@ -69,8 +69,11 @@ package final class ListenerSettings: @unchecked Sendable {
     }
 
     @inline(never)
-    func redirectPort(for host: UnsafeRawBufferPointer) -> UInt16 {
-        redirectedHosts?.contains(host) == false ? 0 : redirectPort
+    func redirect(for host: UnsafeRawBufferPointer, isHTTPS: () -> Bool) -> ListenerRedirect {
+        guard let redirectedHosts else { return ListenerRedirect(port: redirectPort) }
+        // A proxy that has terminated TLS would bring the redirected request here again.
+        guard redirectedHosts.contains(host), !isHTTPS() else { return .none }
+        return ListenerRedirect(port: redirectPort, isCacheable: false)
     }
 
     func allowsPeer(_ peer: IPAddress) -> Bool {

@@ -82,7 +82,7 @@ def follow_to_https(host: str, certified_name: str) -> None:
 def own_certificate(operator: Operator) -> None:
     own = make_certificate(operator.folder, "own", "DNS:*.example.org")
     operator.expect(f"certificates add own {own.path} {own.key}", 'certificates: ["own"]')
-    file = operator.edit('certificates: ["own"]', SHOP, "example.net")
+    file = operator.edit('certificates: ["own"], clients: { trustedProxies: ["127.0.0.0/8"] }', SHOP, "example.net")
     operator.expect(f"config apply {file} --strict", "adds listener https", "example.net, so clients stay on plain")
     follow_to_https(SHOP, "*.example.org")
     for host, expected in {ADDRESS: 200, "example.org": 200, "a.b.example.org": 200, "A.Example.org.:80": 308}.items():
@@ -91,7 +91,12 @@ def own_certificate(operator: Operator) -> None:
     operator.expect(f"explain https://{SHOP}/", "certificate own (stored)")
     operator.expect("certificates renew own", "certificates add", code=1)
     kept = http.client.HTTPConnection(ADDRESS, timeout=30)
-    status(ADDRESS, kept)
+    for scheme, outcome in {"https": (200, None), "http": (308, "no-store")}.items():
+        kept.request("GET", "/", headers={"Host": SHOP, "X-Forwarded-Proto": scheme})
+        response = kept.getresponse()
+        response.read()
+        found = (response.status, response.getheader("Cache-Control"))
+        check(f"a proxy's client that used {scheme} gets {outcome}", holds=found == outcome)
     operator.expect("config rollback 1 --yes")
     check("a rollback ends the redirect on open connections", holds=status(SHOP, kept) == 200)
 

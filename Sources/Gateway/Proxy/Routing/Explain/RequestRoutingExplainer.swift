@@ -230,7 +230,8 @@ struct RequestRoutingExplainer: RequestStepRunner {
         switch step {
         case .checks:
             let checks = RequestChecks(
-                plan, gatewayBodyLimit: configuration.clients.limits.bodyBytes, redirectPort: subject.redirectPort)
+                plan, gatewayBodyLimit: configuration.clients.limits.bodyBytes,
+                redirect: ListenerRedirect(port: subject.redirectPort))
             let result = checks.check(parsed, isMisdirected: !explainHandshake(subject), lines: lines)
             if result.localResponse == .malformedRequest(.bodyTooLarge) {
                 recordBodyLimit(plan.pointee.maxBodyBytes)

@@ -1,4 +1,5 @@
 import Glibc
+import HTTP
 import Posix
 import TLS
 
@@ -71,16 +72,18 @@ struct WorkerListeners {
         return configured.first { $0.nameHash == nameHash } ?? ofSocket
     }
 
-    /// Returns the HTTPS port to which a request for the host is redirected, or 0.
+    /// - Parameter isHTTPS: Whether a trusted proxy says that its client used HTTPS.
     @inline(__always)
-    func redirectPort(
-        of client: UnsafeMutablePointer<ClientConnection>, for host: @autoclosure () -> UnsafeRawBufferPointer
-    ) -> UInt16 {
-        guard client.pointee.redirectPort != 0 else { return 0 }
+    func redirect(
+        of client: UnsafeMutablePointer<ClientConnection>, _ parsed: ParsedRequest, isHTTPS: () -> Bool
+    ) -> ListenerRedirect {
+        guard client.pointee.redirectPort != 0 else { return .none }
         let current: ListenerSettings = settings(of: client)
         // The last request on a removed listener must not escape its redirect.
-        guard current.nameHash == client.pointee.listenerNameHash else { return client.pointee.redirectPort }
-        return current.redirectPort(for: host())
+        guard current.nameHash == client.pointee.listenerNameHash else {
+            return ListenerRedirect(port: client.pointee.redirectPort)
+        }
+        return current.redirect(for: parsed.bytes.bytes(in: parsed.head.host), isHTTPS: isHTTPS)
     }
 
     mutating func close(_ listener: ListenerID) {

@@ -1,18 +1,25 @@
 import HTTP
 
+/// How a listener sends one request to HTTPS.
+struct ListenerRedirect {
+    static var none: ListenerRedirect { ListenerRedirect(port: 0) }
+
+    var port: UInt16
+    /// Browsers keep a 308 for good, so they would not come back after HTTPS is turned off again.
+    var isCacheable: Bool = true
+}
+
 /// The rules that hold on every route: the body limit, the hosts that a connection may serve, the listener's redirect
 /// to HTTPS, and Max-Forwards.
 struct RequestChecks {
     private let plan: UnsafePointer<RoutePlan>?
     private let gatewayBodyLimit: UInt64
-    private let redirectPort: UInt16
+    private let redirect: ListenerRedirect
 
-    /// - Parameters:
-    ///   - gatewayBodyLimit: The body limit for a request without a plan.
-    ///   - redirectPort: See `ListenerSettings.redirectPort`.
+    /// - Parameter gatewayBodyLimit: The body limit for a request without a plan.
     @inline(__always)
-    init(_ plan: UnsafePointer<RoutePlan>?, gatewayBodyLimit: UInt64, redirectPort: UInt16) {
-        (self.plan, self.gatewayBodyLimit, self.redirectPort) = (plan, gatewayBodyLimit, redirectPort)
+    init(_ plan: UnsafePointer<RoutePlan>?, gatewayBodyLimit: UInt64, redirect: ListenerRedirect) {
+        (self.plan, self.gatewayBodyLimit, self.redirect) = (plan, gatewayBodyLimit, redirect)
     }
 
     @inline(__always)
@@ -22,7 +29,7 @@ struct RequestChecks {
             return .respond(.invalidRequest(.bodyTooLarge))
         }
         if isMisdirected { return .respond(.invalidRequest(.misdirected)) }
-        if redirectPort != 0, plan?.pointee.features.contains(.bypassesListenerRedirect) != true {
+        if redirect.port != 0, plan?.pointee.features.contains(.bypassesListenerRedirect) != true {
             return redirectToHTTPS(parsed, lines())
         }
         return parsed.head.maxForwards == 0 ? .respond(with: .maxForwardsReached) : .next
@@ -32,7 +39,8 @@ struct RequestChecks {
     private func redirectToHTTPS(_ parsed: ParsedRequest, _ lines: HeadWriter) -> StepResult {
         if parsed.head.host.isEmpty { return .respond(.invalidRequest(.missingHost)) }
         var output = lines
-        HTTPSRedirectLocation.write(parsed.head, of: parsed.bytes, port: redirectPort, to: &output)
+        HTTPSRedirectLocation.write(parsed.head, of: parsed.bytes, port: redirect.port, to: &output)
+        if !redirect.isCacheable { output.write("Cache-Control: no-store\r\n") }
         return .respond(with: .httpsRedirect, adding: output)
     }
 }

@@ -13,7 +13,7 @@ extension Worker: RequestStepRunner where E: ~Copyable {
             let client = clients[request.pointee.client]
             let checks = RequestChecks(
                 request.pointee.plan, gatewayBodyLimit: tables.current.pointee.clients.maxBodyBytes,
-                redirectPort: listeners.redirectPort(of: client, for: parsed.bytes.bytes(in: parsed.head.host)))
+                redirect: listeners.redirect(of: client, parsed) { forwarded(parsed, request).isHTTPS(parsed, fields) })
             let isMisdirected = client.pointee.isSecure && isMisdirected(parsed, request)
             return checks.check(parsed, isMisdirected: isMisdirected, lines: scratch.responseLines)
         case .addresses(let rules): return rules.pointee.check(request.pointee.clientAddress)

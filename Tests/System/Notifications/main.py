@@ -217,6 +217,15 @@ def shared_backend(site: Site) -> None:
     site.chat.expect("ended", "upstream shop has no usable backend")
 
 
+def outage_without_clients(site: Site) -> None:
+    upstream = {"name": "wiki", "backends": [site.first.address], "health": "/"}
+    site.apply(routes=[{"path": "/", "upstream": "wiki"}], upstreams=[upstream])
+    on(None, f"curl -sf {site.url}/")
+    site.first.shutdown()
+    site.first.server_close()
+    site.chat.expect("started", "upstream wiki has no usable backend")
+
+
 def outage_on_hung_disks(site: Site) -> None:
     site.apply(routes=[{"upstream": "shop"}], upstreams=[{"name": "shop", "backends": [site.first.address]}])
     site.cluster.wait_for_status(0)
@@ -254,6 +263,7 @@ SCENARIOS = {
         failed_disks,
         refused_leader,
         shared_backend,
+        outage_without_clients,
         outage_on_hung_disks,
         planned_work,
     )

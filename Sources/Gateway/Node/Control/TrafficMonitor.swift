@@ -15,6 +15,7 @@ final class TrafficMonitor: Sendable {
         var loadMeter = UpstreamLoadMeter(now: .now())
         var totals = TrafficTotals()
         var failing: [FailingTraffic] = []
+        var lastResortStarts: [BackendKey: Instant] = [:]
     }
 
     /// Limits the log lines when many routes fail at once.
@@ -93,10 +94,18 @@ final class TrafficMonitor: Sendable {
         var serving: Set<BackendFingerprint> = []
         let availability = dataPlane.withState { $0.availability }
         let down = cluster.backends.filter { $0.value.agreedVerdict.status == .down }.keys
-        for backend in availability.lastResortBackends.union(down.filter(availability.usable.contains))
-        where !failingUpstreams.contains(backend.upstream) {
+        let inUse = availability.lastResortBackends.union(down.filter(availability.usable.contains))
+        let starts: [BackendKey: Instant] = state.withLock { state in
+            let current = inUse.map { backend in (backend, state.lastResortStarts[backend] ?? .now()) }
+            state.lastResortStarts = Dictionary(uniqueKeysWithValues: current)
+            return state.lastResortStarts
+        }
+        for (backend, since) in starts where !failingUpstreams.contains(backend.upstream) {
             let (verdict, runtime) = dataPlane.withState { ($0.verdicts[backend], $0.registry.runtime(backend)) }
-            if verdict?.status == .up || runtime?.counters.pointee.isReachable() == true {
+            // Without clients, a dead backend has no failed requests either.
+            let isAlive: Bool =
+                verdict?.isDeclining == true || (runtime?.counters.pointee.lastServed() ?? .zero) > since
+            if verdict?.status == .up || isAlive && runtime?.counters.pointee.isReachable() == true {
                 serving.insert(BackendFingerprint(backend))
             }
         }

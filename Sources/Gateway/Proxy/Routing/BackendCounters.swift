@@ -82,6 +82,11 @@ package struct BackendCounters: ~Copyable, Sendable {
         if now > last + Self.responseResolution { acceptedAt.store(now.nanoseconds, ordering: .relaxed) }
     }
 
+    /// The last time at which the backend accepted a connection for a client, or responded to one.
+    package borrowing func lastServed() -> Instant {
+        max(lastResponse(), Instant(nanoseconds: acceptedAt.load(ordering: .relaxed)))
+    }
+
     /// A backlog lets a connection through now and then, whereas a firewall may spare only the open ones.
     package borrowing func mayHaveFullBacklog(at now: Instant) -> Bool {
         now < Instant(nanoseconds: acceptedAt.load(ordering: .relaxed)) + .seconds(10)

@@ -227,11 +227,14 @@ def outage_without_clients(site: Site) -> None:
 
 
 def outage_on_hung_disks(site: Site) -> None:
-    site.apply(routes=[{"upstream": "shop"}], upstreams=[{"name": "shop", "backends": [site.first.address]}])
+    site.apply(
+        routes=[{"path": "/", "upstream": "shop"}], upstreams=[{"name": "shop", "backends": [site.first.address]}]
+    )
     site.cluster.wait_for_status(0)
     trouble = site.storage.frozen()
     site.first.shutdown()
     site.first.server_close()
+    on(None, f"curl -s --rate 2/s {site.url}/[1-10]")
     wait_for("a message about the outage", lambda: "shop has no usable backend" in str(site.chat.messages), 60)
     trouble.repair()
 

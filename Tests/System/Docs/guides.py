@@ -12,6 +12,12 @@ from testbed import NODE_FILE, QUICK_START, Testbed, booted, write
 
 # The suites `first-week`, `packaging`, `image` and `docs` check these pages, and `make benchmark` the last ones.
 ELSEWHERE = ["quick-start.md", "first-week.md", "installation.md", "containers.md", "commands.md", "benchmarks/*"]
+SAVED_NODE_FILE = "/root/.node.json5"
+RESTORE_NODE = f"""if ! cmp -s {SAVED_NODE_FILE} {NODE_FILE}; then
+        systemctl stop gwnode
+        cp -p {SAVED_NODE_FILE} {NODE_FILE}
+    fi
+    systemctl start gwnode"""
 MEMBERS = "gwnode status --stale --format json | jq '.nodes[] | .id, .name'"
 
 
@@ -21,16 +27,14 @@ class Baseline:
     def __init__(self, testbed: Testbed) -> None:
         self.testbed, self.first = testbed, testbed.nodes[0]
         self.gateway_file = self.first.run("gwnode config show 2>/dev/null") + "\n"
-        self.node_files = {node: node.run(f"cat {NODE_FILE}") for node in testbed.nodes}
+        for node in testbed.nodes:
+            node.run(f"cp -p {NODE_FILE} {SAVED_NODE_FILE}")
         self.members = self.first.execute(MEMBERS).stdout
 
     def restore(self) -> None:
-        for node, node_file in self.node_files.items():
+        for node in self.testbed.nodes:
             write(node, GATEWAY_FILE, self.gateway_file)
-            if node.execute(f"cat {NODE_FILE}").stdout.strip() != node_file:
-                write(node, NODE_FILE, f"{node_file}\n")
-                node.execute("systemctl stop gwnode")
-            node.execute("systemctl reset-failed; systemctl start gwnode")
+            node.execute(RESTORE_NODE)
         if self.first.execute(MEMBERS).stdout != self.members:
             self.recreate()
         self.first.run(f"gwnode config apply {GATEWAY_FILE} --yes")

@@ -26,7 +26,7 @@ OBSERVATION = re.compile(
 # These commands print less on a terminal, and the pages show what a reader sees there.
 SHORT_ON_TERMINAL = re.compile(r"^(gwnode (?:status|events)[\w -]*)(?:#.*)?$", re.MULTILINE)
 ON_TERMINAL = r"NO_COLOR=1 script --quiet --return --command 'stty cols 160 rows 50; \1' /dev/null"
-EXPORTS = "/run/exports"
+EXPORTS = "/root/.exports"
 
 
 def only_observes(script: str) -> bool:
@@ -49,7 +49,7 @@ class Reader:
     def follow(self, page: Page) -> None:
         name, began = page.path.relative_to(ROOT), time.monotonic()
         for machine in self.testbed.machines.values():
-            machine.run(f": > {EXPORTS}")
+            write(machine, EXPORTS, "")
         for step in page.steps:
             try:
                 self.take(step)

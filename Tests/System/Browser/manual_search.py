@@ -18,7 +18,7 @@ EXPECTED = {
     "--passphrase-file": ("operate/backup/", 3),
     "--dry-run": ("operate/changes/", 3),
     "--from": ("operate/backup/", 3),
-    "init --without-quorum=hold": ("reference/commands/", 3),
+    "init --without-quorum=hold": ("reference/commands/", 5),
     "sticky-sessions": ("traffic/load-balancing/", 1),
     "gwnode status": ("reference/commands/", 5),
     "RBAC": ("security/tokens/", 1),

@@ -15,7 +15,7 @@ from lab.systemd import Container
 
 VIP, CLIENT = "192.0.2.10", "192.0.2.100"
 WEB_SERVERS = {f"web{number}": f"192.0.2.2{number}" for number in (1, 2, 3, 4)}
-ECHO_SERVER, DEAD_SERVER, RECEIVER, NAME_SERVER = "192.0.2.25", "192.0.2.29", "192.0.2.40", "192.0.2.53"
+ECHO_SERVER, DEAD_SERVER, RECEIVER, NAME_SERVER = "192.0.2.25", "192.0.2.29", "192.0.2.40", "192.0.2.253"
 RECORDS = [
     ("app.internal", WEB_SERVERS["web1"]),
     ("app.internal", WEB_SERVERS["web2"]),

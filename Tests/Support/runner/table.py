@@ -165,7 +165,6 @@ SYSTEM = [
         "python3 Tests/System/Browser/manual_search.py",
         requires=[*CHROMIUM, Requirement(".build/mkdocs/bin/mkdocs", "tool-mkdocs")],
     ),
-    namespaced("guides", python("System/Docs/guides.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
     namespaced("first-week", python("System/Docs/first_week.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
     in_process(
         "proxy-epoll",
@@ -522,6 +521,7 @@ NIGHTLY = [
         ],
         uses_ports=False,
     ),
+    nightly("guides", python("System/Docs/guides.py"), requires=[*SYSTEMD_12, *PEBBLE, DNSMASQ]),
     nightly("all-notifications", python("System/Notifications/main.py"), requires=NAMESPACE_TOOLS),
     nightly("acme-renew", unshared("", f"{python('Interop/ACME/one_step.py')} --renew"), requires=PEBBLE),
     nightly("acme-scale", python("Interop/ACME/scale.py"), requires=PEBBLE),

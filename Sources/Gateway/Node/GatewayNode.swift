@@ -286,7 +286,7 @@ package final class GatewayNode: Sendable {
         let isRemoved = failureReason == .removed
         if isRemoved { admin.stop() }
         let stop = NodeStop(context)
-        let keepsVoting: Bool = !isRemoved && isProven
+        let keepsVoting: Bool = !isRemoved && isProven && view.current?.raft.survivesAStop == true
         stop.handOver()
         if keepsVoting { stop.awaitOtherVoters() }
         context.limits.stop()
@@ -299,7 +299,8 @@ package final class GatewayNode: Sendable {
         // Losing the last channel counts as the old process's exit, which would confirm an unconfirmed upgrade.
         if stopsReplacedProcesses { _ = inheritedConnections.takeChannels() }
         var drainEnd: Instant = min(.now() + timeout, stop.deadline)
-        if keepsVoting {
+        // With hooks, clients arrive until Raft has stopped and the last hook has run, so the listeners must stay open.
+        if keepsVoting, hasGuard {
             drainEnd = stop.drain(until: drainEnd) { workers.haveExited && haveReplacedProcessesEnded() }
         }
         // The guard has to keep announcing a moved address until the routers know its new route.

@@ -321,14 +321,19 @@ final class GatewayRaftApplication: RaftApplication {
         loneHolder.handleReleaseNotice(from: node, of: lastReports[node]?.report.heldAddresses ?? [])
     }
 
+    private func leavingNodes(_ raft: RaftCoreStatus, _ successors: [NodeID], connected: [NodeID]) -> [NodeID] {
+        var stopping: [NodeID] = connected.filter { peer in lastReports[peer]?.reportExtension.stoppingFor != nil }
+        if ownership.withState({ $0.isStopping }) { stopping.append(raft.id) }
+        if stopping.isEmpty { return [] }
+        // A stopping node must not rank below one that is already down.
+        return stopping + successors.filter { voter in voter != raft.id && !connected.contains(voter) }
+    }
+
     private func updateLastResorts(_ raft: RaftCoreStatus, connected: [NodeID]) {
         let leader = raft.leader ?? state.cluster.leader?.node
         let withBadDisks = reportExtensions.compactMap { peer, report in report.impairments.affectVotes ? peer : nil }
         let successors = raft.membership.voters.filter { $0 != leader }
-        var leaving: [NodeID] = connected.filter { peer in lastReports[peer]?.reportExtension.stoppingFor != nil }
-        if ownership.withState({ $0.isStopping }) { leaving.append(raft.id) }
-        // A stopping node must not rank below one that is already down.
-        if !leaving.isEmpty { leaving += successors.filter { voter in voter != raft.id && !connected.contains(voter) } }
+        let leaving: [NodeID] = raft.survivesAStop ? leavingNodes(raft, successors, connected: connected) : []
         var nodes = eligibility.lastResorts(
             avoiding: state.cluster.drained.union(unfit.asSuccessors).union(withBadDisks + leaving),
             successors: successors)

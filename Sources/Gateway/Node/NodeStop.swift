@@ -101,3 +101,8 @@ struct NodeStop {
     /// With whole seconds, reports are rare, and a prompt stop delays nobody.
     private static func rounded(_ duration: Nanoseconds) -> Nanoseconds { .seconds(UInt64(duration.seconds.rounded())) }
 }
+
+extension RaftCoreStatus {
+    /// With one or two voters, any stop ends the quorum, so there is none to protect.
+    var survivesAStop: Bool { membership.voters.count > 2 }
+}

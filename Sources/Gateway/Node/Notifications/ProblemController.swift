@@ -44,7 +44,9 @@ struct ProblemController {
         adopt(settings)
         let changes = Instant.now() >= nextEvaluation ? evaluate(view) : (replicated: [], local: [])
         recordLocally(changes.local, after: view.displayed.state.journal)
-        var failures = localSender.deliver(localFile.history)
+        // A node that was cut off must not announce an outage that is about to end.
+        let awaitsEnd: Bool = logStoppedAt == nil && view.isLogCurrent && !localFile.history.open.isEmpty
+        var failures = localSender.deliver(localFile.history, turn: awaitsEnd ? nil : 0)
         let (history, turn) = (view.state.problems, view.deliveryTurn)
         if view.isEstablishedLeader || turn != nil && replicatedSender.isAhead(of: history) {
             if !proposals.contains(history.version),
@@ -118,6 +120,10 @@ struct ProblemController {
             command: "gwnode status --stale", since: since)
         var group = groups.first { group in group.problem.subject == subject } ?? ProblemGroup(stall)
         group.problem.summary += " (seen from \(context.configuration.node.name))"
+        if context.view.current?.raft.hasQuorum == false {
+            group.problem.effect =
+                "none if this node is merely cut off from a working cluster; otherwise " + group.problem.effect
+        }
         group.concernsMembers = true
         // The log cannot record the outages of upstreams either, so this problem changes with them.
         let outages = groups.filter { other in !other.underlyingCauses.isEmpty && other.expectation == .unexpected }

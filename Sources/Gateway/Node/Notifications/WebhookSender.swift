@@ -34,7 +34,7 @@ struct WebhookSender {
     /// Starts the requests that are due, and returns the problems of the webhooks that are behind.
     ///
     /// - Parameter turn: The number of nodes that get to try before this one, or nil if it must not send.
-    mutating func deliver(_ history: ProblemHistory, turn: Int? = 0) -> [ClusterProblem] {
+    mutating func deliver(_ history: ProblemHistory, turn: Int?) -> [ClusterProblem] {
         let (now, previous) = (Instant.now(), exchange(&backlogs, with: [:]))
         guard let turn else { return [] }
         return channels.compactMap { channel in

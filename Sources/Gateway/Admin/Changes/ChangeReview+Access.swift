@@ -57,14 +57,17 @@ extension ChangeReview {
 
     /// Naming a host that the routes without one have served so far also takes their longer paths from it.
     private mutating func judgeSharedPaths(of site: Route, _ requests: RouteKey, own: [Route], shared: [Route]) {
-        guard requests.host != .any, requests.path == "/",
+        guard requests.host != .any, requests.path == "/", requests.match == .all,
             shared.contains(where: { route in route.paths.contains("/") && Versions(route, site).sharesContent })
         else { return }
         let hidden: [Route] = shared.filter { route in
-            route.action != site.action && !route.isProtected && route.priority <= site.priority
-                && !route.excludes(site)
+            let differs: Bool = route.action != site.action || route.behavior != site.behavior
+            return differs && route.priority <= site.priority && !route.excludes(site)
         }
-        let lost: [String] = Set(hidden.flatMap(\.paths)).subtracting(own.flatMap(\.paths)).sorted()
+        let ownKeys: [RouteKey] = own.flatMap(\.keys)
+        let lost: [String] = hidden.flatMap(\.keys).filter { key in
+            !ownKeys.contains { ownKey in ownKey.path == key.path && ownKey.match == key.match }
+        }.map(\.description)
         if lost.isEmpty { return }
         harms.append(
             "the routes for \(listing(lost)) will no longer apply to \(requests.host); give them `everyHost: true`")

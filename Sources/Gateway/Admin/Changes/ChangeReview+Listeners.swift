@@ -10,12 +10,7 @@ extension ChangeReview {
         let configurations = difference.configurations
         harms += configurations.map(Self.conflictsOfCertifiedRedirects).added
         guard configurations.differ(in: \.listeners) else { return }
-        if configurations.old.requiresClientCertificates, !configurations.new.requiresClientCertificates,
-            configurations.new.httpListeners.count > configurations.old.httpListeners.count,
-            configurations.new.routes.contains(where: \.listeners.isEmpty)
-        {
-            harms.append("a new listener will serve routes without the client certificates that they need now")
-        }
+        judgeAddedListeners(configurations)
         describe(
             "listener",
             configurations.map { configuration in configuration.listeners.map { "\($0.name) on port \($0.port)" } })
@@ -47,6 +42,28 @@ extension ChangeReview {
             }
             if let certificates = difference.certificates[listener.new.name] {
                 judge(certificates, of: listener.new, configurations.new, at: now)
+            }
+        }
+    }
+
+    private mutating func judgeAddedListeners(_ configurations: Versions<GatewayConfiguration>) {
+        let (old, new) = (configurations.old, configurations.new)
+        let added: [Listener] = new.httpListeners.filter { listener in
+            listener.redirectTo == nil && !old.listeners.contains { known in known.name == listener.name }
+        }
+        guard new.httpListeners.count > old.httpListeners.count, !added.isEmpty else { return }
+        if old.requiresClientCertificates, !new.requiresClientCertificates,
+            new.routes.contains(where: \.listeners.isEmpty)
+        {
+            harms.append("a new listener will serve routes without the client certificates that they need now")
+        }
+        let tied: [CompetingRoute] = CompetingRoute.all(of: new.routes.filter { route in !route.listeners.isEmpty })
+        for listener in added where !tied.isEmpty {
+            let served: [CompetingRoute] = CompetingRoute.all(of: new.routes(of: listener))
+            for rule in tied where !rule.route.listeners.contains(listener.name) && rule.isBypassed(among: served) {
+                harms.append(
+                    "port \(listener.port) will serve \(rule.key) without its access rules; add it to the route's listeners"
+                )
             }
         }
     }

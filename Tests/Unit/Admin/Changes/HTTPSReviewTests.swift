@@ -22,11 +22,18 @@ import Testing
         #expect(try harms(from: file(rule), to: file(rule + ", { path: '/a', respond: {} }")) == "")
     }
 
-    @Test(arguments: [("", 1, true), ("everyHost: true,", 1, false), ("", 3, false)])
+    @Test(arguments: [("", 1, true), ("auth: ['key'],", 1, true), ("everyHost: true,", 1, false), ("", 3, false)])
     func namingAHostMustNotHideItsPaths(setting: String, server: Int, isHarmful: Bool) throws {
         let api = "{ path: '/api', \(setting) upstream: '10.0.0.2:80' },"
         let named = api + "{ host: 'shop.test', upstream: '10.0.0.\(server):80' }"
         #expect(try harms(from: file(api), to: file(named)).contains("/api will no longer apply") == isHarmful)
+    }
+
+    @Test func aNewListenerMustNotBypassARuleOfAnother() throws {
+        let rule = "{ path: '/admin', listeners: ['web'], auth: ['key'], upstream: '10.0.0.1:80' }"
+        let plain = "listeners: [{ name: 'web', port: 8000 }]"
+        let found = try harms(from: file(rule, settings: plain), to: file(rule, settings: plain + ", acme: {}"))
+        #expect(found.contains("port 443 will serve /admin without"))
     }
 
     @Test(arguments: [("", true), ("redirectTo: 'own'", false)])

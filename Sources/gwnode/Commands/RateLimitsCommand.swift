@@ -10,7 +10,7 @@ struct RateLimitsCommand: Command {
             .flag("--quotas", "Show the fullest quotas of the stored consumers."),
             .value("--reset", "LIMIT", "Set what CONSUMER has used of this quota to zero."), .stale, .format,
         ],
-        summary: "Shows the clients near a rate limit, or the usage of quotas.",
+        summary: "Shows the clients near a rate limit or a quota.",
         details: """
             Prints one row per client, with its rates over about the last minute, sorted by refused requests. For a \
             limit in dry-run mode, REFUSED/MIN counts the requests that would have been refused. With CONSUMER, it \

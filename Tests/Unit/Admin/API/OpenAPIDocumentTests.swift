@@ -15,6 +15,7 @@ import Testing
         let values = [
             "{upstream}": "app", "{address}": "10.0.0.1:80", "{id}": "4", "{key}": "deploy/lock", "{name}": "web-1",
             "{route}": "/v1", "{consumer}": "mobile", "{secret}": "chat", "{certificate}": "shop",
+            "{host}": "shop.test",
         ]
         return operation.endpoint.template.split(separator: "/").map { values[String($0)] ?? String($0) }
     }

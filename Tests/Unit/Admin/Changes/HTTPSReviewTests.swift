@@ -38,7 +38,8 @@ import Testing
 
     @Test(arguments: [("", true), ("redirectTo: 'own'", false)])
     func aNewListenerMustNotDropClientCertificates(setting: String, isHarmful: Bool) throws {
-        let own = "{ name: 'own', port: 8443, tls: { acme: {}, clientCertificates: { authority: '/ca.pem' } } }"
+        let own =
+            "{ name: 'own', port: 8443, tls: { acme: {}, clientCertificates: { authority: '/a', mode: 'required' } } }"
         let extended = file("", settings: "listeners: [\(own), { name: 'web', port: 80, \(setting) }]")
         let found = try harms(from: file("", settings: "listeners: [\(own)]"), to: extended)
         #expect(found.contains("client certificates") == isHarmful)

@@ -203,7 +203,11 @@ import Testing
         ("acme: {},", "{ name: 'a', port: 80, addresses: ['10.0.0.1'] }, { name: 'b', port: 80 }", "several listeners"),
         ("acme: {},", "{ name: 'a', port: 8443, tls: { certificates: ['a'] } }", "lack the settings"),
         ("", "PLAIN, { name: 's', port: 443, addresses: ['10.0.0.1'], tls: { acme: {} } }", "same addresses"),
-        ("", "PLAIN, { name: 's', port: 443, tls: { acme: {}, clientCertificates: { authority: '/a' } } }", "avoid"),
+        (
+            "",
+            "PLAIN, { name: 's', port: 443, tls: { acme: {}, clientCertificates: { authority: '/a', mode: 'required' } } }",
+            "avoid"
+        ),
     ])
     func httpsIsRefusedWhereItWouldLoseOrAdmitClients(shorthand: String, listeners: String, problem: String) {
         let all = listeners.replacing("PLAIN", with: "{ name: 'web', port: 80, redirectCertifiedTo: 's' }")

@@ -252,20 +252,29 @@ import Testing
             let request = try peer.readRequest()
             backend.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
             guard backend.waitForRelease() else { return }
-            try socket.dropIncomingPackets()
             try peer.respond(request, "old")
+            // The reply acknowledges the response, which the kernel would otherwise keep retransmitting.
+            try peer.send(Frame(.ping, [UInt8](repeating: 0, count: 8)))
+            _ = try peer.next(.ping)
+            try socket.dropIncomingPackets()
+            backend.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
             _ = try peer.next(.goAway)
         }
-        let gateway = try Self.gateway(backend)
+        let routes =
+            "{ path: '/', upstream: 'main' }, { path: '/brief', upstream: 'main', timeouts: { response: '3s' } }"
+        let upstreams = "upstreams: [{ name: 'main', protocol: 'http2', backends: ['\(backend.address)'] }]"
+        let gateway = try TestGateway(RouteFile.read(routes, upstreams))
         let clients = try (0..<2).map { _ in try gateway.connect() }
         for client in clients { try client.send(TestSocket.get) }
         #expect(backend.waitForRequests(2))
         backend.release()
         for client in clients { #expect(try client.readMessage().text == "old") }
-        let post = "POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n"
-        try clients[0].send(post)
-        #expect(gateway.wait { gateway.avoidance(backend.address) != nil })
-        try clients[1].send(post)
+        #expect(backend.waitForRequests(4))
+        // The connections must be idle for longer than a delayed ACK, of which the kernel gives no notice.
+        sleep(for: .milliseconds(300))
+        try clients[0].send("POST /brief HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
+        #expect(try clients[0].readMessage().status == 504)
+        try clients[1].send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
         #expect(try clients[1].readMessage().text == "new")
     }
 

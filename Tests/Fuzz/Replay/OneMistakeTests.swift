@@ -43,7 +43,10 @@ struct OneMistakeTests {
     }
 
     @Test func everyExampleTakesPart() throws {
-        #expect(try Self.validFiles.get().filter(\.byRole.isEmpty).map(\.example) == [])
+        for (example, byRole) in try Self.validFiles.get() where byRole.isEmpty {
+            // An edit may rely on the earlier steps of its guide, whose test applies them in order.
+            #expect(example.contains("// gateway.json5"), "no file fits around \(example)")
+        }
     }
 
     private static func examples() throws -> [String] {
@@ -66,7 +69,7 @@ struct OneMistakeTests {
 
     /// Returns the files that an example may be a fragment of.
     private static func files(around example: String) -> [String] {
-        let names = Set(example.matches(of: /upstream: "([a-z]+)"/).map(\.1) + ["app"]).sorted()
+        let names = Set(example.matches(of: /upstream: "([a-z][a-z0-9-]*)"/).map(\.1) + ["app"]).sorted()
         let upstreams = names.map { "{ name: '\($0)', backends: ['10.0.0.21:80'] }" }.joined(separator: ", ")
         let partKeys = [("routes", "[]"), ("upstreams", "[\(upstreams)]")]
         let mainKeys = partKeys + [("listeners", "[{ name: 'web', port: 80 }, { name: 'internal', port: 81 }]")]

@@ -92,7 +92,7 @@ def check_missing_program(cluster):
     cluster.write("rare.json5", gateway_file("rare"))
     result = cluster.execute("config", "apply", "rare.json5", via=[1])
     check("apply names a peer without the program", holds="gw2 has no program" in result.stdout + result.stderr)
-    wait_for_problem(cluster, "gw2: cannot run the check program rare")
+    wait_for_problem(cluster, "gw2, gw3: cannot run the check program rare")
     wait_for("its release", lambda: VIP not in addresses_of("gw2"))
     cluster.check_output("config", "apply", "gateway.json5")
 

@@ -19,6 +19,7 @@ NOTICE_SECONDS = TIMEOUT_SECONDS + 8
 YOUNG_SECONDS = 1
 # The default `moveTimeout` of a drain or stop.
 MOVE_TIMEOUT_SECONDS = 10
+PAUSE_TOLERANCE_SECONDS = 3
 
 
 class Cause(enum.Enum):
@@ -84,6 +85,8 @@ TABLE = [
     Row(Cause.MOVE_WITHOUT_FORWARDING, ALL_BUT_TIMEOUT, set(Kind) - QUICK - MIGRATING),
     Row(Cause.DRAIN_OR_STOP, ALL_BUT_TIMEOUT, STREAMS, after=MOVE_TIMEOUT_SECONDS - 0.5, notice=1),
     Row(Cause.REMOVAL, ALL_BUT_TIMEOUT, STREAMS, notice=1),
+    # A removed node can send nothing more, so the holder resets its last streams after `pauseTolerance`.
+    Row(Cause.REMOVAL, {Symptom.RESET}, STREAMS, notice=PAUSE_TOLERANCE_SECONDS + 1),
 ]
 
 

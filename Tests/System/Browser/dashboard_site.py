@@ -69,6 +69,7 @@ class Site:
         settings = self.gateway_file()
         acme = {"directory": f"https://{self.dead_backend}/", "names": ["acme.example.org"]}
         settings["listeners"][1]["tls"]["acme"] = acme
+        settings["listeners"][1]["tls"]["certificates"].append("partners")
         settings["listeners"].append({"name": "database", "port": self.tcp, "forwardTo": "app"})
         self.cluster.write("gateway.json5", settings)
         self.command("config", "apply", "gateway.json5", "--message", MARKUP)

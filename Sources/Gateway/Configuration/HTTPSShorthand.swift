@@ -11,11 +11,16 @@ struct HTTPSShorthand {
 
     static func resolve(_ file: JSON5Value, _ reader: inout SchemaReadingContext) -> JSON5Value {
         guard case .object(var members) = file.content else { return file }
+        members.removeAll { $0.key == "certificates" && $0.value.elements?.isEmpty == true }
         let tls: [JSON5Member] = members.filter { keys.contains($0.key) }
-        guard let first = tls.first else { return file }
+        guard let first = tls.first else {
+            return JSON5Value(content: .object(members), offset: file.offset, end: file.end)
+        }
         members.removeAll { keys.contains($0.key) }
         let shorthand = HTTPSShorthand(origin: first.value)
-        if file.member("certificates") != nil { reader.inside(key: "certificates") { $0.requireLevel(.fifth) } }
+        if tls.contains(where: { $0.key == "certificates" }) {
+            reader.inside(key: "certificates") { $0.requireLevel(.fifth) }
+        }
         if let index = members.firstIndex(where: { $0.key == "listeners" }) {
             reader.inside(key: first.key) { reader in
                 reader.requireLevel(.fifth)

@@ -46,10 +46,8 @@ private func writtenDefaults(_ all: [(path: String, field: SchemaFieldShape)], a
         let timeouts = writtenDefaults(gateway, at: "\(upstream).timeouts")
         let health = writtenDefaults(gateway, at: "\(upstream).health<\(type)>").replacing(
             "type: \"tcp\"", with: "type: '\(type)'")
-        // Naming `certificates` turns HTTPS on, so an empty list is refused.
         let explicit = file(
-            writtenDefaults(gateway.filter { ![".upstreams", ".routes", ".certificates"].contains($0.path) }, at: "")
-                + ",",
+            writtenDefaults(gateway.filter { ![".upstreams", ".routes"].contains($0.path) }, at: "") + ",",
             writtenDefaults(gateway, at: ".routes[]"),
             "\(defaults), timeouts: {\(timeouts)}, ",
             writtenDefaults(gateway, at: "\(upstream).backends[]"), "health: {\(health)}")

@@ -2,7 +2,7 @@ import Model
 import Posix
 import Raft
 
-/// What a proposer has relied on. It is checked again when the command is applied, because others may come first.
+/// A condition that the proposer checked. It is checked again on apply, because other commands may commit first.
 package enum CommandPrecondition: Equatable, Sendable {
     case revision(ConfigurationRevision)
     case stored(secrets: [String], certificates: [String])

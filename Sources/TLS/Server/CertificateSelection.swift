@@ -1,4 +1,4 @@
-/// What a listener presents to the clients of one server name.
+/// The certificates that a listener presents to the clients of one server name.
 public struct CertificateSelection: Sendable {
     public enum Source: String, Sendable { case acme, stored, file }
 

@@ -160,7 +160,7 @@ public final class TLSServerContext: @unchecked Sendable {
         names.match(name, or: acme, isValid: isValid, isOverdue: isOverdue)
     }
 
-    /// What clients get if their server name is missing or unknown.
+    /// The default certificate, for clients whose server name is missing or unknown.
     private var fallback: SNICertificateMap.Match? {
         if rejectsUnknownNames { return nil }
         return certificates.isEmpty ? acme?.first.map(SNICertificateMap.Match.acme) : .listed(indices: defaults)

@@ -8,7 +8,7 @@ package enum HelpText {
         Usage: gwnode COMMAND [OPTION]...
         """
 
-    /// What `gwnode` prints without arguments.
+    /// The help text of `gwnode` without arguments.
     package static var commonCommands: String {
         let rows = CommandList.common.map { command in (command.syntax.name, command.syntax.summary) }
         return """

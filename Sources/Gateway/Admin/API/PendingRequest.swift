@@ -1,7 +1,7 @@
 import Posix
 import Synchronization
 
-/// What all attempts at one admin request share, on whichever thread they run.
+/// The state that all attempts at one admin request share, on whichever thread they run.
 package final class PendingRequest: Equatable, Sendable {
     private let abandoned: Atomic<Bool> = Atomic(false)
     private let lastProbe: Lock<(plan: ProbePlan, report: ProbeReport)?> = Lock(nil)
@@ -11,7 +11,7 @@ package final class PendingRequest: Equatable, Sendable {
 
     func abandon() { abandoned.store(true, ordering: .releasing) }
 
-    /// Returns the results of an earlier attempt that tried the same things. If each attempt probed anew, a change with
+    /// Returns the results of an earlier attempt that tried the same things. If each attempt probed again, a change with
     /// a slow probe would always be overtaken by quicker ones.
     package func report(for plan: ProbePlan) -> ProbeReport? {
         lastProbe.withLock { probe in probe?.plan == plan ? probe?.report : nil }

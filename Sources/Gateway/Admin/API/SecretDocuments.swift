@@ -82,7 +82,7 @@ package struct StoredCertificatesDocument: Codable, Sendable {
     package var files: [File]?
     /// The certificates that the cluster orders by ACME. Older versions omit this key.
     package var acme: [Managed]?
-    /// What the responding node presents for each host. Older versions omit this key.
+    /// The certificates that the responding node presents for each host. Older versions omit this key.
     package var hosts: [Host]?
 
     /// - Parameter loaded: The certificates that the node has loaded. Stored ones are called `certificate NAME`.

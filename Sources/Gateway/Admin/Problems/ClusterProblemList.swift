@@ -39,7 +39,7 @@ package struct ClusterProblemList: Equatable, Sendable {
         if all.count > Limit.problems { all.remove(at: evictionIndex) }
     }
 
-    /// Of the least severe problems, the newest of the commonest kind goes, so that many of one kind hide no other.
+    /// Among the least severe problems, the newest of the most frequent kind is evicted, so that it hides no other kind.
     private var evictionIndex: Int {
         let leastSevere = all.indices.filter { index in all[index].severity == all.last?.severity }
         let kinds = Dictionary(grouping: leastSevere) { index in

@@ -2,7 +2,7 @@ import Posix
 import State
 import Synchronization
 
-/// What other threads share with `ProblemController`.
+/// The state that other threads share with `ProblemController`.
 final class SharedProblemState: Sendable {
     private static let maxEvents: Int = 64
 

@@ -24,8 +24,9 @@ struct DeliveryCheck {
 
     /// Checks the connection of an HTTP/2 stream, whose acknowledgements cannot be attributed to a request.
     static func checkStream(on descriptor: Int32) -> Verdict {
-        let isSilent: Bool = DeadPeerDetection.timeSinceAcknowledgement(descriptor) >= firstDelay
-        return isSilent && DeadPeerDetection.isRetransmitting(descriptor) ? .lost : .done
+        guard DeadPeerDetection.isRetransmitting(descriptor) else { return .done }
+        // An ACK for earlier data may have arrived just after the request was sent.
+        return DeadPeerDetection.timeSinceAcknowledgement(descriptor) >= firstDelay ? .lost : .checkAgain
     }
 
     mutating func probeLiveness(on descriptor: Int32, _ attempts: Attempts, at now: Instant) -> Verdict {

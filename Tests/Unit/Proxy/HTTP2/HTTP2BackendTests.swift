@@ -270,8 +270,6 @@ import Testing
         backend.release()
         for client in clients { #expect(try client.readMessage().text == "old") }
         #expect(backend.waitForRequests(4))
-        // The connections must be idle for longer than a delayed ACK, of which the kernel gives no notice.
-        sleep(for: .milliseconds(300))
         try clients[0].send("POST /brief HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
         #expect(try clients[0].readMessage().status == 504)
         try clients[1].send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")

@@ -121,13 +121,12 @@ import Testing
         let untrusting = try TestGateway(configuration)
         configuration.clients.proxies.networks = [ClientPolicyTests.loopback]
         let trusting = try TestGateway(configuration)
-        func backend(_ gateway: TestGateway, _ number: Int) throws -> String {
-            try gateway.connect().get(fields: "X-Forwarded-For: 192.0.2.\(number)\r\n").text
+        let clients = (0..<32).map { "192.0.2.\($0)" }
+        func choices(of gateway: TestGateway) throws -> [String] {
+            try clients.map { try gateway.connect().get(fields: "X-Forwarded-For: \($0)\r\n").text }
         }
-        let chosen = try (0..<32).map { try backend(trusting, $0) }
-        #expect(Set(chosen).count == 4)
-        #expect(try (0..<32).map { try backend(trusting, $0) } == chosen)
-        #expect(Set(try (0..<32).map { try backend(untrusting, $0) }).count == 1)
+        #expect(try choices(of: trusting) == ipHashChoices(of: clients, among: backends.map(\.address)))
+        #expect(try Set(choices(of: untrusting)).count == 1)
     }
 
     @Test func connectionLimitCountsRequestsBehindTrustedProxy() throws {

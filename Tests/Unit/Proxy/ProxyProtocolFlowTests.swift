@@ -135,10 +135,11 @@ import Testing
         var configuration = TestGateway.configuration(backends.map(\.address))
         configuration.upstreams[0].algorithm = .ipHash
         let gateway = try gateway(configuration)
-        let chosen = try (0..<32).map { number in
-            try connect(gateway, Array("PROXY TCP4 192.0.2.\(number) 203.0.113.1 1 2\r\n".utf8)).get().text
+        let clients = (0..<32).map { "192.0.2.\($0)" }
+        let chosen = try clients.map { client in
+            try connect(gateway, Array("PROXY TCP4 \(client) 203.0.113.1 1 2\r\n".utf8)).get().text
         }
-        #expect(Set(chosen).count == 4)
+        #expect(chosen == ipHashChoices(of: clients, among: backends.map(\.address)))
     }
 
     @Test func drainClosesConnectionsThatSentNoHeader() throws {

@@ -100,7 +100,7 @@ package final class GatewayNode: Sendable {
         let noticeKey = ReleaseNoticeSigningKey.random()
         let datagrams = try StartupError.wrap { () throws(SystemError) in try ReleaseNoticeSocket() }
         let loopbackLink = try VirtualAddressSetup.makeLoopbackLink(configuration, key: noticeKey, view, raft)
-        let network = try NetworkMonitor(configuration, view, dataPlane, workers) { raft.peerAddresses }
+        let network = try NetworkMonitor(configuration, view, dataPlane, workers, raft: raft)
         // The virtual address controller is created on this thread so that its errors fail the startup. Only the
         // consensus thread uses it afterwards.
         nonisolated(unsafe) let virtualIP = try VirtualAddressSetup.makeController(

@@ -42,6 +42,7 @@ final class GatewayRaftApplication: RaftApplication {
     private var unfit: AvoidedNodes = AvoidedNodes()
     var eligibility = LeaderEligibility()
     var placements: [IPAddress: AddressPlacement] = [:]
+    var hasLargeNftablesSets: Bool = false
     /// The nodes that should lead only as a last resort, as last passed to Raft.
     private var lastResorts: Set<NodeID> = []
     private let reportExtension: LocalNodeReportExtension
@@ -151,6 +152,7 @@ final class GatewayRaftApplication: RaftApplication {
         loneHolder.recordObservations()
         var result = ownership.turn(conditions(turn), virtualIP)
         result.deadline = min(result.deadline, catchUp.deadline)
+        result.hasCostlyRenewals = hasLargeNftablesSets
         loneHolder.didTurn()
         performOwnershipActions()
         updateLastResorts(turn.raft, connected: turn.connected)

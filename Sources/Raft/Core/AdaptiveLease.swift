@@ -5,6 +5,8 @@ package enum LongLeaseReason: Hashable, Sendable {
     case slowdown(Slowdown)
     /// A pause of any follower would end the short lease, and no successor could be elected anyway.
     case bareMajority
+    /// Frequent renewals would obstruct other programs on this machine.
+    case costlyRenewals
 }
 
 extension RaftTiming {
@@ -29,7 +31,8 @@ extension Raft {
     var longLeaseReason: LongLeaseReason? {
         guard leadership != nil, adaptsLease else { return nil }
         if let slowdown = slowdowns.slowdown(at: now) { return .slowdown(slowdown) }
-        return hasBareMajority ? .bareMajority : nil
+        if hasBareMajority { return .bareMajority }
+        return hostHasCostlyRenewals ? .costlyRenewals : nil
     }
 
     private var hasBareMajority: Bool {

@@ -84,6 +84,7 @@ package struct Raft: Hashable, Sendable {
     package var hostNeedsLease = true
     /// Whether the host application would hold virtual addresses without a quorum.
     package var hostMayHoldAlone: Bool = false
+    package var hostHasCostlyRenewals: Bool = false
     var readsAwaitingApply: [ConfirmedLinearizableRead] = []
     var output = RaftReady()
 

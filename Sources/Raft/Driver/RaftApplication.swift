@@ -81,6 +81,7 @@ package struct RaftApplicationTurnResult: Sendable {
     /// a lease.
     package var holdsAlone: Bool
     package var mayHoldAlone: Bool
+    package var hasCostlyRenewals: Bool = false
 
     package init(
         deadline: Instant, lent: [NodeID: [LendableResourceID]] = [:], longGrantees: Set<NodeID> = [],
@@ -106,6 +107,7 @@ extension Raft {
         borrow(result.borrowerRequest, at: now)
         hostNeedsLease = result.needsLease
         hostMayHoldAlone = result.mayHoldAlone
+        hostHasCostlyRenewals = result.hasCostlyRenewals
         setHoldsAlone(result.holdsAlone, at: now)
     }
 }

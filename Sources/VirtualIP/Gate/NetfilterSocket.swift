@@ -5,6 +5,7 @@ import Posix
 /// A netlink socket for nf_tables transactions and queries.
 struct NetfilterSocket: ~Copyable {
     private static let responseTimeout = timeval(tv_sec: 0, tv_usec: 100_000)
+    private static let datagramBytes: Int = 32 << 10
 
     private let descriptor: FileDescriptor
     private var sequence: UInt32 = 0
@@ -52,6 +53,25 @@ struct NetfilterSocket: ~Copyable {
             }
         }
         return nil
+    }
+
+    /// Passes the family and attributes of each listed object to `visit`, until that returns false or an error occurs.
+    mutating func dump(
+        _ type: nf_tables_msg_types, family: UInt8, _ filter: [NftablesAttribute],
+        visit: (UInt8, Slice<UnsafeRawBufferPointer>) -> Bool
+    ) {
+        sequence &+= 1
+        let request: [UInt8] = NftablesBatch.message(type, NLM_F_DUMP, family: family, sequence: sequence, filter)
+        guard (try? send(request, "list nftables objects")) != nil else { return }
+        withUnsafeTemporaryAllocation(byteCount: Self.datagramBytes, alignment: 8) { [raw] buffer in
+            while case let count = retryingOnInterrupt({ recv(raw, buffer.baseAddress!, buffer.count, 0) }), count > 0 {
+                for (header, body) in UnsafeRawBufferPointer(rebasing: buffer[..<count]).netlinkMessages {
+                    guard Int32(header.nlmsg_type) >= NLMSG_MIN_TYPE, let object = body.read(nfgenmsg.self),
+                        visit(object.nfgen_family, body.dropFirst(MemoryLayout<nfgenmsg>.size))
+                    else { return }
+                }
+            }
+        }
     }
 
     /// Returns whether the table is switched off, in which case it has all its rules but sees no packet.
@@ -107,7 +127,7 @@ struct NetfilterSocket: ~Copyable {
     }
 
     private borrowing func receive(_ operation: String, flags: Int32 = 0) throws(SystemError) -> [NetlinkEvent] {
-        try withUnsafeTemporaryAllocation(byteCount: 32 << 10, alignment: 8) { buffer throws(SystemError) in
+        try withUnsafeTemporaryAllocation(byteCount: Self.datagramBytes, alignment: 8) { buffer throws(SystemError) in
             let count = retryingOnInterrupt { recv(descriptor.raw, buffer.baseAddress!, buffer.count, flags) }
             guard count >= 0 else { throw SystemError(operation) }
             return NetlinkEvent.parse(UnsafeRawBufferPointer(rebasing: buffer[..<count]))

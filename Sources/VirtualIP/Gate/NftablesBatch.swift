@@ -444,11 +444,17 @@ package struct NftablesBatch {
 
     mutating func append(_ type: nf_tables_msg_types, _ flags: Int32, _ attributes: [NftablesAttribute]) {
         sequence &+= 1
+        messages.append(Self.message(type, flags, family: family.number, sequence: sequence, attributes))
+    }
+
+    static func message(
+        _ type: nf_tables_msg_types, _ flags: Int32, family: UInt8, sequence: UInt32, _ attributes: [NftablesAttribute]
+    ) -> [UInt8] {
         let number = NFNL_SUBSYS_NFTABLES << 8 | Int32(type.rawValue)
         var message = NetlinkMessageBuilder(type: number, flags: NLM_F_REQUEST | NLM_F_ACK | flags, sequence)
-        message.append(nfgenmsg(nfgen_family: family.number, version: UInt8(NFNETLINK_V0), res_id: 0))
+        message.append(nfgenmsg(nfgen_family: family, version: UInt8(NFNETLINK_V0), res_id: 0))
         for attribute in attributes { message.appendAttribute(attribute.type, attribute.bytes) }
-        messages.append(message.finished())
+        return message.finished()
     }
 
     private mutating func appendMarker(_ type: Int32) {

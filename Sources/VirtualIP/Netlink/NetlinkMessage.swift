@@ -86,16 +86,7 @@ package enum NetlinkEvent: Equatable, Sendable {
 
     /// Parses all messages in one datagram, and stops at the first one whose length is invalid.
     package static func parse(_ bytes: UnsafeRawBufferPointer) -> [NetlinkEvent] {
-        var events: [NetlinkEvent] = []
-        var remaining = bytes[...]
-        while let header = remaining.read(nlmsghdr.self), let length = Int(exactly: header.nlmsg_len),
-            length >= MemoryLayout<nlmsghdr>.size, length <= remaining.count
-        {
-            let body = remaining.prefix(length).dropFirst(MemoryLayout<nlmsghdr>.size)
-            events.append(parse(header, body))
-            remaining = remaining.dropFirst(netlinkAligned(length))
-        }
-        return events
+        bytes.netlinkMessages.map(parse)
     }
 
     private static func parse(_ header: nlmsghdr, _ body: Slice<UnsafeRawBufferPointer>) -> NetlinkEvent {
@@ -149,6 +140,20 @@ package enum NetlinkEvent: Equatable, Sendable {
             found, prefixLength: message.ifa_prefixlen, interface: message.ifa_index, secondsLeft: secondsLeft)
         address.createdAt = createdAt
         return address
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    var netlinkMessages: [(header: nlmsghdr, body: SubSequence)] {
+        var messages: [(header: nlmsghdr, body: SubSequence)] = []
+        var remaining: SubSequence = self[...]
+        while let header = remaining.read(nlmsghdr.self), let length = Int(exactly: header.nlmsg_len),
+            length >= MemoryLayout<nlmsghdr>.size, length <= remaining.count
+        {
+            messages.append((header, remaining.prefix(length).dropFirst(MemoryLayout<nlmsghdr>.size)))
+            remaining = remaining.dropFirst(netlinkAligned(length))
+        }
+        return messages
     }
 }
 

@@ -1,5 +1,6 @@
 """Slows a cluster with the default timing down, and checks what clients and operators see. Argument: the binary."""
 
+import contextlib
 import re
 import socket
 import sys
@@ -8,7 +9,7 @@ from pathlib import Path
 
 from lab.checks import check
 from lab.cluster import Cluster
-from lab.network import VIP, Network, addresses_of, enter_namespaces
+from lab.network import VIP, Network, addresses_of, enter_namespaces, on
 from lab.troubles import links
 from lab.waiting import TIMEOUT, wait_for
 
@@ -66,14 +67,35 @@ def try_to_connect():
         return None
 
 
+def a_blocklist_lengthens_the_lease(cluster):
+    elements = ", ".join(f"198.18.{number // 256}.{number % 256}" for number in range(10_000))
+    ruleset = f"table ip blocklist {{ set banned {{ type ipv4_addr; elements = {{ {elements} }}; }}; }}"
+    for node in cluster.nodes:
+        on(f"gw{node}", "nft -f -", ruleset)
+    wait_for("the long lease", lambda: cluster.status(1).get("longLease", {}).get("reason") == "large-nftables-sets")
+    listing = on(f"gw{holder(cluster)}", "nft list table ip blocklist")
+    check("nft reads the whole list on the holder", holds=listing.count("198.18.") == 10_000)
+
+
+@contextlib.contextmanager
+def started(network, timing):
+    with tempfile.TemporaryDirectory() as folder, Cluster(sys.argv[1], Path(folder), network=network) as cluster:
+        cluster.write("gateway.json5", GATEWAY)
+        cluster.configure([None] * 3, timing=timing, workers=1)
+        cluster.start(*cluster.nodes)
+        cluster.wait_for_status(0)
+        yield cluster
+
+
 def main():
     enter_namespaces(or_skip="lease")
     network = Network(3)
-    with tempfile.TemporaryDirectory() as folder, Cluster(sys.argv[1], Path(folder), network=network) as cluster:
-        cluster.write("gateway.json5", GATEWAY)
-        cluster.configure([None] * 3, timing="lan", workers=1)
-        cluster.start(*cluster.nodes)
-        cluster.wait_for_status(0)
+    # With a faster timing, a busy machine would give the lease another reason.
+    with started(network, "wan") as cluster:
+        a_blocklist_lengthens_the_lease(cluster)
+    for node in cluster.nodes:
+        on(f"gw{node}", "nft delete table ip blocklist")
+    with started(network, "lan") as cluster:
         delay = a_delay_lengthens_the_lease(cluster, network)
         operators_learn_the_reason(cluster)
         a_dead_holder_is_replaced(cluster, network)

@@ -9,6 +9,7 @@ package struct LongLeaseStatus: Codable, Equatable, Sendable {
         case lapse
         case needlessElection = "needless-election"
         case bareMajority = "bare-majority"
+        case largeNftablesSets = "large-nftables-sets"
         /// The leader no longer renews the lease, or has requested it once for an upgrade.
         case expiring
     }
@@ -40,6 +41,7 @@ extension LongLeaseStatus.Reason {
             case .needlessElection: self = .needlessElection
             }
         case .bareMajority: self = .bareMajority
+        case .costlyRenewals: self = .largeNftablesSets
         case nil: self = .expiring
         }
     }
@@ -47,7 +49,7 @@ extension LongLeaseStatus.Reason {
     package var isSlowdown: Bool {
         switch self {
         case .lateAcknowledgements, .lapse, .needlessElection: true
-        case .bareMajority, .expiring: false
+        case .bareMajority, .largeNftablesSets, .expiring: false
         }
     }
 
@@ -57,6 +59,7 @@ extension LongLeaseStatus.Reason {
         case .lapse: "the short lease has lapsed"
         case .needlessElection: "an election has replaced a leader that was only slow"
         case .bareMajority: "no voter is spare"
+        case .largeNftablesSets: "the leader's firewall has large nftables sets"
         case .expiring: "its last renewal has not expired yet"
         }
     }

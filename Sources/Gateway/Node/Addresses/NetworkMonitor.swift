@@ -14,7 +14,7 @@ import VirtualIP
 ///
 /// Its own findings are warnings, since a firewall may admit clients but not the other nodes, and an address may be routed.
 /// The exception is a routed address that all other nodes have stopped reaching. The thread also runs `ClientPortMonitor`,
-/// `RouterMonitor` and `SharedLinkMonitor`.
+/// `RouterMonitor`, `SharedLinkMonitor` and `NftablesSetProbe`.
 final class NetworkMonitor: Sendable {
     private static let subjectPrefix = "network: "
     private static let interval = Nanoseconds.seconds(3)
@@ -28,7 +28,7 @@ final class NetworkMonitor: Sendable {
     private let view: SharedClusterStateView
     private let dataPlane: DataPlaneState
     private let workers: WorkerPool
-    private let raftAddresses: @Sendable () -> [NodeID: SocketAddress]
+    private let raft: RaftNode<GatewayRaftApplication>
     private let socket: ReleaseNoticeSocket
     private let stopping: WakeEvent
     /// The number of checks since each peer's last UDP probe.
@@ -38,14 +38,14 @@ final class NetworkMonitor: Sendable {
     /// Starts the checks. Returns nil if the provider is `loopback` or `none`.
     init?(
         _ node: NodeConfiguration, _ view: SharedClusterStateView, _ dataPlane: DataPlaneState, _ workers: WorkerPool,
-        raftAddresses: @escaping @Sendable () -> [NodeID: SocketAddress]
+        raft: RaftNode<GatewayRaftApplication>
     ) throws(StartupError) {
         if node.virtualAddress == .loopback || node.virtualAddress == .none { return nil }
         self.node = node
         self.view = view
         self.dataPlane = dataPlane
         self.workers = workers
-        self.raftAddresses = raftAddresses
+        self.raft = raft
         do throws(SystemError) {
             socket = try ReleaseNoticeSocket()
             stopping = try WakeEvent()
@@ -70,6 +70,7 @@ final class NetworkMonitor: Sendable {
         var ports: ClientPortMonitor = ClientPortMonitor(node, dataPlane, workers)
         var routers: RouterMonitor? = RouterMonitor(node, dataPlane.reportExtension)
         var links: SharedLinkMonitor? = SharedLinkMonitor(node, dataPlane.reportExtension)
+        var sets: NftablesSetProbe = NftablesSetProbe()
         var nextRound: Instant = .now() + Self.firstDelay
         while Poll.wait(for: stopping.raw, until: nextRound).isEmpty {
             nextRound = .now() + Self.interval
@@ -85,9 +86,9 @@ final class NetworkMonitor: Sendable {
                 routers?.update(clientNetworks, among: present, view)
                 ports.adopt(clientNetworks)
                 links?.update(
-                    ports.networks, heldElsewhere: heldElsewhere, raftAddresses: raftAddresses().values.map(\.ip))
+                    ports.networks, heldElsewhere: heldElsewhere, raftAddresses: raft.peerAddresses.values.map(\.ip))
             }
-            if let probes = self.view.current.map({ ports.probes($0, raftAddresses: raftAddresses()) }),
+            if let probes = self.view.current.map({ ports.probes($0, raftAddresses: raft.peerAddresses) }),
                 let failures = failures(of: probes.map(\.endpoint))
             {
                 ports.record(probes, failures: failures)
@@ -95,6 +96,8 @@ final class NetworkMonitor: Sendable {
             guard let view = view.current else { continue }
             ports.report(view, at: .now())
             if node.virtualAddress.guardTarget == nil { continue }
+            let hasLargeSets: Bool = view.fence == .kernel && !addresses.isEmpty && sets.hasLargeSets(at: .now())
+            raft.perform { $0.hasLargeNftablesSets = hasLargeSets }
             let networks = dataPlane.configuration?.addressNetworks ?? [:]
             let placement = addresses.compactMap { address in
                 VirtualIPPlacementProblem(of: address, in: networks[address], among: present, isRouted: isRouted).map {
@@ -142,7 +145,7 @@ final class NetworkMonitor: Sendable {
     /// Sends each peer a datagram by the way that a guard's notice takes, and reports the peers whose own do not arrive.
     private func checkNotices(_ view: ClusterStateView, isNeeded: Bool) -> [ClusterProblem] {
         let probe = VirtualIPReleaseNotice(node: node.node.id, term: .zero, cause: .probe).encoded(key: view.noticeKey)
-        for address in raftAddresses().values { socket.send(probe, to: address) }
+        for address in raft.peerAddresses.values { socket.send(probe, to: address) }
         let senders = view.reachable(at: .now()).filter { peer in
             guard isNeeded, let last = view.lastReports[peer] else { return false }
             return last.report.guardIdentity != nil && last.reportExtension.newestLevel >= FeatureLevel.third.rawValue

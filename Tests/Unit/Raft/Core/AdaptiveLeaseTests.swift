@@ -51,6 +51,16 @@ import Testing
         #expect(cluster[1].status.longLeaseReason == nil)
     }
 
+    @Test func costlyRenewalsLengthenTheLeaseWhileTheyLast() {
+        var cluster = steadyCluster()
+        cluster[1].hostHasCostlyRenewals = true
+        cluster.run(.seconds(3))
+        #expect(cluster[1].status.longLeaseEnd ?? .zero > cluster.now + .seconds(1))
+        cluster[1].hostHasCostlyRenewals = false
+        cluster.run(.seconds(2))
+        #expect(cluster[1].status.longLeaseEnd ?? .zero <= cluster.now)
+    }
+
     @Test func oneVoterOrTwoWithHoldNeverLengthenTheLease() {
         var pair = steadyCluster([NodeID(1), NodeID(2)])
         #expect(pair[1].status.longLeaseReason == .bareMajority)

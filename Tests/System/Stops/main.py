@@ -1,18 +1,36 @@
-"""Stops a node that has a request in flight, while the other nodes go down too. Argument: the binary."""
+"""Stops nodes whose clients have no other node to go to. Argument: the binary."""
 
+import contextlib
 import socket
+import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 from lab.checks import check
 from lab.cluster import Cluster
-from lab.network import CLIENT, VIP, Network, enter_namespaces, inside, on
+from lab.network import CLIENT, VIP, Network, addresses_of, enter_namespaces, inside, on
 from lab.waiting import TIMEOUT, wait_for
 
 PORT = 8080
+REQUEST = b"GET / HTTP/1.1\r\nHost: test\r\n\r\n"
+RESPONSE = b"HTTP/1.1 204 No Content\r\n\r\n"
+# A drain that prolongs an outage would end sooner.
+SLOW_RESPONSE_SECONDS = 2
 # This is well below the 30 s of a drain.
 PROMPT_EXIT_SECONDS = 15
+# The release lasts until the test removes the file that it creates.
+HOOK = """#!/bin/sh
+case $1 in
+claim) ip address replace "$2" dev eth0 ;;
+release)
+    if rm "$0.armed"; then touch "$0.releasing"; fi
+    while [ -e "$0.releasing" ]; do sleep 0.05; done
+    ip address del "$2" dev eth0 || true ;;
+status) ip address show eth0 | grep -qF "${2%/*}/" ;;
+esac
+"""
 
 
 def a_draining_node_votes_and_prolongs_no_outage(cluster: Cluster, backend: socket.socket) -> None:
@@ -20,7 +38,7 @@ def a_draining_node_votes_and_prolongs_no_outage(cluster: Cluster, backend: sock
     draining, other = (node for node in cluster.nodes if node != leader)
     machine = f"gw{draining}"
     with inside(machine, lambda: socket.create_connection(("127.0.0.1", PORT), TIMEOUT)) as client:
-        client.sendall(b"GET / HTTP/1.1\r\nHost: test\r\n\r\n")
+        client.sendall(REQUEST)
         with wait_for("the request", lambda: accept_request(backend)):
             cluster.processes[draining].terminate()
             wait_for("the drain", lambda: not on(machine, f"ss -Htln sport = :{PORT}"))
@@ -32,6 +50,33 @@ def a_draining_node_votes_and_prolongs_no_outage(cluster: Cluster, backend: sock
             check("its drain ends once nobody holds the address", holds=exit_code == 0)
 
 
+def a_sole_voter_finishes_its_requests(cluster: Cluster, backend: socket.socket) -> None:
+    with inside("gw1", lambda: socket.create_connection(("127.0.0.1", PORT), TIMEOUT)) as client:
+        client.sendall(REQUEST)
+        with wait_for("the request", lambda: accept_request(backend)) as request:
+            cluster.processes[1].terminate()
+            wait_for("the drain", lambda: not on("gw1", f"ss -Htln sport = :{PORT}"))
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                cluster.processes[1].wait(SLOW_RESPONSE_SECONDS)
+            request.sendall(RESPONSE)
+            check("a sole voter waits for a slow response", holds=client.recv(4096).startswith(b"HTTP/1.1 204"))
+    cluster.processes.pop(1).wait(TIMEOUT)
+
+
+def clients_are_served_until_the_hook_has_released(cluster: Cluster, backend: socket.socket, hook: Path) -> None:
+    wait_for("the address", lambda: VIP in addresses_of("gw1"))
+    hook.with_suffix(".armed").touch()
+    cluster.processes[1].terminate()
+    wait_for("the release", hook.with_suffix(".releasing").exists)
+    with inside("gw1", lambda: socket.create_connection((VIP, PORT), TIMEOUT)) as client:
+        client.sendall(REQUEST)
+        with wait_for("the request", lambda: accept_request(backend)) as request:
+            request.sendall(RESPONSE)
+            check("a new client is served during the release", holds=client.recv(4096).startswith(b"HTTP/1.1 204"))
+    hook.with_suffix(".releasing").unlink()
+    cluster.processes.pop(1).wait(TIMEOUT)
+
+
 def accept_request(backend: socket.socket) -> socket.socket | None:
     """Returns nothing for a health check."""
     connection, _ = backend.accept()
@@ -41,9 +86,8 @@ def accept_request(backend: socket.socket) -> socket.socket | None:
     return None
 
 
-def main() -> None:
-    enter_namespaces(or_skip="stops")
-    network = Network(3)
+@contextlib.contextmanager
+def started(network: Network, nodes: int, **settings: object) -> Iterator[tuple[Cluster, socket.socket]]:
     with (
         socket.create_server((CLIENT, 0)) as backend,
         tempfile.TemporaryDirectory() as folder,
@@ -57,9 +101,24 @@ def main() -> None:
             "routes": [{"path": "/", "upstream": "app"}],
         }
         cluster.write("gateway.json5", gateway)
-        cluster.configure([None] * 3, workers=1)
+        cluster.configure([None] * nodes, workers=1, **settings)
         cluster.start(*cluster.nodes)
         cluster.wait_for_status(0)
+        yield cluster, backend
+
+
+def main() -> None:
+    enter_namespaces(or_skip="stops")
+    network = Network(3)
+    with started(network, 1) as (cluster, backend):
+        a_sole_voter_finishes_its_requests(cluster, backend)
+    with tempfile.TemporaryDirectory() as folder:
+        hook = Path(folder, "hook")
+        hook.write_text(HOOK)
+        hook.chmod(0o755)
+        with started(network, 1, virtualAddress={"provider": "exec", "command": str(hook)}) as (cluster, backend):
+            clients_are_served_until_the_hook_has_released(cluster, backend, hook)
+    with started(network, 3) as (cluster, backend):
         a_draining_node_votes_and_prolongs_no_outage(cluster, backend)
 
 

@@ -134,9 +134,10 @@ fuzz: setup-check
 soak: setup-check
 	$(call run-suites,soak -- --seeds $(SEEDS) --seconds $(SECONDS))
 
-benchmark: build setup-benchmark
+benchmark: build setup-benchmark setup-test setup-bad-days
 	.ci/install-tools benchmark
 	benchmarks/run $(ARGS)
+	$(if $(filter-out --resume,$(ARGS)),,benchmarks/bad-days/run --publish $(ARGS))
 
 build-address: setup-check
 	$(BUILD) $(UNOPTIMISED) -Xswiftc -gline-tables-only --build-tests --sanitize=address --scratch-path .build-address

@@ -46,7 +46,11 @@ class Trial:
             return f"the trial hangs; see {folder}"
         except subprocess.CalledProcessError:
             return f"{''.join(log.read_text().splitlines()[-1:])}; see {folder}"
-        return Figures(**json.loads((folder / "figures.json").read_text()))
+        return self.stored_figures() or f"the trial has left no figures; see {folder}"
+
+    def stored_figures(self) -> Figures | None:
+        path = Path(self.folder, "figures.json")
+        return Figures(**json.loads(path.read_text())) if path.exists() else None
 
 
 def main(trial: Trial) -> None:

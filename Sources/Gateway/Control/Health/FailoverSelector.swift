@@ -28,6 +28,7 @@ package struct FailoverSelector: Sendable {
     package private(set) var selected: [String: BackendAddress] = [:]
     private var upstreams: [Upstream] = []
     private var localChoices: [String: LocalChoice] = [:]
+    private var outages: [String: SharedOutage] = [:]
 
     package init() {}
 
@@ -35,14 +36,18 @@ package struct FailoverSelector: Sendable {
         upstreams = configuration.upstreams.filter { $0.algorithm == .failover }
         let names = Set(upstreams.map(\.name))
         localChoices = localChoices.filter { names.contains($0.key) }
+        outages = outages.filter { names.contains($0.key) }
     }
 
     /// - Parameter local: The verdicts of this node's own health checks.
-    package mutating func update(_ state: ClusterState, local: [BackendKey: HealthVerdict], as standing: Standing) {
+    package mutating func update(
+        _ state: ClusterState, local: [BackendKey: HealthVerdict], as standing: Standing, at now: Instant
+    ) {
         selected = [:]
         for upstream in upstreams {
             let agreed = state.selectedBackends[upstream.name]
             if localChoices[upstream.name]?.replaced != agreed { localChoices[upstream.name] = nil }
+            trackOutage(of: upstream, state, local, heedsCluster: standing == .leader || standing == .follower, at: now)
             switch standing {
             case .withoutQuorum(let holdsAddresses):
                 selected[upstream.name] = chooseAlone(in: upstream, state, local, as: standing)
@@ -63,6 +68,27 @@ package struct FailoverSelector: Sendable {
         }
     }
 
+    private mutating func trackOutage(
+        of upstream: Upstream, _ state: ClusterState, _ local: [BackendKey: HealthVerdict], heedsCluster: Bool,
+        at now: Instant
+    ) {
+        func verdicts(on address: BackendAddress) -> [HealthVerdict] {
+            let key: BackendKey = BackendKey(upstream: upstream.name, address: address)
+            let isShared: Bool = heedsCluster && !state.backendLocality.isLocal(address)
+            return [local[key], isShared ? state.backends[key]?.agreedVerdict : nil].compactMap { $0 }
+        }
+        // A backend that declines, or that the operator has taken out, is not worth waiting for.
+        guard let current = localChoices[upstream.name]?.address ?? state.selectedBackends[upstream.name],
+            state.backends[BackendKey(upstream: upstream.name, address: current)]?.mode == .enabled,
+            !verdicts(on: current).contains(where: \.isDeclining)
+        else { return outages[upstream.name] = nil }
+        outages[upstream.name, default: SharedOutage()].update(
+            unresponsive: upstream.backends.map(\.address).filter {
+                verdicts(on: $0).contains(where: \.isUnresponsive)
+            },
+            selected: current, grace: upstream.recoveryGrace, at: now)
+    }
+
     private mutating func chooseAlone(
         in upstream: Upstream, _ state: ClusterState, _ local: [BackendKey: HealthVerdict], as standing: Standing
     ) -> BackendAddress? {
@@ -73,6 +99,7 @@ package struct FailoverSelector: Sendable {
         if let current = localChoices[upstream.name]?.address ?? agreed, healthy.contains(current) { return current }
         if case .withoutQuorum = standing, healthy.count > 1 { return nil }
         guard !healthy.isEmpty, upstream.health == nil || enabled.allSatisfy({ local[$0] != nil }) else { return nil }
+        if outages[upstream.name]?.defers(healthy[0]) == true { return nil }
         localChoices[upstream.name] = healthy[0] == agreed ? nil : LocalChoice(address: healthy[0], replaced: agreed)
         return healthy[0]
     }
@@ -83,7 +110,7 @@ package struct FailoverSelector: Sendable {
         var replacements = upstreams.compactMap { upstream -> BackendSelectionChange.Replacement? in
             let agreed = state.selectedBackends[upstream.name]
             let chosen = localChoices[upstream.name].flatMap { $0.replaced == agreed ? $0.address : nil }
-            guard let next = chosen ?? (isLeader ? Self.successor(of: agreed, in: upstream, state) : nil) else {
+            guard let next = chosen ?? (isLeader ? successor(of: agreed, in: upstream, state) : nil) else {
                 return nil
             }
             return .init(upstream: upstream.name, previous: agreed, next: next)
@@ -96,7 +123,7 @@ package struct FailoverSelector: Sendable {
     }
 
     /// Returns the first healthy backend if `current` cannot stay, and otherwise nil.
-    private static func successor(of current: BackendAddress?, in upstream: Upstream, _ state: ClusterState)
+    private func successor(of current: BackendAddress?, in upstream: Upstream, _ state: ClusterState)
         -> BackendAddress?
     {
         func isEligible(_ address: BackendAddress) -> Bool {
@@ -114,7 +141,9 @@ package struct FailoverSelector: Sendable {
             return record.mode == .enabled && record.verdict(of: leader)?.status == .up
         }
         if let current, isEligible(current) || isHealthyCopyOfLeader(current) { return nil }
-        let eligible = upstream.backendsByPreference.map(\.address).filter(isEligible)
+        let eligible = upstream.backendsByPreference.map(\.address).filter {
+            isEligible($0) && outages[upstream.name]?.defers($0) != true
+        }
         // The first selection waits for the check of the preferred backend, so that it does not depend on timing.
         return (current == nil ? Array(eligible.prefix(1)) : eligible).first(where: isChecked)
     }

@@ -11,5 +11,7 @@ extension HealthVerdict {
         return status == .down && prefixes.contains(where: reason.hasPrefix)
     }
 
+    var isUnresponsive: Bool { status == .down && !isDeclining }
+
     var isTimeout: Bool { status == .down && reason.hasPrefix(HealthProbeResult.timeoutPrefix) }
 }

@@ -286,7 +286,7 @@ package final class DataPlaneState: Sendable {
             }
         return withState { state in
             let before = state.failover.selected
-            state.failover.update(view.displayed.state, local: state.verdicts, as: standing)
+            state.failover.update(view.displayed.state, local: state.verdicts, as: standing, at: .now())
             for (upstream, address) in state.failover.selected where before[upstream] != address {
                 let source = view.isLogCurrent ? "" : view.raft.hasQuorum ? ", without the log" : ", without a quorum"
                 Log.info(

@@ -69,11 +69,11 @@ private struct Node {
     mutating func settle(as standing: FailoverSelector.Standing? = nil, after delay: Nanoseconds = .zero) {
         self.standing = standing ?? self.standing
         now = now + delay
-        selector.update(state, local: local, as: self.standing)
+        selector.update(state, local: local, as: self.standing, at: now)
         if hasQuorum {
             let replacements = selector.replacements(in: state, isLeader: self.standing == .leader)
             _ = state.apply(.selectBackend(.automatic(replacements, at: time)))
-            selector.update(state, local: local, as: self.standing)
+            selector.update(state, local: local, as: self.standing, at: now)
         }
         let availability = BackendAvailability(
             configuration, state.backends, local: local, hasQuorum: hasQuorum, selected: selector.selected)
@@ -129,7 +129,29 @@ private struct Node {
         node.report(down, on: 1, 2, 3)
         #expect(node.usable == [])
         node.report(up, on: 3)
+        node.settle(after: .seconds(7))
         #expect(node.usable == [key(3)])
+    }
+
+    @Test(arguments: [FailoverSelector.Standing.leader, .withoutQuorum(holdsAddresses: true)])
+    mutating func standbyThatReturnsFirstFromASharedOutageWaitsForThePrimary(standing: FailoverSelector.Standing) {
+        node.settle(as: standing)
+        node.report(down, on: 1, 2, 3)
+        node.settle(after: .seconds(60))
+        node.report(up, on: 2)
+        node.settle(after: .seconds(4))
+        node.report(up, on: 1)
+        node.settle(as: .leader, after: .seconds(60))
+        #expect(node.usable == [key(1)])
+    }
+
+    @Test(arguments: [(HealthVerdict(.down, reason: "status 503"), UInt64(0)), (down, 60)])
+    mutating func promotedStandbyTakesOverAtOnce(asStandby: HealthVerdict, seconds: UInt64) {
+        node.report(asStandby, on: 2, 3)
+        node.settle(after: .seconds(seconds))
+        node.report(down, on: 1)
+        node.report(up, on: 2)
+        #expect(node.usable == [key(2)])
     }
 
     @Test mutating func operatorSelectsOnlyUsableBackends() {

@@ -31,6 +31,7 @@ package struct TunnelClosingSchedule: Sendable {
     }
 
     private var lost: [BackendKey: LostBackend] = [:]
+    private var sparedLastResorts: Set<BackendKey> = []
     package private(set) var cutoffs: [BackendKey: Cutoff] = [:]
     /// The last two selections of each upstream. The earlier one may have been removed from the configuration.
     private var recentSelections: [String: [BackendAddress]] = [:]
@@ -60,7 +61,8 @@ package struct TunnelClosingSchedule: Sendable {
         selected: [String: BackendAddress], at now: Instant
     ) {
         let (previous, previousSelections, previouslyDrained) = (lost, recentSelections, drained)
-        (lost, recentSelections, drained) = ([:], [:], [:])
+        let previouslySpared: Set<BackendKey> = sparedLastResorts
+        (lost, recentSelections, drained, sparedLastResorts) = ([:], [:], [:], [])
         for upstream in configuration.upstreams {
             guard case .after(let delay) = upstream.tunnelClosing ?? .after(.zero) else { continue }
             let inUse = selected[upstream.name]
@@ -82,12 +84,18 @@ package struct TunnelClosingSchedule: Sendable {
                 guard isDown || isReplaced || record.mode == .disabled else { continue }
                 let isLastResort = availability.usable.contains(key)
                 // Its clients would only reconnect to it, and it may merely be too slow for its checks.
-                if isLastResort, upstream.tunnelClosing == nil { continue }
+                if isLastResort, upstream.tunnelClosing == nil {
+                    if availability.usability(of: key) != .available { sparedLastResorts.insert(key) }
+                    continue
+                }
                 let verdict: HealthVerdict? = followsLocal ? local[key] : record.agreedVerdict
                 let mayHaveFullBacklog: Bool =
                     verdict?.isTimeout == true && record.mode != .disabled && upstream.tunnelClosing == nil
                     && upstream.toleratesLoad && upstream.health?.probe == .tcp
-                let since = previous[key]?.since ?? now
+                // Another backend has returned from the same outage, so this one is likely to follow.
+                var since: Instant =
+                    previous[key]?.since ?? now + (previouslySpared.contains(key) ? upstream.recoveryGrace : .zero)
+                if record.mode == .disabled { since = min(since, now) }
                 lost[key] = LostBackend(
                     since: since, deadline: since + delay, closesWebSockets: upstream.closesWebSockets,
                     isLastResort: isLastResort, mayHaveFullBacklog: mayHaveFullBacklog)

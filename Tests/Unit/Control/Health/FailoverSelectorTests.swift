@@ -145,7 +145,7 @@ private struct Node {
         #expect(node.usable == [key(1)])
     }
 
-    @Test(arguments: [(HealthVerdict(.down, reason: "status 503"), UInt64(0)), (down, 60)])
+    @Test(arguments: [(HealthVerdict(.down, reason: "status 503"), UInt64(0)), (down, UInt64(60))])
     mutating func promotedStandbyTakesOverAtOnce(asStandby: HealthVerdict, seconds: UInt64) {
         node.report(asStandby, on: 2, 3)
         node.settle(after: .seconds(seconds))
@@ -303,12 +303,14 @@ private struct Node {
         #expect(node.usable == [key(2)] && !node.closes(1))
     }
 
-    @Test func byDefaultALastResortKeepsItsTunnelsUntilAnotherBackendReturns() throws {
+    @Test func byDefaultALastResortKeepsItsTunnelsUntilShortlyAfterAnotherBackendReturns() throws {
         var node = try Node("")
         node.report(up, on: 1, 2, 3)
         node.report(down, on: 1, 2, 3)
         #expect(!node.closes(1))
         node.report(up, on: 2)
+        #expect(!node.closes(1))
+        node.settle(after: .seconds(7))
         #expect(node.closes(1))
     }
 

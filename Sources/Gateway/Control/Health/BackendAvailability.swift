@@ -66,9 +66,10 @@ package struct BackendAvailability: Equatable, Sendable {
                 let reason = Self.avoidanceReason(
                     to: records[key] ?? ReplicatedBackendState(), local: local[key] ?? .unknown,
                     heedsCluster: heedsCluster(on: key, hasQuorum || needsVerdict))
-                // Nodes without clients cannot tell a busy backend from a dead one.
-                if case .clusterVerdict(let verdict, _, _)? = reason, verdict.isTimeout, local[key]?.status == .up,
-                    upstream.toleratesLoad
+                // Only for a primary is agreement worth more than this node's own passing check.
+                if case .clusterVerdict(let verdict, _, _)? = reason, verdict.mayConcernOneNode,
+                    local[key]?.status == .up,
+                    upstream.algorithm != .failover, upstream.health?.allowsLastResort != false
                 {
                     continue
                 }
@@ -171,7 +172,7 @@ extension BackendAvailability.AvoidanceReason {
     fileprivate var isUnresponsive: Bool {
         switch self {
         case .mode, .standby, .unchecked: false
-        case .localVerdict(let verdict), .clusterVerdict(let verdict, _, _): !verdict.isDeclining
+        case .localVerdict(let verdict), .clusterVerdict(let verdict, _, _): verdict.isUnresponsive
         }
     }
 }

@@ -13,5 +13,10 @@ extension HealthVerdict {
 
     var isUnresponsive: Bool { status == .down && !isDeclining }
 
+    /// Whether the cause may be a firewall, an allow list or a queue that another node does not meet.
+    var mayConcernOneNode: Bool {
+        isUnresponsive || [401, 403].contains { reason.hasPrefix("\(HealthProbeResult.statusPrefix)\($0)") }
+    }
+
     var isTimeout: Bool { status == .down && reason.hasPrefix(HealthProbeResult.timeoutPrefix) }
 }

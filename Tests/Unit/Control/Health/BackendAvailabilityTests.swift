@@ -67,9 +67,16 @@ import Testing
     @Test func majorityVerdictAppliesOnlyWithQuorum() {
         let records = records([(Self.up, Self.up), (Self.down, Self.up), (Self.down, Self.up)])
         let reason = AvoidanceReason.clusterVerdict(Self.down, nodes: 2, of: 3)
-        #expect(availability(records).usability(of: first) == .unavailable(reason))
+        #expect(availability(records, local: (.unknown, Self.up)).usability(of: first) == .unavailable(reason))
         #expect("\(reason)" == "down for 2 of 3 nodes: connect refused")
-        #expect(availability(records, hasQuorum: false).usable == [first, second])
+        #expect(availability(records, local: (.unknown, Self.up), hasQuorum: false).usable == [first, second])
+    }
+
+    @Test(arguments: [("connect refused", true), ("status 403", true), ("status 503", false)])
+    func nodesThatAreLockedOutDoNotOutvoteAPassingCheck(reason: String, isUsed: Bool) {
+        let verdict = HealthVerdict(.down, reason: reason)
+        let records = records([(Self.up, Self.up), (verdict, Self.up), (verdict, Self.up)])
+        #expect(availability(records).usable.contains(first) == isUsed)
     }
 
     /// If this node reaches no backend, it tries those that other nodes reach, or else all that fail to respond.
@@ -93,7 +100,7 @@ import Testing
         #expect(all.usability(of: first) == .lastResort(.localVerdict(Self.down)))
         #expect(availability(records, local: (Self.down, Self.up), hasQuorum: false).lastResortBackends.isEmpty)
         #expect(
-            availability(records, local: (Self.up, Self.up)).lastResortBackends == [first, second],
+            availability(records, local: (.unknown, .unknown)).lastResortBackends == [first, second],
             "down for most nodes")
     }
 
@@ -130,7 +137,7 @@ import Testing
     @Test func timeoutsOnOtherNodesDoNotTakeABusyBackendAway() {
         let late = HealthVerdict(.down, reason: HealthProbeResult.timedOut(after: .seconds(2)).description)
         let records = records([(.busy, Self.up), (late, Self.down), (late, Self.down)])
-        let availability = availability(records, local: (.busy, Self.up))
+        let availability = availability(records, local: (.busy, .unknown))
         #expect(availability.usable == [first] && availability.lastResortBackends.isEmpty)
         #expect(UpstreamReachability(records).unreachableUpstreams(from: NodeID(2)).isEmpty)
         #expect(records[first]?.summaryVerdict(on: first, .separateMachines) == .busy)

@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// A routed address that a node used to reach, but cannot reach at its current holder.
+/// A routed address that a node cannot reach at its current holder.
 package struct LostRoute: Hashable, Sendable, BinaryCodable {
     package let address: IPAddress
     package let holder: NodeID
@@ -20,38 +20,55 @@ package struct LostRoute: Hashable, Sendable, BinaryCodable {
 
 /// Tells from the nodes' probes whether the routers deliver a routed address to its holder.
 package struct RouteReachability: Sendable {
+    /// The routes on which one node's probes keep failing.
+    package struct Report: Equatable, Sendable {
+        package var lost: [LostRoute]
+        /// The node has never reached these addresses, and may have no route to them.
+        package var neverReached: [LostRoute]
+
+        package init(lost: [LostRoute] = [], neverReached: [LostRoute] = []) {
+            (self.lost, self.neverReached) = (lost, neverReached)
+        }
+    }
+
     /// The number of probes in a row that must fail, so that a move or a lost packet does not count.
     private static let maxFailures: Int = 3
     /// How long a former holder counts as unreachable, since nobody can probe it then. The time starts when the address
     /// is reached elsewhere, so that a fault which all nodes share does not move it in circles.
     private static let memory: Nanoseconds = .seconds(60)
 
-    /// An address that this node has never reached says nothing, because nodes need no route to it.
     private var reached: Set<IPAddress> = []
     private var failures: [LostRoute: Int] = [:]
     private var unreachableUntil: [IPAddress: Instant] = [:]
 
     package init() {}
 
-    /// Records one round of probes of other nodes' addresses, and returns the routes that are lost.
-    package mutating func record(_ probes: [(route: LostRoute, isReached: Bool)], at now: Instant) -> [LostRoute] {
+    /// Records one round of probes of other nodes' addresses.
+    package mutating func record(_ probes: [(route: LostRoute, isReached: Bool)], at now: Instant) -> Report {
         reached.formUnion(probes.filter(\.isReached).map(\.route.address))
-        let failed = probes.filter { !$0.isReached && reached.contains($0.route.address) }.map(\.route)
-        for route in failed where unreachableUntil[route.address] != nil {
+        let failed = probes.filter { !$0.isReached }.map(\.route)
+        for route in failed where unreachableUntil[route.address] != nil && reached.contains(route.address) {
             unreachableUntil[route.address] = now + Self.memory
         }
         failures = Dictionary(failed.map { ($0, failures[$0, default: 0] + 1) }, uniquingKeysWith: max)
-        return failed.filter { failures[$0, default: 0] >= Self.maxFailures }
+        let lasting: [LostRoute] = failed.filter { failures[$0, default: 0] >= Self.maxFailures }
+        return Report(
+            lost: lasting.filter { reached.contains($0.address) },
+            neverReached: lasting.filter { !reached.contains($0.address) })
     }
 
     /// Returns the addresses that no other node reaches at this one, or did when it last held them.
     ///
-    /// - Parameter reports: The lost routes of each other node that probes.
+    /// - Parameter reports: Those of each other node that probes.
     package mutating func unreachableAddresses(
-        of node: NodeID, holding held: [IPAddress], reports: [[LostRoute]], at now: Instant
+        of node: NodeID, holding held: [IPAddress], reports: [Report], at now: Instant
     ) -> Set<IPAddress> {
         for address in held {
-            let isLost = !reports.isEmpty && reports.allSatisfy { $0.contains(LostRoute(address, holder: node)) }
+            let route: LostRoute = LostRoute(address, holder: node)
+            // Nodes need no route to the address, so failures count only if some node has reached it before.
+            let wasReached: Bool = reached.contains(address) || reports.contains { $0.lost.contains(route) }
+            let isLost: Bool =
+                wasReached && !reports.isEmpty && reports.allSatisfy { ($0.lost + $0.neverReached).contains(route) }
             unreachableUntil[address] = isLost ? now + Self.memory : nil
         }
         unreachableUntil = unreachableUntil.filter { now < $0.value }

@@ -52,7 +52,7 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var isWitness = false
     package var bgpFamilies: BGPFamilies = []
     /// Nil unless the node probes the routed addresses of the others.
-    package var lostRoutes: [LostRoute]?
+    package var failingRoutes: RouteReachability.Report?
     /// Nil unless the node has tried to watch Kubernetes.
     package var canWatchKubernetes: Bool?
     /// Nil unless the node's provider is `routed`.
@@ -164,6 +164,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case upstreamLoads = 188
         case repeatedScalingHooks = 189
         case load = 190
+        case neverReachedRoutes = 191
         case nodeFile = 195
         case stoppingFor = 197
     }
@@ -234,7 +235,10 @@ package struct NodeReportExtension: Equatable, Sendable {
         if let wallTime { write(.wallTime) { $0.write(wallTime) } }
         if let unreachablePeers { write(.unreachablePeers, unreachablePeers.write) }
         if !bgpFamilies.isEmpty { write(.bgpFamilies) { $0.write(bgpFamilies.rawValue) } }
-        if let lostRoutes { write(.lostRoutes) { $0.write(list: lostRoutes) } }
+        if let failingRoutes {
+            write(.lostRoutes) { $0.write(list: failingRoutes.lost) }
+            write(.neverReachedRoutes) { $0.write(list: failingRoutes.neverReached) }
+        }
         if let canWatchKubernetes { write(.canWatchKubernetes) { $0.write(canWatchKubernetes) } }
         if let promptlyServedChange { write(.promptlyServedChange) { $0.write(promptlyServedChange.number) } }
         if let load { write(.load, load.write) }
@@ -322,7 +326,10 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .lacksCarrier: try impairments.readFlag(of: .noCarrier, from: &attribute)
             case .bgpFamilies: bgpFamilies = BGPFamilies(rawValue: try attribute.read())
             case .lostRoutes:
-                lostRoutes = try attribute.readList(of: LostRoute.self, "routes", limit: Self.maxLostRoutes)
+                failingRoutes = RouteReachability.Report(
+                    lost: try attribute.readList("routes", limit: Self.maxLostRoutes))
+            case .neverReachedRoutes:
+                failingRoutes?.neverReached = try attribute.readList("routes", limit: Self.maxLostRoutes)
             case .unreachableAddresses: try impairments.readCount(of: .unreachableRoute, from: &attribute)
             case .canWatchKubernetes: canWatchKubernetes = try attribute.readBool("can watch Kubernetes")
             case .promptlyServedChange: promptlyServedChange = LogIndex(try attribute.read())

@@ -186,12 +186,12 @@ final class NetworkMonitor: Sendable {
         let failures = failures(of: Array(endpoints.prefix(Self.maxEndpoints))) ?? [:]
         if isRouted {
             let probed = Dictionary(grouping: endpoints.prefix(Self.maxEndpoints), by: \.ip)
-            let lost = routes.record(
+            let failing: RouteReachability.Report = routes.record(
                 addresses.compactMap { address in
                     guard let holder = holders[address], let ports = probed[address] else { return nil }
                     return (LostRoute(address, holder: holder), ports.contains { failures[$0] == nil })
                 }, at: .now())
-            dataPlane.reportExtension.update { $0.lostRoutes = lost }
+            dataPlane.reportExtension.update { $0.failingRoutes = failing }
         }
         failureCounts = Dictionary(uniqueKeysWithValues: failures.keys.map { ($0, failureCounts[$0, default: 0] + 1) })
         let blocked = endpoints.filter { failureCounts[$0, default: 0] >= Self.failuresToReport }
@@ -208,7 +208,7 @@ final class NetworkMonitor: Sendable {
     }
 
     private func checkOwnRoutes(_ view: ClusterStateView, _ routes: inout RouteReachability) -> [ClusterProblem] {
-        let reports = view.reachable(at: .now()).compactMap { view.lastReports[$0]?.reportExtension.lostRoutes }
+        let reports = view.reachable(at: .now()).compactMap { view.lastReports[$0]?.reportExtension.failingRoutes }
         let lost = routes.unreachableAddresses(
             of: node.node.id, holding: view.heldAddresses, reports: reports, at: .now())
         dataPlane.reportExtension.update {

@@ -11,8 +11,8 @@ package struct VirtualIPHookCoordinator: Sendable {
         package var resignation: VirtualIPClaimStateMachine.Reason?
     }
 
-    /// How long a borrowed address stays after its lease has expired. The next leader usually lends it again by then, and
-    /// its own claim would take the address anyway.
+    /// How long an address stays after its lease has expired. The lease or loan has usually returned by then, and
+    /// another node's claim would take the address anyway.
     private static let electionGrace: Nanoseconds = .seconds(2)
 
     private let limits: VirtualIPHookSettings.Limits
@@ -20,6 +20,7 @@ package struct VirtualIPHookCoordinator: Sendable {
     private var machines: [IPAddress: VirtualIPHookStateMachine] = [:]
     private var failures: [(address: IPAddress, failure: VirtualIPHookStateMachine.Failure)] = []
     private var isBorrower: Bool = false
+    private var leaseEnd: Instant = .zero
     /// Whether the old process of an upgrade may have left the addresses of the first configuration in place.
     private var isUpgrade: Bool
     package var withheld: Set<IPAddress> = []
@@ -55,7 +56,7 @@ package struct VirtualIPHookCoordinator: Sendable {
     package mutating func turn(_ conditions: VirtualIPClaimStateMachine.Conditions) -> Turn {
         var turn = Turn()
         perform(claim.turn(conditions), conditions, &turn)
-        if conditions.lease != nil { isBorrower = conditions.tenure == .borrowed }
+        if let lease = conditions.lease { (isBorrower, leaseEnd) = (conditions.tenure == .borrowed, lease.validUntil) }
         for (address, failure) in failures where claim.held.contains(address) {
             let reason: VirtualIPClaimStateMachine.Reason = failure == .notPresent ? .removedExternally : .claimFailed
             if failure != .releaseFailed { refusals[address] = reason }
@@ -67,7 +68,9 @@ package struct VirtualIPHookCoordinator: Sendable {
         }
         for address in Array(machines.keys) {
             machines[address]?.isWithheld = withheld.contains(address)
-            if conditions.isShuttingDown { machines[address]?.setWantedTerm(nil) }
+            if conditions.isShuttingDown || withheld.contains(address) && !claim.held.contains(address) {
+                machines[address]?.setWantedTerm(nil)
+            }
             while let action = machines[address]?.nextAction(at: conditions.now) {
                 turn.commands.append((address, action))
             }
@@ -85,8 +88,10 @@ package struct VirtualIPHookCoordinator: Sendable {
             case .claim(let address): machines[address]?.setWantedTerm(conditions.lease?.term)
             case .announce: break
             case .release(let address, let reason):
-                if reason == .leaseExpired, isBorrower {
-                    machines[address]?.suspend(until: conditions.now + Self.electionGrace)
+                // After a pause, the node may notice that it was deposed before it notices the lapse.
+                let hasLapsed: Bool = reason == .leaseExpired || reason == .leadershipLost && conditions.now >= leaseEnd
+                if hasLapsed, isBorrower || limits.toleratesLapses {
+                    machines[address]?.suspend(until: conditions.now + Self.electionGrace, spansTerms: isBorrower)
                 } else {
                     machines[address]?.setWantedTerm(nil)
                 }

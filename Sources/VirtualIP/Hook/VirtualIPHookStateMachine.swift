@@ -77,7 +77,7 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
         case taken(Term)
         /// The old process of an upgrade may have held the address.
         case unchecked
-        /// The old process of an upgrade held the address, or `status` could not tell.
+        /// The address is probably still here from the old process of an upgrade, or from before a lapse.
         case inherited(isConfirmed: Bool)
     }
 
@@ -109,6 +109,7 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
     /// The time until which `status` may not know of the last claim.
     private var settledAt: Instant = .zero
     private var isSuspended: Bool = false
+    private var suspensionSpansTerms: Bool = false
     /// Whether the address was claimed again after a loss, and `status` has not confirmed that yet.
     private var isReclaimed: Bool = false
     /// Whether `status` has confirmed the last claim.
@@ -152,15 +153,23 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
     /// Sets the term in which this node should hold the address, or nil if it should not hold it.
     package mutating func setWantedTerm(_ term: Term?) {
         guard term != wantedTerm || isSuspended else { return }
-        if isSuspended, let term, case .present = presence { presence = .present(term) }
+        if isSuspended, let term, case .present(let earlier) = presence, term != earlier {
+            if suspensionSpansTerms {
+                presence = .present(term)
+            } else if !claimsFirst {
+                presence = .inherited(isConfirmed: true)
+            }
+        }
         (wantedTerm, notBefore, isSuspended, isReclaimed) = (term, .zero, false, false)
     }
 
-    /// Like `setWantedTerm(nil)`, but if the address is wanted again before `deadline`, it stays without a new claim.
-    package mutating func suspend(until deadline: Instant) {
+    /// Like `setWantedTerm(nil)`, but if the address is wanted again before `deadline`, it stays without a release.
+    ///
+    /// - Parameter spansTerms: Whether it needs no new claim in a later term either.
+    package mutating func suspend(until deadline: Instant, spansTerms: Bool = true) {
         let wasHeld = isHeld
         setWantedTerm(nil)
-        if wasHeld { (isSuspended, notBefore) = (true, deadline) }
+        if wasHeld { (isSuspended, suspensionSpansTerms, notBefore) = (true, spansTerms, deadline) }
     }
 
     /// Returns the hook command to start or kill next, which the caller must do immediately. Call this repeatedly until

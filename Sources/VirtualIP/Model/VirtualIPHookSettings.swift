@@ -12,6 +12,8 @@ package struct VirtualIPHookSettings: Equatable, Sendable {
         package var settleTime: Nanoseconds = .zero
         /// Whether an address stays on this node until another one has claimed it.
         package var claimsFirst: Bool = false
+        /// Whether the addresses of a leader stay for a moment after its lease has lapsed, since it usually resumes.
+        package var toleratesLapses: Bool = false
 
         package init(timeout: Nanoseconds, statusInterval: Nanoseconds) {
             self.timeout = timeout

@@ -23,7 +23,8 @@ enum VirtualAddressSetup {
             guard let loopbackLink else { preconditionFailure("the provider loopback always has a link") }
             let provider = LoopbackVirtualIPProvider(listeners: .init(of: workers, loopbackLink))
             return VirtualIPClaimDriver(provider: provider, onProblemsChanged: reportProblems)
-        case .exec(let hook):
+        case .exec(var hook):
+            hook.limits.toleratesLapses = configuration.adaptsLease
             do throws(VirtualIPError) {
                 return try HookVirtualIPController(
                     hook, cluster: configuration.cluster, node: configuration.node.id, name: configuration.node.name,

@@ -161,6 +161,7 @@ final class GatewayRaftApplication: RaftApplication {
         // other threads may act on them immediately.
         migration?.turn(turn, held: virtualIP.held)
         addressHook?.setHeld(virtualIP.held)
+        reportExtension.update { [staying = virtualIP.stayingUntilClaimed] in $0.stayingUntilClaimed = staying }
         view.publish(
             ClusterStateView(
                 state: state.cluster, served: catchUp.isWaiting ? nil : served.current,

@@ -6,6 +6,8 @@ import Raft
 package protocol VirtualIPController: AnyObject {
     /// The virtual addresses that this node currently holds, as far as this process knows.
     var held: [IPAddress] { get }
+    /// The addresses whose clients reach this node until another one claims them, even if they are no longer held.
+    var stayingUntilClaimed: [IPAddress] { get }
     var fence: VirtualIPFenceKind { get }
     var canHoldAddresses: Bool { get }
     /// The helper process (the guard) that adds and removes the virtual addresses, or nil if there is none.
@@ -45,6 +47,7 @@ package protocol VirtualIPController: AnyObject {
 }
 
 extension VirtualIPController {
+    package var stayingUntilClaimed: [IPAddress] { [] }
     package var guardIdentity: GuardPIDAndVersion? { nil }
     package var canHoldAlone: Bool { false }
     package func setNetworks(_ networks: [IPAddress: AddressNetwork]) {}

@@ -63,6 +63,7 @@ package final class HookVirtualIPController: VirtualIPController {
     package func detachForUpgrade() { isDetached = true }
 
     package var held: [IPAddress] { coordinator.held }
+    package var stayingUntilClaimed: [IPAddress] { coordinator.stayingUntilClaimed }
     package var fence: VirtualIPFenceKind { .lease }
     package var canHoldAddresses: Bool { true }
     package var isClear: Bool { coordinator.isClear }

@@ -33,6 +33,7 @@ package struct VirtualIPHookCoordinator: Sendable {
     }
 
     package var held: [IPAddress] { configured.filter { machines[$0]?.isHeld == true } }
+    package var stayingUntilClaimed: [IPAddress] { configured.filter { machines[$0]?.staysUntilClaimed == true } }
     package var isClear: Bool { machines.values.allSatisfy(\.isClear) }
     package var isReleased: Bool { machines.values.allSatisfy(\.isReleased) }
     var occupied: Set<IPAddress> { Set(machines.filter(\.value.isOccupied).keys) }

@@ -137,6 +137,9 @@ package struct VirtualIPHookStateMachine: Equatable, Sendable {
     /// contradicted that since.
     package var isHeld: Bool { wantedTerm.map { presence == .present($0) } ?? false }
 
+    /// Whether the address is on this node until another one claims it, whether or not it is wanted.
+    var staysUntilClaimed: Bool { claimsFirst && (wasHere || isHeld) && presence != .absent }
+
     /// Whether the address is known to be released and no hook call is running.
     package var isReleased: Bool { presence == .absent && run == nil }
 

@@ -65,7 +65,7 @@ package struct DrainTracker {
             // Scripts switch the machine off after `--wait`, so that does not succeed while an address depends on it.
             let kept = status.addresses(dependingOn: id)
             if waitsForLastConnection, !kept.isEmpty { return false }
-            let holdsOthers = status.virtualAddresses.contains { $0.holder == id && !kept.contains($0) }
+            let holdsOthers = status.virtualAddresses.contains { $0.holder ?? $0.remainsOn == id && !kept.contains($0) }
             return status.leader != nil && status.leader != id && !holdsOthers || !hasSuccessor(status)
         }
         let holders = Set(status.virtualAddresses.flatMap(\.allHolders))

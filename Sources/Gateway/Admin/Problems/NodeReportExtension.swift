@@ -53,6 +53,7 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var bgpFamilies: BGPFamilies = []
     /// Nil unless the node probes the routed addresses of the others.
     package var failingRoutes: RouteReachability.Report?
+    package var stayingUntilClaimed: [IPAddress] = []
     /// Nil unless the node has tried to watch Kubernetes.
     package var canWatchKubernetes: Bool?
     /// Nil unless the node's provider is `routed`.
@@ -165,6 +166,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case repeatedScalingHooks = 189
         case load = 190
         case neverReachedRoutes = 191
+        case stayingUntilClaimed = 192
         case nodeFile = 195
         case stoppingFor = 197
     }
@@ -235,6 +237,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if let wallTime { write(.wallTime) { $0.write(wallTime) } }
         if let unreachablePeers { write(.unreachablePeers, unreachablePeers.write) }
         if !bgpFamilies.isEmpty { write(.bgpFamilies) { $0.write(bgpFamilies.rawValue) } }
+        if !stayingUntilClaimed.isEmpty { write(.stayingUntilClaimed) { $0.write(list: stayingUntilClaimed) } }
         if let failingRoutes {
             write(.lostRoutes) { $0.write(list: failingRoutes.lost) }
             write(.neverReachedRoutes) { $0.write(list: failingRoutes.neverReached) }
@@ -328,6 +331,8 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .lostRoutes:
                 failingRoutes = RouteReachability.Report(
                     lost: try attribute.readList("routes", limit: Self.maxLostRoutes))
+            case .stayingUntilClaimed:
+                stayingUntilClaimed = try attribute.readList("addresses", limit: maxVirtualAddresses)
             case .neverReachedRoutes:
                 failingRoutes?.neverReached = try attribute.readList("routes", limit: Self.maxLostRoutes)
             case .unreachableAddresses: try impairments.readCount(of: .unreachableRoute, from: &attribute)

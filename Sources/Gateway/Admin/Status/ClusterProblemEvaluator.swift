@@ -125,6 +125,12 @@ package enum ClusterProblemEvaluator {
         return status.virtualAddresses.filter { $0.holder == nil && !$0.awaitsReadyNode }.map { address in
             let subject = "virtual address \(address.address)"
             let summary = "\(subject) is not held by any node"
+            if let node = status.nodes.first(where: { $0.id == address.remainsOn }) {
+                return Finding(
+                    subject: subject, severity: .degraded,
+                    summary: "\(subject) remains on \(node.name), because no other node has claimed it",
+                    effect: "clients are served only while \(node.name) runs", command: "journalctl -u gwnode")
+            }
             if isExternal {
                 return Finding(
                     subject: subject, severity: .warning, summary: "\(summary): all nodes have the provider \"none\"",

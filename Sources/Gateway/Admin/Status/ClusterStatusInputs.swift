@@ -116,6 +116,7 @@ package struct ClusterStatusInputs: Sendable {
         if configuration?.withoutQuorum == .hold { document.withoutQuorum = WithoutQuorumPolicy.hold.rawValue }
         document.longLease = longLease
         addConditions(to: &document)
+        addUnclaimedAddresses(to: &document)
         addForwarding(to: &document)
         document.failover = ClusterAvailability(document).failover(joinsWithTokens: state.trust.authority != nil)
         if let problem = removedAddressesProblem {

@@ -42,11 +42,20 @@ extension StatusDocument {
     }
 
     package func leadsOrHoldsAddress(_ id: UInt64) -> Bool {
-        leader == id || virtualAddresses.contains { $0.allHolders.contains(id) }
+        leader == id || virtualAddresses.contains { $0.allHolders.contains(id) || $0.remainsOn == id }
     }
 }
 
 extension ClusterStatusInputs {
+    func addUnclaimedAddresses(to document: inout StatusDocument) {
+        for (index, address) in document.virtualAddresses.enumerated() where address.holder == nil {
+            for (id, report) in aliveExtensions
+            where IPAddress(address.address).map(report.stayingUntilClaimed.contains) == true {
+                document.virtualAddresses[index].remainsOn = id.number
+            }
+        }
+    }
+
     /// Adds what each live node reports about forwarding, and how far its drain has come.
     func addForwarding(to document: inout StatusDocument) {
         for (id, report) in aliveExtensions {

@@ -84,6 +84,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var exclusive: Bool?
         /// The name of the node to which the address returns. Absent if there is none.
         package var prefer: String?
+        /// With `claimFirst`, the ID of the node that keeps the address while it has no holder. Absent otherwise.
+        package var remainsOn: UInt64?
 
         package var allHolders: [UInt64] { holders ?? holder.map { [$0] } ?? [] }
     }

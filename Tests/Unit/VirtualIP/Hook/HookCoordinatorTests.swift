@@ -51,4 +51,10 @@ import VirtualIP
         unready.coordinator.withheld = [Self.address]
         #expect(unready.calls(after: 50, term: nil) == [.release])
     }
+
+    @Test(arguments: [true, false]) func withClaimFirstAnAddressStaysAfterTheHandover(claimsFirst: Bool) {
+        var leader = Leader(claimsFirst: claimsFirst)
+        _ = leader.calls(after: 10, term: nil)
+        #expect(leader.coordinator.held.isEmpty && leader.coordinator.stayingUntilClaimed.isEmpty != claimsFirst)
+    }
 }

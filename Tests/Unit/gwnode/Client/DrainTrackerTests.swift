@@ -48,6 +48,13 @@ import gwnode
         #expect(tracker.deadline == moved + .seconds(seconds))
     }
 
+    @Test func waitsForAnAddressThatNoOtherNodeHasClaimed() throws {
+        var (status, tracker) = try (status(connections: 0), tracker())
+        (status.virtualAddresses[0].holder, status.virtualAddresses[0].remainsOn) = (nil, 2)
+        _ = tracker.observe(status, at: Self.start)
+        #expect(tracker.phase == .movingAddresses && status.leadsOrHoldsAddress(2))
+    }
+
     @Test func aPauseOfTheNodeDoesNotFinishTheDrain() throws {
         var silent = try status(connections: 3)
         (silent.nodes[1].alive, silent.nodes[1].forwarding, silent.nodes[1].drain) = (false, nil, nil)

@@ -79,7 +79,7 @@ extension Schema where Value == VirtualIPProviderSettings {
 
     private static var timeout: SchemaField<Nanoseconds> {
         .optional(
-            "timeout", .duration(from: .milliseconds(100), to: .seconds(60)), default: .seconds(5), parts: .refused,
+            "timeout", .duration(from: .milliseconds(100), to: .seconds(60)), default: .seconds(15), parts: .refused,
             "Time after which the command is killed.")
     }
 

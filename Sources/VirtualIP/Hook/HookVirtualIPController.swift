@@ -17,6 +17,7 @@ package final class HookVirtualIPController: VirtualIPController {
     private var isDetached = false
     /// The outcome and the last line of output of each address's last call that has failed.
     private var lastErrors: [IPAddress: String] = [:]
+    private var claimErrors: [IPAddress: String] = [:]
     private var reportedProblems: [VirtualIPProblem] = []
     private let onProblemsChanged: ([VirtualIPProblem]) -> Void
 
@@ -120,8 +121,11 @@ package final class HookVirtualIPController: VirtualIPController {
     private var problems: [VirtualIPProblem] {
         let unreleasable = coordinator.unreleasable
         let refusals = coordinator.configured.filter { !unreleasable.contains($0) }.compactMap { address in
-            coordinator.refusals[address].map {
-                VirtualIPProblem(address, $0 == .claimFailed ? .refused : .removedExternally, "\(hook.command): \($0)")
+            coordinator.refusals[address].map { reason in
+                let error: String = claimErrors[address].map { ": \($0)" } ?? ""
+                return VirtualIPProblem(
+                    address, reason == .claimFailed ? .refused : .removedExternally,
+                    "\(hook.command): \(reason)\(error)")
             }
         }
         return refusals
@@ -137,7 +141,10 @@ package final class HookVirtualIPController: VirtualIPController {
         let isExpected =
             outcome == .exited(status: 0)
             || call.verb == .status && outcome == .exited(status: 1) && !held.contains(call.address)
-        lastErrors[call.address] = isExpected ? nil : "\(outcome)\(output)"
+        let hasTimedOut: Bool = outcome == .killed && completion.duration >= hook.limits.timeout * 9 / 10
+        let error: String = hasTimedOut ? "it exceeded virtualAddress.timeout (\(hook.limits.timeout))" : "\(outcome)"
+        lastErrors[call.address] = isExpected ? nil : error + output
+        if call.verb == .claim { claimErrors[call.address] = lastErrors[call.address] }
         if !isExpected { return Log.warning(text + output) }
         call.verb == .status ? Log.debug(text) : Log.info(text)
     }

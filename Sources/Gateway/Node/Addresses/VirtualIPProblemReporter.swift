@@ -8,6 +8,7 @@ import VirtualIP
 /// addresses to a node that is able to hold them.
 final class VirtualIPProblemReporter: Sendable {
     private static let subjectPrefix = "virtual address "
+    private static let pastClaimSubject: String = "failed claim"
 
     private let node: String
     private let reportExtension: LocalNodeReportExtension
@@ -27,8 +28,10 @@ final class VirtualIPProblemReporter: Sendable {
     /// from any thread.
     func report(_ addressProblems: [VirtualIPProblem]) {
         let lasting = addressProblems.filter { !$0.isLackOfCarrier }.refused
-        refused.withLock { $0.formUnion(lasting) }
-        stuck.withLock { $0 = Set(addressProblems.filter { $0.kind == .notReleased }.map(\.address)) }
+        let unreleased: Set<IPAddress> = Set(addressProblems.filter { $0.kind == .notReleased }.map(\.address))
+        // A command that had failed altogether works again, so its failed claims say nothing any more.
+        let recovered: Set<IPAddress> = stuck.withLock { exchange(&$0, with: unreleased) }.subtracting(unreleased)
+        refused.withLock { $0 = $0.subtracting(recovered).union(lasting) }
         var problems = addressProblems.map(describe)
         if reportExtension.current.anycastStanding ?? .withdrawn != .withdrawn {
             for index in problems.indices {
@@ -73,6 +76,15 @@ final class VirtualIPProblemReporter: Sendable {
         let impairment: NodeImpairment = NodeImpairment(
             .failedClaim, count: addresses.count, addresses: addresses, command: "gwnode leader transfer --to \(node)")
         reportExtension.update { $0.impairments.set(impairment) }
+        let isExplained: Bool = reportExtension.current.problems.all.contains {
+            $0.subject.hasPrefix(Self.subjectPrefix)
+        }
+        guard let first = addresses.first, !isExplained else {
+            return reportExtension.resolveProblem(Self.pastClaimSubject)
+        }
+        reportExtension.recordProblem(
+            Self.pastClaimSubject, .warning, summary: "\(node) could not take \(first) when it last tried",
+            effect: "it does not count as a standby until it has held the address", command: impairment.command)
     }
 
     private func describe(_ problem: VirtualIPProblem) -> ClusterProblem {

@@ -26,7 +26,9 @@ extension Raft {
     /// Returns when a campaign that starts now gives up. It repeats its requests meanwhile, so a new one would gain
     /// nothing, and would discard the replies that are on their way.
     mutating func campaignDeadline() -> Instant {
-        max(randomElectionDeadline(), adaptsLease ? now + timing.longLeaseDuration : now)
+        // On a slow disk, a vote can wait for another write before its own.
+        let patience: Nanoseconds = timing.longLeaseDuration * (campaignsWithoutLeader > 1 ? 2 : 1)
+        return max(randomElectionDeadline(), adaptsLease ? now + patience : now)
     }
 
     /// A refusal may mean a split vote, which only a new term resolves. The wait for slower voters doubles with each

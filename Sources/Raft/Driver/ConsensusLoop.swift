@@ -512,6 +512,6 @@ final class ConsensusLoop<Host: RaftApplication> {
         // Persist the commit index periodically, so that changes that take effect without waiting for that write, such
         // as key-value writes, are also replayed after a restart.
         raft.recordCommit(through: status.commit)
-        storage.checkIfDue(at: now)
+        storage.checkIfDue(hasLeader: status.leader != nil, at: now)
     }
 }

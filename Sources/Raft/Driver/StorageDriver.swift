@@ -11,6 +11,8 @@ final class StorageDriver {
     private let disk: Writer
     private let starts: NodeStartHistory
     private var writes: DiskStallDetector
+    /// The start has just tested the disk, and on a slow one, checks would delay the votes of the first election.
+    private var firstCheck: Instant = .now() + .seconds(15)
     private var nextCheck: Instant = .zero
     private var isTestingForElection: Bool = false
     var snapshots: SnapshotSchedule
@@ -48,8 +50,9 @@ final class StorageDriver {
 
     func submit(_ job: Writer.Job) { if failure == nil { disk.submit(job) } }
 
-    func checkIfDue(at now: Instant) {
-        if now >= nextCheck { check(at: now) }
+    func checkIfDue(hasLeader: Bool, at now: Instant) {
+        if hasLeader || failure != nil { firstCheck = .zero }
+        if now >= max(nextCheck, firstCheck) { check(at: now) }
     }
 
     private func check(at now: Instant) {

@@ -45,7 +45,11 @@ struct ProblemController {
         let changes = Instant.now() >= nextEvaluation ? evaluate(view) : (replicated: [], local: [])
         recordLocally(changes.local, after: view.displayed.state.journal)
         // A node that was cut off must not announce an outage that is about to end.
-        let awaitsEnd: Bool = logStoppedAt == nil && view.isLogCurrent && !localFile.history.open.isEmpty
+        let awaitsEnd: Bool =
+            logStoppedAt == nil && view.isLogCurrent
+            && localFile.history.open.contains { open in
+                open.causes.contains { cause in cause.subject.hasPrefix(ClusterProblemEvaluator.quorumSubject) }
+            }
         var failures = localSender.deliver(localFile.history, turn: awaitsEnd ? nil : 0)
         let (history, turn) = (view.state.problems, view.deliveryTurn)
         if view.isEstablishedLeader || turn != nil && replicatedSender.isAhead(of: history) {

@@ -6,15 +6,20 @@ package final class MemoryGauge: Sendable {
     /// The resident set size of this process.
     package static func resident() -> MemoryGauge { MemoryGauge("/proc/self/statm", after: " ") }
 
+    /// The part of the resident set that is backed by files, such as the program and its libraries.
+    package static func shared() -> MemoryGauge { MemoryGauge("/proc/self/statm", after: " ", occurrence: 2) }
+
     /// The buffers of all TCP sockets on the machine, including those of other processes and containers.
     package static func machineSockets() -> MemoryGauge { MemoryGauge("/proc/net/sockstat", after: " mem ") }
 
     private let descriptor: Int32
     private let label: StaticString
+    private let occurrence: Int
 
-    private init(_ path: String, after label: StaticString) {
+    private init(_ path: String, after label: StaticString, occurrence: Int = 1) {
         descriptor = open(path, O_RDONLY | O_CLOEXEC)
         self.label = label
+        self.occurrence = occurrence
     }
 
     deinit { if descriptor >= 0 { close(descriptor) } }
@@ -25,8 +30,12 @@ package final class MemoryGauge: Sendable {
             let count: Int = pread(descriptor, text, buffer.count - 1, 0)
             guard count > 0 else { return nil }
             text[count] = 0
-            guard let match: UnsafeMutablePointer<CChar> = strstr(text, label.utf8Start) else { return nil }
-            return strtol(match + label.utf8CodeUnitCount, nil, 10) * Int(getpagesize())
+            var number: UnsafeMutablePointer<CChar> = text
+            for _ in 0..<occurrence {
+                guard let match: UnsafeMutablePointer<CChar> = strstr(number, label.utf8Start) else { return nil }
+                number = match + label.utf8CodeUnitCount
+            }
+            return strtol(number, nil, 10) * Int(getpagesize())
         }
     }
 }

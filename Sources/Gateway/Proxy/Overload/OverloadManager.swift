@@ -96,7 +96,8 @@ package final class OverloadManager: Sendable {
         cache.setLimit(max(cache.byteCount - (16 << 20), 0))
         files.shrink()
         trimHeap(unlessWithin: .milliseconds(200), at: now)
-        return reading(at: now).usedBytes - cache.byteCount
+        // The new process counts the program and its libraries already.
+        return max(reading(at: now).usedBytes - cache.byteCount - (MemoryGauge.shared().bytes ?? 0), 0)
     }
 
     /// glibc keeps freed blocks resident, where they would count against the budget.

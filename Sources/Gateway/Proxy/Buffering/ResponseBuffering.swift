@@ -36,7 +36,7 @@ package enum ResponseBuffering: Equatable {
     }
 
     /// Buffering a stream without an end frees no backend, and hides from it that the client falls behind.
-    private static func isLiveStream(
+    static func isLiveStream(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable
     ) -> Bool {
         for index in 0..<head.fieldCount {

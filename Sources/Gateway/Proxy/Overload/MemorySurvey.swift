@@ -52,7 +52,9 @@ struct MemorySurvey {
                     resize(backend, isShrunk: true, in: worker)
                 }
             }
-            add(Candidate(slot: slot, workClass: workClass, bytes: bytes, since: request.pointee.startedAt))
+            let isQuiet: Bool = workClass.kind == .download && bytes < Self.stalledBytes
+            let holder: WorkClass = isQuiet ? WorkClass(request, kind: .stream) : workClass
+            add(Candidate(slot: slot, workClass: holder, bytes: bytes, since: request.pointee.startedAt))
         }
         guard decision.stage == .normal else { return }
         for slot in worker.backendConnections.liveSlots where worker.backendConnections[slot].pointee.state != .closed {

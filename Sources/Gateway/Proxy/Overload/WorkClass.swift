@@ -8,6 +8,8 @@ package struct WorkClass: Hashable, Sendable {
         /// A request with at most a small body, which waits for its response.
         case request
         case upload, download, tunnel
+        /// A response that stays open without filling buffers, such as server-sent events.
+        case stream
     }
 
     /// The size from which a body can fill the buffers of its connections.

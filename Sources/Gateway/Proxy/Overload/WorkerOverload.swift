@@ -94,10 +94,22 @@ struct WorkerOverload {
         decision.stage >= .refusing && refuses(WorkClass(request))
     }
 
-    /// Only a response's head shows that it is a download. One of unknown length is usually a page.
+    /// Only a response's head shows that it is a download or a stream.
     @inline(__always)
-    func refusesResponse(_ framing: BodyFraming, to request: UnsafeMutablePointer<Request>) -> Bool {
-        guard decision.stage >= .refusing, request.pointee.exchange.request.method == .get,
+    func refusesResponse(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing HeaderFieldTable,
+        to request: UnsafeMutablePointer<Request>
+    ) -> Bool {
+        guard decision.stage >= .refusing else { return false }
+        return refusesResponse(
+            head.traits.framing, to: request, isLive: ResponseBuffering.isLiveStream(head, source, fields))
+    }
+
+    /// A response of unknown length is usually a page.
+    private func refusesResponse(
+        _ framing: BodyFraming, to request: UnsafeMutablePointer<Request>, isLive: Bool = false
+    ) -> Bool {
+        guard request.pointee.exchange.request.method == .get,
             !request.pointee.isSubrequest
         else { return false }
         let isLarge: Bool =
@@ -106,7 +118,9 @@ struct WorkerOverload {
             case .length(let length): length > WorkClass.largeBodyBytes
             case .chunked, .untilClose: decision.stage == .aborting
             }
-        return isLarge && refuses(WorkClass(request, kind: .download))
+        let mayBeStream: Bool = isLarge && decision.stage == .aborting || isLive
+        return mayBeStream && refuses(WorkClass(request, kind: .stream))
+            || isLarge && refuses(WorkClass(request, kind: .download))
     }
 
     @inline(__always)

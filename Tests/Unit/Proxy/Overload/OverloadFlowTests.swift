@@ -17,13 +17,18 @@ import Testing
         let gateway: TestGateway
         private let resident = Percentage()
 
-        init(limits: ConnectionLimits = TestGateway.limits, workers: Int = 1, page: String = "ok") throws {
-            backend = try TestBackend(responding: { _ in
-                "HTTP/1.1 200 OK\r\nContent-Length: \(page.utf8.count)\r\n\r\n\(page)"
+        init(
+            limits: ConnectionLimits = TestGateway.limits, workers: Int = 1, page: String = "ok",
+            budget: Int = 32_000_000
+        ) throws {
+            backend = try TestBackend(responding: { request in
+                request["Accept"] == "text/event-stream"
+                    ? "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n:\r\n"
+                    : "HTTP/1.1 200 OK\r\nContent-Length: \(page.utf8.count)\r\n\r\n\(page)"
             })
             var options = DataPlaneOptions(workers: workers, limits: limits)
-            options.budget = MemoryBudget(NodeLimits(memory: 32_000_000), machineBytes: nil)
-            options.residentBytes = { [resident] in resident.value.load(ordering: .relaxed) * 320_000 }
+            options.budget = MemoryBudget(NodeLimits(memory: budget), machineBytes: nil)
+            options.residentBytes = { [resident] in resident.value.load(ordering: .relaxed) * budget / 100 }
             var configuration = TestGateway.configuration([backend.address])
             configuration.routes.append(Route(path: "/other", upstream: "other"))
             configuration.upstreams.append(configuration.upstreams[0])
@@ -146,5 +151,25 @@ import Testing
         node.fill(to: 95)
         #expect(node.gateway.wait { node.shed(.abortedForMemory) > 0 })
         withExtendedLifetime(readers) {}
+    }
+
+    @Test func quietStreamsGetStreamsRefusedButNotDownloads() throws {
+        let node = try Node(page: String(repeating: "x", count: 70_000), budget: 16_000_000)
+        func openStream() throws -> TestSocket {
+            let client = try node.gateway.connect()
+            try client.send("GET / HTTP/1.1\r\nHost: test\r\nAccept: text/event-stream\r\n\r\n")
+            try #require(node.gateway.wait { client.hasInput(withinMilliseconds: 0) })
+            return client
+        }
+        let streams = try (0..<105).map { _ in try openStream() }
+        // The sockets add about 5 %.
+        node.fill(to: 75)
+        #expect(node.gateway.wait { node.gateway.pool.statistics.overload.stage == .refusing })
+        try node.gateway.poll {
+            _ = try openStream()
+            return node.shed(.refusedForMemory) > 0
+        }
+        #expect(try node.gateway.connect().get().status == 200)
+        withExtendedLifetime(streams) {}
     }
 }

@@ -115,7 +115,7 @@ extension Worker where E: ~Copyable {
             handleEvent(.invalidResponse(.webSocketNotAccepted), request)
             return true
         }
-        if overload.refusesResponse(head.traits.framing, to: request) {
+        if overload.refusesResponse(head, source, fields, to: request) {
             handleEvent(.shortOfMemory, request)
             return true
         }

@@ -45,6 +45,7 @@ package struct RateLimitCoordinator {
 
     private let store: RateLimitStore
     private let wallClock: () -> WallTime
+    private var clockTrust: WallClockTrust = WallClockTrust()
     private var ownership = RateLimitOwnership()
     /// Other nodes' requests for rate limit quota that arrived before this node learned that it is the leader and owns
     /// the buckets.
@@ -278,11 +279,12 @@ package struct RateLimitCoordinator {
             broadcastSnapshot(at: now)
             endLeases(expiringBy: now, at: now)
         }
+        let time: WallTime = wallClock()
+        let isClockTrusted: Bool = clockTrust.trusts(time, at: now)
         if now >= nextTrim {
-            let time = wallClock()
             for index in 0..<RateLimitStore.shardCount {
                 store.withShard(index) { shard in
-                    shard.evictExpiredQuotas(at: time)
+                    if isClockTrusted { shard.evictExpiredQuotas(at: time) }
                     shard.trim(at: now)
                 }
             }

@@ -138,6 +138,15 @@ import Testing
         }
     }
 
+    @Test func countsAreKeptForAnHourAfterABootAndADayAfterAStep() {
+        var trust = WallClockTrust()
+        let hoursAndSteps: [(UInt64, UInt64)] = [(0, 0), (1, 0), (2, 1), (3, 960), (4, 0), (27, 0), (28, 0)]
+        let verdicts = hoursAndSteps.map { hours, step in
+            trust.trusts(WallTime(secondsSince1970: 0) + Self.hour * (hours + step), at: .zero + Self.hour * hours)
+        }
+        #expect(verdicts == [false, true, true, false, false, false, true])
+    }
+
     @Test func checkpointCarriesUsageOverARestart() throws {
         let (before, time) = (RateLimiter(), WallTime(secondsSince1970: 1_800_000_000))
         for _ in 0..<2 { _ = acquire(before, quota(3, resetsAt: Self.start + Self.hour * 5), at: Self.start) }

@@ -4,6 +4,7 @@ import Model
 import Posix
 import Raft
 import State
+import Synchronization
 import VirtualIP
 
 /// The nodes that are leaving, or serve clients worse than others.
@@ -70,6 +71,8 @@ final class NodeFitnessController {
         guard now >= nextEvaluation else { return }
         nextEvaluation = now + Self.interval
         checkForSkippedChanges(view)
+        let hasClockSkew: Bool = view.reachableReports(at: now).values.contains { $0.clockOffsetSeconds != nil }
+        dataPlane.hasClockSkew.store(hasClockSkew, ordering: .relaxed)
         hooks?.update(dataPlane.reportExtension, isHolder: !view.heldAddresses.isEmpty)
         bgp?.update(dataPlane, view, at: now)
         addressProblems.update(

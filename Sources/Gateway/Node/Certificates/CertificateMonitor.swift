@@ -3,6 +3,7 @@ import Configuration
 import Glibc
 import Model
 import Posix
+import Synchronization
 import TLS
 import VirtualIP
 
@@ -14,6 +15,7 @@ struct CertificateMonitor {
     private let node: NodeConfiguration
     private let dataPlane: DataPlaneState
     private var logged: Set<String> = []
+    private var hasClockSkew: Bool = false
     private var nextCheck = Instant.zero
     private var nextPermissionCheck = Instant.zero
     /// The expiry times of this node's own TLS certificate and its CA, cached for monitoring only. Raft and the admin
@@ -41,6 +43,9 @@ struct CertificateMonitor {
             nextPermissionCheck = .now() + .seconds(1)
             NodeTrustFiles(dataDirectory: node.dataDirectory).restrictKeyPermissions()
         }
+        if case let current = dataPlane.hasClockSkew.load(ordering: .relaxed), current != hasClockSkew {
+            (hasClockSkew, nextCheck) = (current, .zero)
+        }
         return nodeCertificate.refresh() || Instant.now() >= nextCheck
     }
 
@@ -52,8 +57,10 @@ struct CertificateMonitor {
         let uncovered: [ClusterProblem] = coverage.problem.map { [$0] } ?? []
         logNew(problems.map(\.problem) + uncovered)
         let report: LocalNodeReportExtension = dataPlane.reportExtension
+        // An expiry must not move the addresses to a node whose clock is merely behind.
+        let failures: Int = ofClients.count { $0.failsClients && ($0.isUnusable || !hasClockSkew) }
         report.record(
-            .unusableCertificate, count: ofClients.count(where: \.failsClients),
+            .unusableCertificate, count: failures,
             problems: problems.map(\.problem).sorted { $0.severity > $1.severity },
             replacing: CertificateProblem.subjectPrefix)
         report.record(

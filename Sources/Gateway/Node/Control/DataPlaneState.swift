@@ -59,6 +59,8 @@ package final class DataPlaneState: Sendable {
     let replacedProcesses = Lock(ReplacedProcesses())
     /// Whether the gateway file lacks `pauseTolerance`. It is outside `state` for the same reason.
     let omitsPauseTolerance = Atomic(false)
+    /// Whether the wall clock of a reachable peer differs from this one.
+    let hasClockSkew: Atomic<Bool> = Atomic(false)
 
     /// The I/O engine that the workers use. It is already resolved, so never `auto`.
     let engine: IOEngineKind

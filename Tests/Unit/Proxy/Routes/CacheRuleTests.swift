@@ -110,7 +110,7 @@ import Testing
         Case(section: "9111 4.2.1", response: "Cache-Control: max-age=99999999999999999999", isCached: true),
         Case(section: "9111 4.2.3", response: "Cache-Control: max-age=60\r\nAge: 30", isCached: true),
         Case(section: "9111 4.2.3", response: "Cache-Control: max-age=60\r\nAge: 60", isCached: false),
-        Case(section: "9111 4.2.3", response: "Cache-Control: max-age=60\r\nDate: \(past)", isCached: false),
+        Case(section: "9111 4.2.3", response: "Cache-Control: max-age=60\r\nDate: \(past)", isCached: true),
         Case(section: "9111 4.2.2", response: "Last-Modified: \(past)", isCached: false),
         // Request directives are advisory, and clients could use them to overload the backend.
         Case(

@@ -59,7 +59,7 @@ struct CacheFreshnessRules {
             throw Self.isHeuristicallyCacheable(status) ? .noLifetime : .status
         }
         var freshness = CacheFreshness(
-            initialAge: response.age(delay: delay, at: now), lifetime: lifetime,
+            initialAge: response.age(delay: delay), lifetime: lifetime,
             isExplicitlyShared: directives.isPublic || directives.sharedMaxAge != nil)
         if isPersonal, !freshness.isExplicitlyShared { throw .credentials }
         if !directives.mustRevalidate, !directives.hasNoCache {

@@ -54,9 +54,8 @@ struct ResponseCachingFields {
     var directives: CacheDirectives { isTargeted ? targeted : general }
 
     /// Returns the age of the response on arrival, in milliseconds (RFC 9111 section 4.2.3).
-    func age(delay: Nanoseconds, at now: WallTime) -> Int64 {
-        // `Date` is rounded down, so only the time since the end of its second has certainly passed.
-        let apparentAge = date.map { now.millisecondsSince1970 - 1000 * ($0 + 1) } ?? 0
-        return max(apparentAge, statedAge.map { 1000 * $0 + delay.wholeMilliseconds } ?? 0, 0)
+    /// The optional apparent age from `Date` is left out, because a backend with a slow clock would turn the cache off.
+    func age(delay: Nanoseconds) -> Int64 {
+        max(statedAge.map { 1000 * $0 + delay.wholeMilliseconds } ?? 0, 0)
     }
 }

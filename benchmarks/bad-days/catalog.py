@@ -9,7 +9,8 @@ from dataclasses import replace
 
 import crowds
 from day import Day, Scenario
-from lab.network import VIP, on
+from lab.machines import Machine
+from lab.network import CLIENT, VIP, on
 from lab.troubles import Trouble, any_of, disks, links, processes, storms
 from servers import WORKERS, Server
 from visitors import STREAMS
@@ -55,6 +56,28 @@ def hanging_requests(day: Day, connections: int, streams: int, *options: str) ->
     load = day.load("h2load", *counts, *options, f"--connect-to={VIP}", f"https://{HOST}/reports")
     day.website.other.wait_for_connections(2 * STREAMS)
     return load
+
+
+def switch_off(day: Day) -> list[Trouble]:
+    return [links.cut_cable(machine.name) for machine in day.machines]
+
+
+def blackout(day: Day) -> list[Trouble]:
+    """Returns the power losses, with the holder's first."""
+    losses = [day.side.powered_off(machine) for machine in (day.holder(), *day.standbys())]
+    day.cause(*losses)
+    return losses
+
+
+def without_interface(machine: Machine) -> Trouble:
+    machine.network.remove_interface(machine.number).wait()
+    return Trouble(f"no interface on {machine}", lambda: machine.network.add_interface(machine.number), lambda: True)
+
+
+def without_address(machine: Machine) -> Trouble:
+    on(machine.name, "ip -batch -", "address flush dev eth0\nlink set eth0 down\n")
+    repair = f"link set eth0 up\naddress add {machine.address}/24 dev eth0\nroute add default via {CLIENT}\n"
+    return Trouble(f"no address on {machine}", lambda: on(machine.name, "ip -batch -", repair), lambda: True)
 
 
 @scenario("calm")
@@ -381,3 +404,175 @@ def handshakes_beyond_capacity(day: Day) -> None:
 def requests_beyond_capacity(day: Day) -> None:
     (day.website.folder / "page").write_text(storms.costly_page())
     day.cause(day.crowd(crowds.beyond_capacity(storms.request((VIP, 80), HOST, "/page"))))
+
+
+@scenario("recovery")
+def switch_reboots(day: Day) -> None:
+    day.cause(links.silent_switch())
+    day.cause_for(day.seconds / 2, *switch_off(day))
+
+
+@scenario("recovery", seconds=2)
+def switch_blinks(day: Day) -> None:
+    day.cause(*switch_off(day))
+
+
+@scenario("recovery", seconds=2)
+def switch_stalls(day: Day) -> None:
+    day.cause(links.silent_switch())
+
+
+@scenario("recovery", Setup(second_network=True))
+def front_switch_reboots(day: Day) -> None:
+    day.cause(links.silent_switch())
+    day.cause_for(day.seconds / 2, *switch_off(day))
+
+
+@scenario("recovery")
+def holder_dies_while_uplink_is_down(day: Day) -> None:
+    """The router misses the announcements."""
+    day.cause(links.filtered("uplink", None, "bridge", "input", "counter drop"), day.side.killed(day.holder()))
+
+
+@scenario("recovery")
+def power_returns_to_standbys_first(day: Day) -> None:
+    day.repair(*blackout(day)[1:])
+
+
+@scenario("recovery", Setup(http_checks=True))
+def power_returns_to_backends_last(day: Day) -> None:
+    day.cause(*(links.cut_cable(backend.name) for backend in day.backends))
+    day.repair(*blackout(day))
+
+
+@scenario("recovery")
+def power_returns_to_switch_last(day: Day) -> None:
+    day.cause(links.silent_switch())
+    day.repair(*blackout(day))
+
+
+@scenario("recovery", seconds=6)
+def services_start_before_addresses(day: Day) -> None:
+    day.cause(*map(without_address, day.machines))
+    day.cause_for(0, *map(day.side.stopped, day.machines))
+    time.sleep(4)
+
+
+@scenario("recovery", seconds=2)
+def networks_restart(day: Day) -> None:
+    day.cause(*map(without_address, day.machines))
+
+
+@scenario("recovery", seconds=2)
+def interfaces_are_recreated(day: Day) -> None:
+    day.cause(*map(without_interface, day.machines))
+
+
+@scenario("recovery")
+def cold_start_on_full_disks(day: Day) -> None:
+    day.cause(*(disks.full_disk(machine.disk) for machine in day.machines))
+    time.sleep(2)
+    day.repair(*blackout(day))
+
+
+@scenario("recovery", Setup(bad_storage=True), seconds=20)
+def cold_start_on_slow_disks(day: Day) -> None:
+    """All virtual machines boot at once from one storage system."""
+    day.cause(day.website.storage.slow(seconds=0.7))
+    day.side.change()
+    day.repair(*blackout(day))
+
+
+@scenario("recovery", Setup(http_checks=True, sorry_server=True), seconds=6)
+def all_backends_return(day: Day) -> None:
+    day.cause(*(backend.failing() for backend in day.backends))
+
+
+@scenario("recovery", Setup(backend_names=True), seconds=6)
+def backends_and_dns_return(day: Day) -> None:
+    dns = links.firewall(None, "input", "udp dport 53")
+    day.cause(any_of([dns, *(backend.killed() for backend in day.backends)]))
+
+
+@scenario("recovery", Setup(http_checks=True), seconds=16)
+def backends_trade_places_in_blackout(day: Day) -> None:
+    """The stored health is the opposite of the truth."""
+    day.cause(first := day.backends[0].failing())
+    time.sleep(6)
+    losses = blackout(day)
+    day.cause(day.backends[1].failing())
+    day.repair(*losses[1:], first)
+
+
+@scenario("pairs")
+def firewalls_forget_with_standby_down(day: Day) -> None:
+    dead, alive = day.standbys()
+    day.cause(day.side.powered_off(dead))
+    time.sleep(3)
+    day.cause(links.forgetful_firewall(alive.name))
+
+
+@scenario("pairs")
+def holder_dies_on_full_disks(day: Day) -> None:
+    day.cause(*(disks.full_disk(machine.disk) for machine in day.machines))
+    time.sleep(3)
+    day.expect_failover()
+    day.cause(day.side.powered_off(day.holder()))
+
+
+@scenario("pairs", Setup(bad_storage=True), seconds=20)
+def holder_dies_on_slow_disks(day: Day) -> None:
+    day.cause(day.website.storage.slow(seconds=0.7))
+    day.side.change()
+    time.sleep(4)
+    day.expect_failover()
+    day.cause(day.side.powered_off(day.holder()))
+
+
+@scenario("pairs", Setup(bad_storage=True), seconds=14)
+def switch_blinks_on_frozen_disks(day: Day) -> None:
+    """The storage is behind the same switch, and takes longer to return."""
+    day.cause(day.website.storage.frozen())
+    day.side.change()
+    day.cause_for(2, *switch_off(day))
+
+
+@scenario("pairs")
+def holder_and_backend_lose_power(day: Day) -> None:
+    day.cause(links.cut_cable(day.backends[0].name), day.side.powered_off(day.holder()))
+
+
+@scenario("pairs", seconds=12)
+def proxy_crashes_with_standby_down(day: Day) -> None:
+    day.cause(day.side.powered_off(day.standbys()[0]))
+    time.sleep(3)
+    day.cause(day.side.crashed(day.holder()))
+
+
+@scenario("pairs", seconds=12)
+def reloads_with_standby_down(day: Day) -> None:
+    holder, (dead, alive) = day.holder(), day.standbys()
+    day.cause(day.side.powered_off(dead))
+    time.sleep(3)
+    day.side.reload(alive)
+    day.side.reload(holder)
+
+
+@scenario("pairs", seconds=15)
+def holder_dies_as_standby_returns(day: Day) -> None:
+    day.cause_for(4, day.side.powered_off(day.standbys()[0]))
+    time.sleep(0.5)
+    day.cause(day.side.powered_off(day.holder()))
+
+
+@scenario("pairs", Setup(http_checks=True, sorry_server=True), seconds=12)
+def standbys_reach_no_backend(day: Day) -> None:
+    ours = ", ".join(backend.address for backend in day.backends)
+    day.cause(*(links.firewall(machine.name, "output", f"ip daddr {{ {ours} }}") for machine in day.standbys()))
+
+
+@scenario("pairs", Setup(sorry_server=True), seconds=12)
+def backends_reject_standbys(day: Day) -> None:
+    """A new allow list has only the gateway from which the backends have had requests."""
+    match = f"ip saddr != {day.holder().address} tcp dport {BACKEND_PORT}"
+    day.cause(*(links.firewall(backend.name, "input", match, "reject") for backend in day.backends))

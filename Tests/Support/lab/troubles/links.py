@@ -10,7 +10,7 @@ from pathlib import Path
 from lab.checks import CheckError
 from lab.network import CLIENT, Network, add_cable, addresses_of, bring_up, on
 from lab.process import stop
-from lab.troubles import Trouble
+from lab.troubles import Trouble, any_of
 
 CLUSTER_PROTOCOLS = ("meta l4proto { tcp, udp } th dport 8101", "ip protocol 112")
 VRRP_GROUP = "01:00:5e:00:00:12"
@@ -92,6 +92,12 @@ def cut_cable(machine: str) -> Trouble:
         repair=lambda: on(None, f"ip link set to-{machine} up"),
         has_effect=lambda: "LOWER_UP" not in on(machine, "ip link show eth0"),
     )
+
+
+def silent_switch() -> Trouble:
+    """The ports have a carrier, but forward nothing, as while spanning tree listens."""
+    rules = {"prerouting": 'iifname "to-*" counter drop', "output": 'oifname "to-*" counter drop'}
+    return any_of(filtered("silent switch", None, "bridge", hook, rule) for hook, rule in rules.items())
 
 
 def narrow_link(machine: str, megabits: int) -> Trouble:

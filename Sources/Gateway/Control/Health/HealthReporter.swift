@@ -78,7 +78,7 @@ package struct HealthReporter: Sendable {
 
     /// Records a new local verdict. A late verdict on a backend that is no longer checked is ignored.
     package mutating func observe(_ verdict: HealthVerdict, on backend: BackendKey, at now: Instant) {
-        let isKnown = verdict.status != .unknown && localVerdicts[backend].map(verdict.isEquivalent) == true
+        let isKnown = verdict.status != .unknown && localVerdicts[backend] == verdict
         if isKnown || !checked.contains(backend) { return }
         localVerdicts[backend] = verdict
         pending[backend] = now + HealthReporter.batchingDelay
@@ -114,14 +114,6 @@ package struct HealthReporter: Sendable {
         guard let verdict = localVerdicts[backend], let record = state.backends[backend] else { return false }
         let awaitsFirstCheck = verdict == .unknown && checked.contains(backend)
         if awaitsFirstCheck { return record.verdict(of: node)?.status == .up }
-        return !verdict.isEquivalent(to: record.verdict(of: node) ?? .unknown)
-    }
-}
-
-extension HealthVerdict {
-    /// Returns true if the two health verdicts are so alike that a change between them need not be reported to the
-    /// cluster. The reason only matters if the backend is down or busy.
-    fileprivate func isEquivalent(to other: HealthVerdict) -> Bool {
-        status == other.status && isBusy == other.isBusy && (status != .down || reason == other.reason)
+        return record.verdict(of: node).map { $0 != verdict } ?? (verdict.status != .unknown)
     }
 }

@@ -84,7 +84,7 @@ import Testing
         #expect(reporter.report(comparedWith: state, at: start + .seconds(1), stamp: timestamp) == nil)
     }
 
-    @Test func reportsNewReasonOfBackendThatStaysDown() {
+    @Test func reportsNewReasonOfAnUnchangedStatus() {
         var reporter = reporter()
         let state = state(reports: [
             .init(one, HealthVerdict(.down, reason: "connect refused")),
@@ -94,7 +94,7 @@ import Testing
         reporter.observe(expired, on: one, at: start)
         reporter.observe(HealthVerdict(.up, reason: "status 204"), on: two, at: start)
         let change = reporter.report(comparedWith: state, at: start + HealthReporter.batchingDelay, stamp: timestamp)
-        #expect(change?.changes == [.init(one, expired)])
+        #expect(change?.changes == [.init(one, expired), .init(two, HealthVerdict(.up, reason: "status 204"))])
     }
 
     @Test func changeIsProposedAgainUntilTheStateShowsIt() {

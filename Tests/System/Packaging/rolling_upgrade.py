@@ -100,7 +100,8 @@ def maintain(site, options):
     site.on_each("rotate the logs", Node.rotate_logs)
     check("all data is there", holds=site.data() == data)
     for node in site.nodes:
-        node.run(f"test ! -e /var/lib/private/gwnode; test $(stat -c %U {ACCESS_LOG}.1) = gwnode")
+        node.run(f"test ! -e /var/lib/private/gwnode; test $(stat -c %U {ACCESS_LOG}) = gwnode")
+    site.holder().run(f"test $(stat -c %U {ACCESS_LOG}.1) = gwnode")
     print(site.holder().run("gwnode drill --kind kill --count 3 --yes"))
     site.wait_until_healthy()
     site.nodes[0].install(options.released)

@@ -84,6 +84,7 @@ struct PassiveHealthRecorder {
         let substitutes = upstream.pointee.substitutes(for: attempt.backendIndex, at: now)
         // A broken page gives its status on every backend, and fewer backends would not mend it.
         let isShared = failure.kind == .status && !substitutes.isAnyBetter
+        if isShared { endEjectionsIfNoneServes(besides: attempt.backendIndex, failures: count, in: attempts, at: now) }
         let ejections = table.runtime(upstream: upstreamIndex).recordFailure(
             after: failure, of: backend.pointee.runtimeID, consecutiveFailures: isShared || isSlowPage ? 0 : count,
             among: substitutes.count + 1,
@@ -94,6 +95,22 @@ struct PassiveHealthRecorder {
                 continue
             }
             eject(Int32(index), until: ejection.until, because: ejection.cause, in: attempts, at: now)
+        }
+    }
+
+    /// In a rolling deployment, the backend that was ejected first has recovered by the time the next one fails.
+    private func endEjectionsIfNoneServes(besides index: Int32, failures: Int, in attempts: Attempts, at now: Instant) {
+        guard let upstream = attempts.upstream, let table = attempts.routingTable else { return }
+        let failing: BackendCountersReference = upstream.pointee.backends[Int(index)].counters
+        guard failures >= upstream.pointee.ejection.consecutiveFailures, failing.pointee.ejectionEnd() <= now,
+            now - failing.pointee.lastResponse() >= Self.shortAvoidance
+        else { return }
+        for other in upstream.pointee.backends
+        where other.counters.pointee.ejectionEnd() > now && other.counters.pointee.isReachable() {
+            // It must serve a request before it counts as better, and gets another backend ejected.
+            other.counters.pointee.consecutiveFailures.store(1, ordering: .relaxed)
+            other.counters.pointee.endEjection(at: now)
+            table.runtime(upstream: upstream.pointee.index).endEjection(of: other.runtimeID, at: now)
         }
     }
 

@@ -114,6 +114,15 @@ struct PassiveHealthRecorder {
         }
     }
 
+    /// Notices a TCP backend that closes at once without a byte, as a port forwarder does for a server that is down.
+    func recordPromptClose(_ actions: ExchangeActions, of request: UnsafeMutablePointer<Request>, at now: Instant) {
+        guard actions.contains(.halfCloseClient) || request.pointee.exchange.tunnelEndReason == .backendReset,
+            request.pointee.sentBytes == 0, now - request.pointee.attempts.current.startedAt < .seconds(1)
+        else { return }
+        request.pointee.backend?.pointee.counters.pointee.distrustLoad(until: now + .seconds(60))
+        logFailure(.closedBeforeResponse, of: request.pointee.attempts.current, in: request.pointee.attempts, at: now)
+    }
+
     /// Records that the backend does not acknowledge a request on a pooled connection. New connections will show whether
     /// it is dead.
     func recordLostConnection(_ attempts: Attempts, at now: Instant) {

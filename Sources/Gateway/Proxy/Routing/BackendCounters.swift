@@ -20,6 +20,7 @@ package struct BackendCounters: ~Copyable, Sendable {
     private let failuresByKind = EnumCounters<PassiveHealthFailure.Kind>()
     package let ejections = Atomic<Int>(0)
     private let avoidedUntil = Atomic<UInt64>(0)
+    private let loadDistrustedUntil: Atomic<UInt64> = Atomic(0)
     private let ejectedUntil = Atomic<UInt64>(0)
     /// The start of the backend's current outage, or zero while it is reachable. While this is set,
     /// `consecutiveFailures` is nonzero.
@@ -100,6 +101,16 @@ package struct BackendCounters: ~Copyable, Sendable {
     @inline(__always)
     borrowing func isConnectionValid(idleSince instant: Instant) -> Bool {
         instant.nanoseconds > connectionsInvalidatedAt.load(ordering: .relaxed)
+    }
+
+    /// A backend that closes its connections at once has few of them, which must not attract more.
+    borrowing func distrustLoad(until instant: Instant) {
+        loadDistrustedUntil.store(instant.nanoseconds, ordering: .relaxed)
+    }
+
+    @inline(__always)
+    borrowing func isLoadDistrusted(at now: Instant) -> Bool {
+        loadDistrustedUntil.load(ordering: .relaxed) > now.nanoseconds
     }
 
     borrowing func recordRefusal() {

@@ -252,6 +252,8 @@ package struct CompiledUpstream {
             index = index + 1 == count ? 0 : index + 1
             guard acceptsTurn(candidate, &random, tried, now) else { continue }
             let slot = backends[Int(candidate)]
+            // Such a backend gets no more than its turn of a round robin.
+            if best != nil, slot.counters.pointee.isLoadDistrusted(at: now) { continue }
             let load = slot.counters.pointee.activeRequests.load(ordering: .relaxed) + 1
             // This compares load / weight < bestLoad / bestWeight without dividing.
             if best == nil || load * bestWeight < bestLoad * Int(slot.weight) {

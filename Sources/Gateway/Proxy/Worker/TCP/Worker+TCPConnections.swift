@@ -96,6 +96,7 @@ extension Worker where E: ~Copyable {
 
     @inline(never)
     mutating func performForTCP(_ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>) {
+        scheduler.health.recordPromptClose(actions, of: request, at: now)
         // A stream that the backend did not end with close_notify must not look complete to the client.
         if !actions.isDisjoint(with: ExchangeActions.terminalActions.union(.halfCloseClient)),
             request.pointee.client != .none,

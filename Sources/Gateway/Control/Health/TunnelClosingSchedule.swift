@@ -27,7 +27,7 @@ package struct TunnelClosingSchedule: Sendable {
         var deadline: Instant
         var closesWebSockets: Bool
         var isLastResort: Bool
-        var mayHaveFullBacklog: Bool
+        var mayStillServe: Bool
     }
 
     private var lost: [BackendKey: LostBackend] = [:]
@@ -89,8 +89,9 @@ package struct TunnelClosingSchedule: Sendable {
                     continue
                 }
                 let verdict: HealthVerdict? = followsLocal ? local[key] : record.agreedVerdict
-                let mayHaveFullBacklog: Bool =
-                    verdict?.isTimeout == true && record.mode != .disabled && upstream.tunnelClosing == nil
+                // A full backlog or a graceful stop affects only new connections.
+                let mayStillServe: Bool =
+                    verdict?.isUnresponsive == true && record.mode != .disabled && upstream.tunnelClosing == nil
                     && upstream.toleratesLoad && upstream.health?.probe == .tcp
                 // Another backend has returned from the same outage, so this one is likely to follow.
                 var since: Instant =
@@ -98,7 +99,7 @@ package struct TunnelClosingSchedule: Sendable {
                 if record.mode == .disabled { since = min(since, now) }
                 lost[key] = LostBackend(
                     since: since, deadline: since + delay, closesWebSockets: upstream.closesWebSockets,
-                    isLastResort: isLastResort, mayHaveFullBacklog: mayHaveFullBacklog)
+                    isLastResort: isLastResort, mayStillServe: mayStillServe)
             }
         }
     }
@@ -110,7 +111,7 @@ package struct TunnelClosingSchedule: Sendable {
             // A last resort still gets new tunnels, and those must stay open.
             Cutoff(
                 time: backend.isLastResort ? backend.deadline : .distantFuture,
-                includesWebSockets: backend.closesWebSockets, sparesLiveTunnels: backend.mayHaveFullBacklog)
+                includesWebSockets: backend.closesWebSockets, sparesLiveTunnels: backend.mayStillServe)
         }
         var changes = cutoffs.filter { previous[$0.key] != $0.value }
         for key in previous.keys where cutoffs[key] == nil { changes[key] = Cutoff.none }

@@ -248,7 +248,7 @@ private struct Node {
         node.report(down, on: 1, by: [1])
         #expect(!node.closes(1))
         node.report(down, on: 1)
-        #expect(node.cutoff(1) == .init(time: .distantFuture, includesWebSockets: false))
+        #expect(node.cutoff(1) == .init(time: .distantFuture, includesWebSockets: false, sparesLiveTunnels: true))
         node.report(up, on: 1)
         #expect(!node.closes(1))
     }

@@ -22,7 +22,7 @@ struct CompiledForwardAuth {
         "X-Original-Method", "X-Original-URI", "X-Original-Host", "X-Original-Forwarded-For", "X-Auth-Request-Redirect",
     ]
     /// The time within which the authentication server must decide, including connecting and retries.
-    static let timeout = Nanoseconds.seconds(5)
+    static let timeout = Nanoseconds.seconds(60)
 
     /// The index of the authentication server's upstream in `RoutingTable.targets`.
     let target: Int32

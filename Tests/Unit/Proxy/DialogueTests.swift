@@ -36,7 +36,7 @@ struct Dialogue: Sendable, CustomTestStringConvertible {
     enum Action: String {
         case send = ">"
         case head = "<"
-        case has, omits, body, chunks, fin, eof, accept
+        case has, omits, body, chunks, fin, eof, reset, accept
     }
 
     struct Step {
@@ -107,6 +107,7 @@ private final class DialogueParty {
             #expect(found == expected, "\(String(decoding: found, as: UTF8.self))")
         case .fin: wire.shutdownWrite()
         case .eof: #expect(try wire.readToEnd() == [])
+        case .reset: #expect(throws: TestSocket.TransferError.reset) { try wire.readToEnd() }
         case .accept: preconditionFailure("only a backend accepts")
         }
     }

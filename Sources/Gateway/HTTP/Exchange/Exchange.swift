@@ -76,6 +76,10 @@ public struct Exchange: Sendable {
 
     public var isTunnel: Bool { phase == .tunnel }
     public var isFinished: Bool { phase == .finished }
+    /// Whether the exchange has succeeded with a backend that closes the connection after it.
+    public var isBackendClosing: Bool {
+        (isFinished || phase == .flushing) && failure == nil && tunnelEnd == nil && requestEnded && !isBackendPersistent
+    }
 
     /// True if a retry is still possible: the request is replayable, the resend limit is not reached, and the client
     /// has not been sent any response.

@@ -169,7 +169,11 @@ extension Worker where E: ~Copyable {
         }
         // After a FIN, the kernel would still deliver its send queue to a backend that is out of service or stalled.
         let resets: Bool = exchange.tunnelEndReason == .backendDown || exchange.tunnelEndReason == .overloaded
-        closeBackendConnection(slot, resets ? .reset : .graceful)
+        // Closing first with a FIN would keep the port in TIME_WAIT, and a few hundred requests per second take them all.
+        let isSpent: Bool =
+            exchange.isBackendClosing && backendConnections[slot].pointee.tlsClient == nil
+            && engine.unsentBytes(slot) == 0 && Socket.isAllAcknowledged(engine.descriptor(slot))
+        closeBackendConnection(slot, resets || isSpent ? .reset : .graceful)
     }
 
     /// Saves the connection's TLS session for resumption, at most once per connection.

@@ -18,6 +18,8 @@ struct FollowerState: Hashable, Sendable {
     /// The send time of the leader's unanswered request for a long lease. This voter replies once its promise to honor
     /// that lease is on disk.
     var pendingLongLeaseGrant: Instant?
+    /// Whether the leader has other entries than those that this node has committed.
+    var hasDiverged: Bool = false
     var incomingSnapshot: IncomingSnapshot?
     /// The last snapshot from the leader that this follower could not install, and the time after which it tries that
     /// snapshot again.
@@ -78,6 +80,7 @@ extension Raft {
     mutating func handleAppendRequest(_ request: AppendRequest, from sender: NodeID) {
         guard acceptLeader(of: request.term, sender), request.isWellFormed else { return }
         if firstLeaderCommit == nil { firstLeaderCommit = request.commit }
+        guard !contradictsCommit(request) else { return following.hasDiverged = true }
         var previous = request.previous
         var entries = request.entries[...]
         if previous.index < commit {
@@ -96,12 +99,21 @@ extension Raft {
             entries = entries.prefix { entry in entry.index <= request.commit || log.contains(entry.position) }
         }
         guard store(entries) else { return }
+        if !entries.isEmpty { following.hasDiverged = false }
         let matched = LogIndex(previous.index.number + UInt64(entries.count))
         following.matched = max(following.matched, matched)
         commit(through: min(request.commit, following.matched))
         // A reply would make the leader send the refused entries again at once, and so without end.
         guard entries.count == offered else { return }
         following.pendingAcknowledgement = max(following.pendingAcknowledgement ?? .zero, following.matched)
+    }
+
+    package var hasDivergedFromLeader: Bool { following.hasDiverged }
+
+    /// This happens only if the data of other voters was rolled back. Appending would splice two histories.
+    private func contradictsCommit(_ request: AppendRequest) -> Bool {
+        let newest: LogPosition = request.entries.last { $0.index <= commit }?.position ?? request.previous
+        return newest.index <= commit && log.term(at: newest.index).map { $0 != newest.term } == true
     }
 
     /// Appends `entries`, truncating the log only from the first conflicting entry, because an older message may arrive

@@ -505,7 +505,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     private func runPeriodicChecks(_ status: RaftCoreStatus, _ peers: [PeerTransport.PeerState]) {
         let storageProblems = StorageProblems(storage, directory: options.dataDirectory, status: status)
         problemMonitor.check(
-            status, peers, implausibleTerms: raft.implausibleTerms,
+            status, peers, implausibleTerms: raft.implausibleTerms, hasDiverged: raft.hasDivergedFromLeader,
             storage: storageProblems.all(bufferedBytes: raft.bufferedBytes, at: now), at: now)
         for peer in status.peers { transport.recordCommit(peer.id, through: min(peer.matched, status.commit)) }
         guard !isSuspending, !hasFailed else { return }

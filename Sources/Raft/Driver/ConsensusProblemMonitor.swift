@@ -46,8 +46,7 @@ struct ConsensusProblemMonitor {
 
     mutating func check(
         _ status: RaftCoreStatus, _ peers: [PeerTransport.PeerState], implausibleTerms: [NodeID: Term],
-        storage: [ConsensusProblem],
-        at now: Instant
+        hasDiverged: Bool, storage: [ConsensusProblem], at now: Instant
     ) {
         nextCheck = now + Self.checkInterval
         if let index = snapshot?.index, status.applied >= index { snapshot = nil }
@@ -56,6 +55,7 @@ struct ConsensusProblemMonitor {
         found += peers.filter(\.losesLargePackets).map(Self.packetLossProblem)
         found += peers.compactMap(Self.cloneProblem) + [leaderProblem(status, peers, at: now)].compactMap(\.self)
         found += implausibleTerms.sorted { $0.key < $1.key }.map { Self.termProblem($1, of: $0, in: status.term) }
+        if hasDiverged { found.append(Self.divergenceProblem) }
         found += storage + [snapshotLoadProblem, replicationProblem(status, at: now)].compactMap(\.self)
         for problem in found
         where !problems.contains(where: { $0.subject == problem.subject && $0.isUrgent == problem.isUrgent }) {
@@ -63,6 +63,13 @@ struct ConsensusProblemMonitor {
         }
         problems = found
     }
+
+    private static let divergenceProblem: ConsensusProblem = ConsensusProblem(
+        subject: "\(ConsensusProblem.subjectPrefix)history",
+        summary: "the leader lacks changes that this node has committed; other nodes were reverted to older data",
+        effect: "this node receives no changes. To accept the revert, join it again with --rejoin. To keep its "
+            + "data instead, stop all nodes and run `gwnode force-new-cluster` on this one",
+        command: "gwnode join-tokens create")
 
     private static func refusalProblem(_ peer: PeerTransport.PeerState) -> ConsensusProblem? {
         // The application reports a rollback, because the way out depends on how the cluster was set up.

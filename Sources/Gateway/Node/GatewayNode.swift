@@ -255,6 +255,7 @@ package final class GatewayNode: Sendable {
         try StartupError.wrap { () throws(SystemError) in
             try HealthProber(seed: .random(in: 0 ... .max)) { observation in
                 exclusiveAddresses.record(observation)
+                dataPlane.withState { $0.failover.record(observation) }
                 if observation.result.isSuccess == true { dataPlane.readmit(observation.backend) }
                 if observation.isStopped { dataPlane.recordStopped(observation.backend) }
                 guard observation.isChange, let verdict = observation.verdict else { return }

@@ -39,6 +39,8 @@ package struct FailoverSelector: Sendable {
         outages = outages.filter { names.contains($0.key) }
     }
 
+    package mutating func record(_ check: EvaluatedProbeResult) { outages[check.backend.upstream]?.record(check) }
+
     /// - Parameter local: The verdicts of this node's own health checks.
     package mutating func update(
         _ state: ClusterState, local: [BackendKey: HealthVerdict], as standing: Standing, at now: Instant
@@ -77,16 +79,14 @@ package struct FailoverSelector: Sendable {
             let isShared: Bool = heedsCluster && !state.backendLocality.isLocal(address)
             return [local[key], isShared ? state.backends[key]?.agreedVerdict : nil].compactMap { $0 }
         }
-        // A backend that declines, or that the operator has taken out, is not worth waiting for.
+        // A backend that the operator has taken out is not worth waiting for.
         guard let current = localChoices[upstream.name]?.address ?? state.selectedBackends[upstream.name],
-            state.backends[BackendKey(upstream: upstream.name, address: current)]?.mode == .enabled,
-            !verdicts(on: current).contains(where: \.isDeclining)
+            state.backends[BackendKey(upstream: upstream.name, address: current)]?.mode == .enabled
         else { return outages[upstream.name] = nil }
-        outages[upstream.name, default: SharedOutage()].update(
-            unresponsive: upstream.backends.map(\.address).filter {
-                verdicts(on: $0).contains(where: \.isUnresponsive)
-            },
-            selected: current, grace: upstream.recoveryGrace, at: now)
+        let all: [BackendAddress: [HealthVerdict]] = Dictionary(
+            upstream.backends.map { ($0.address, verdicts(on: $0.address)) }
+        ) { first, _ in first }
+        outages[upstream.name, default: SharedOutage()].update(all, selected: current, in: upstream, at: now)
     }
 
     private mutating func chooseAlone(

@@ -1,28 +1,54 @@
 import Model
 import Posix
 
-/// Finds the standbys of one upstream that have stopped responding together with the selected backend.
+/// Finds the standbys of one upstream that have failed together with the selected backend, or may have.
 ///
-/// After a reboot of a switch, chance decides which backend is seen first. That must not replace a primary.
+/// When a switch reboots, chance decides which backend is found down first, and which up. That must not replace a primary.
 struct SharedOutage: Sendable {
     /// A standby that has been down for longer is one that listens only once it is promoted.
     private static let window: Nanoseconds = .seconds(10)
 
-    private var unresponsiveSince: [BackendAddress: Instant] = [:]
+    /// The start of each backend's last check that passed, and of the first one that has failed since.
+    private var passedAt: [BackendAddress: Instant] = [:]
+    private var failedAt: [BackendAddress: Instant] = [:]
+    private var downSince: [BackendAddress: Instant] = [:]
     private var affected: [BackendAddress] = []
+    private var unconfirmed: [BackendAddress] = []
     private var deferredUntil: [BackendAddress: Instant] = [:]
 
-    /// Whether the selected backend still has time to return before `standby` may replace it.
-    func defers(_ standby: BackendAddress) -> Bool { deferredUntil[standby] != nil }
+    /// Whether it is too early for `standby` to replace the selected backend.
+    func defers(_ standby: BackendAddress) -> Bool {
+        deferredUntil[standby] != nil || affected.contains(standby) || unconfirmed.contains(standby)
+    }
 
-    mutating func update(unresponsive: [BackendAddress], selected: BackendAddress, grace: Nanoseconds, at now: Instant)
-    {
-        unresponsiveSince = Dictionary(unresponsive.map { ($0, unresponsiveSince[$0] ?? now) }, uniquingKeysWith: min)
+    mutating func record(_ check: EvaluatedProbeResult) {
+        guard let hasPassed = check.result.isSuccess else { return }
+        let address: BackendAddress = check.backend.address
+        failedAt[address] = hasPassed ? nil : failedAt[address] ?? check.startedAt
+        if hasPassed { passedAt[address] = check.startedAt }
+    }
+
+    /// - Parameter verdicts: This node's and the cluster's verdict on each backend.
+    mutating func update(
+        _ verdicts: [BackendAddress: [HealthVerdict]], selected: BackendAddress, in upstream: Upstream, at now: Instant
+    ) {
+        passedAt = passedAt.filter { verdicts[$0.key] != nil }
+        failedAt = failedAt.filter { verdicts[$0.key] != nil && upstream.health != nil }
+        let down: [BackendAddress] = verdicts.filter { $0.value.contains { $0.status == .down } }.map(\.key)
+        downSince = Dictionary(uniqueKeysWithValues: down.map { ($0, downSince[$0] ?? now) })
         deferredUntil = deferredUntil.filter { now < $0.value }
-        for standby in affected { deferredUntil[standby] = now + grace }
-        affected = unresponsiveSince.compactMap { standby, since in
-            guard standby != selected, let start = unresponsiveSince[selected] else { return nil }
-            return max(since, start) - min(since, start) <= Self.window ? standby : nil
+        for standby in affected { deferredUntil[standby] = now + upstream.recoveryGrace }
+
+        let failure: Instant? = failedAt[selected]
+        unconfirmed = passedAt.filter { $0.value <= failure ?? .zero && downSince[$0.key] == nil }.map(\.key)
+        affected = down.filter { standby in
+            guard standby != selected, let start = downSince[selected], let since = downSince[standby],
+                max(since, start) - min(since, start) <= Self.window
+            else { return false }
+            if verdicts[standby]?.contains(where: \.isUnresponsive) == true { return true }
+            // A replica declines all along, unlike a backend that has lost a dependency together with the selected one.
+            guard let failure, let pass = passedAt[standby], let check = upstream.health else { return false }
+            return pass + check.interval * 5 / 2 >= failure
         }
     }
 }

@@ -56,6 +56,13 @@ private struct Node {
         settle()
     }
 
+    mutating func check(_ numbers: Int..., _ result: HealthProbeResult) {
+        for number in numbers {
+            selector.record(.init(backend: key(number), verdict: nil, result: result, isChange: false, startedAt: now))
+        }
+        settle(after: .milliseconds(500))
+    }
+
     mutating func set(_ mode: BackendAdminMode, of number: Int) {
         _ = state.apply(.setBackendMode(BackendModeChange(backend: key(number), mode: mode, author: "eva", at: time)))
         settle()
@@ -152,6 +159,26 @@ private struct Node {
         node.report(down, on: 1)
         node.report(up, on: 2)
         #expect(node.usable == [key(2)])
+    }
+
+    @Test mutating func standbyMustPassACheckAfterThePrimaryHasFailedOne() {
+        node.check(1, 2, 3, .connected)
+        node.check(1, .timedOut(after: .seconds(2)))
+        node.report(down, on: 1)
+        #expect(node.usable == [])
+        node.check(2, .connected)
+        #expect(node.usable == [key(2)])
+    }
+
+    @Test mutating func backendsThatDeclineTogetherKeepTheirPrimary() {
+        node.check(1, 2, 3, .connected)
+        node.check(1, 2, 3, .unexpectedReply(nil))
+        for number in 1...3 { node.report(HealthVerdict(.down, reason: "status 500"), on: number) }
+        for number in [2, 1] {
+            node.check(number, .connected)
+            node.report(up, on: number)
+        }
+        #expect(node.usable == [key(1)])
     }
 
     @Test mutating func operatorSelectsOnlyUsableBackends() {

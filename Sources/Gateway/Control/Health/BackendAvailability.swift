@@ -66,10 +66,10 @@ package struct BackendAvailability: Equatable, Sendable {
                 let reason = Self.avoidanceReason(
                     to: records[key] ?? ReplicatedBackendState(), local: local[key] ?? .unknown,
                     heedsCluster: heedsCluster(on: key, hasQuorum || needsVerdict))
-                // Only for a primary is agreement worth more than this node's own passing check.
+                // Agreement is worth more than this node's own passing check only where checks alone find a primary.
                 if case .clusterVerdict(let verdict, _, _)? = reason, verdict.mayConcernOneNode,
                     local[key]?.status == .up,
-                    upstream.algorithm != .failover, upstream.health?.allowsLastResort != false
+                    upstream.algorithm == .failover || upstream.health?.allowsLastResort != false
                 {
                     continue
                 }

@@ -56,7 +56,7 @@ private struct Node {
         settle()
     }
 
-    mutating func check(_ numbers: Int..., _ result: HealthProbeResult) {
+    mutating func check(_ numbers: Int..., giving result: HealthProbeResult) {
         for number in numbers {
             selector.record(.init(backend: key(number), verdict: nil, result: result, isChange: false, startedAt: now))
         }
@@ -162,23 +162,28 @@ private struct Node {
     }
 
     @Test mutating func standbyMustPassACheckAfterThePrimaryHasFailedOne() {
-        node.check(1, 2, 3, .connected)
-        node.check(1, .timedOut(after: .seconds(2)))
+        node.check(1, 2, 3, giving: .connected)
+        node.check(1, giving: .timedOut(after: .seconds(2)))
         node.report(down, on: 1)
         #expect(node.usable == [])
-        node.check(2, .connected)
+        node.check(2, giving: .connected)
         #expect(node.usable == [key(2)])
     }
 
     @Test mutating func backendsThatDeclineTogetherKeepTheirPrimary() {
-        node.check(1, 2, 3, .connected)
-        node.check(1, 2, 3, .unexpectedReply(nil))
+        node.check(1, 2, 3, giving: .connected)
+        node.check(1, 2, 3, giving: .unexpectedReply(nil))
         for number in 1...3 { node.report(HealthVerdict(.down, reason: "status 500"), on: number) }
         for number in [2, 1] {
-            node.check(number, .connected)
+            node.check(number, giving: .connected)
             node.report(up, on: number)
         }
         #expect(node.usable == [key(1)])
+    }
+
+    @Test mutating func nodeKeepsAPrimaryThatOnlyItReaches() {
+        node.report(down, on: 1, 2, 3, by: [2, 3])
+        #expect(node.usable == [key(1)] && !node.closes(1))
     }
 
     @Test mutating func operatorSelectsOnlyUsableBackends() {

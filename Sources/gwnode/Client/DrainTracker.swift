@@ -7,6 +7,8 @@ import State
 package struct DrainTracker {
     package enum Phase: Equatable {
         case movingAddresses
+        /// An address has left the node, but no other node holds it.
+        case awaitingClaim
         case servingConnections
         /// The node has handed everything over, or no other node could take over.
         case finished
@@ -16,20 +18,26 @@ package struct DrainTracker {
     /// The time for each phase. It covers the longest `moveTimeout`.
     private static let phaseTimeout = NodeConfiguration.maxMoveTimeout + .seconds(5)
     private static let maxWaitForLastConnection = Nanoseconds.seconds(3600)
+    /// This exceeds the default timeout of a hook. Clients may go unserved meanwhile.
+    private static let claimTimeout: Nanoseconds = .seconds(20)
     private static let progressInterval = Nanoseconds.seconds(5)
 
     package private(set) var phase = Phase.movingAddresses
     /// The time at which the command gives up.
     package private(set) var deadline: Instant
     private let id: UInt64
+    private let addresses: [String]
     private let waitsForLastConnection: Bool
     private let connectionsTimeout: Nanoseconds
     /// Until this time, a node that is unreachable may only have paused, and still have its connections.
     private var mayResumeUntil = Instant.zero
     private var lastProgress: (connections: Int, at: Instant)?
 
-    package init(of node: StatusDocument.Node, waitsForLastConnection: Bool, at now: Instant) {
+    package init(
+        of node: StatusDocument.Node, holding addresses: [String] = [], waitsForLastConnection: Bool, at now: Instant
+    ) {
         id = node.id
+        self.addresses = addresses
         self.waitsForLastConnection = waitsForLastConnection
         deadline = now + Self.phaseTimeout
         connectionsTimeout = Self.phaseTimeout + (waitsForLastConnection ? Self.maxWaitForLastConnection : .zero)
@@ -45,7 +53,8 @@ package struct DrainTracker {
         }
         if node.forwarding != nil { mayResumeUntil = now + GatewayConfiguration.maxPauseTolerance }
         let next = nextPhase(of: node, status, at: now)
-        if next == .servingConnections, phase == .movingAddresses { deadline = now + connectionsTimeout }
+        if next == .awaitingClaim, phase == .movingAddresses { deadline = now + Self.claimTimeout }
+        if next == .servingConnections, phase != .servingConnections { deadline = now + connectionsTimeout }
         // An election does not undo the move, and must not start the time for the connections anew.
         if next != .movingAddresses { phase = next }
         return next == .servingConnections ? progress(of: node, at: now) : nil
@@ -53,7 +62,11 @@ package struct DrainTracker {
 
     private func nextPhase(of node: StatusDocument.Node, _ status: StatusDocument, at now: Instant) -> Phase {
         guard node.drained || node.transition == .leaving else { return .undrained }
+        let isUnclaimed: Bool = status.virtualAddresses.contains {
+            addresses.contains($0.address) && $0.holder == nil && $0.exclusive != true
+        }
         guard isMoveOver(status) else { return .movingAddresses }
+        if isUnclaimed, phase != .servingConnections { return .awaitingClaim }
         if status.leadsOrHoldsAddress(id) { return .finished }
         let mayServe = node.alive ? node.drain?.complete == false : now < mayResumeUntil
         return mayServe ? .servingConnections : .finished

@@ -46,7 +46,10 @@ struct NodeDrainCommand: Command {
         guard try approval.approve(.drain(member, before), as: "Drain \(name)") else { return }
         let path = "/v1/members/\(member.id)/drain"
         try approval.sendApproved(.put(path + (waits ? "?wait=true" : ""), []), client)
-        let last = try follow(member, named: name, client)
+        // A drain that stayed would count against the next attempt on every other node.
+        func undo() -> Bool { !member.drained && (try? client.send(.delete(path))) != nil }
+        let held: [String] = before.virtualAddresses.filter { $0.holder == member.id }.map(\.address)
+        let last = try follow(member, named: name, holding: held, client, undo: undo)
         report(on: member, named: name, from: before, to: last, client)
         guard approval.refusesHarm else { return }
         // Another node may have failed or been drained meanwhile.
@@ -54,8 +57,7 @@ struct NodeDrainCommand: Command {
             !status.nodes.contains { $0.id == member.id && $0.drain?.safeToSwitchOff == false }
         }
         if isSafe { return }
-        // A drain that stayed would count against the next attempt on every other node.
-        guard !member.drained, (try? client.send(.delete(path))) != nil else {
+        guard undo() else {
             throw CommandError(.failure, "\(name) stays drained, but is not safe to switch off; see `gwnode status`")
         }
         throw CommandError(.failure, "\(name) is not safe to switch off, so the drain was undone; see `gwnode status`")
@@ -99,9 +101,10 @@ struct NodeDrainCommand: Command {
 
     /// Shows the progress of the drain, and returns the status in which it has finished.
     private func follow(
-        _ member: StatusDocument.Node, named name: String, _ client: ClusterAdminClient
+        _ member: StatusDocument.Node, named name: String, holding addresses: [String], _ client: ClusterAdminClient,
+        undo: () -> Bool
     ) throws(CommandError) -> StatusDocument {
-        var tracker = DrainTracker(of: member, waitsForLastConnection: waits, at: .now())
+        var tracker = DrainTracker(of: member, holding: addresses, waitsForLastConnection: waits, at: .now())
         while true {
             let status = try client.status()
             if let line = tracker.observe(status, at: .now()) { Terminal.writeNotice(line) }
@@ -110,9 +113,17 @@ struct NodeDrainCommand: Command {
             case .finished: return status
             case .undrained: throw CommandError(.failure, "\(name) has been undrained meanwhile")
             case .movingAddresses: remainder = "leads or holds an address"
+            case .awaitingClaim: remainder = "has no successor that holds its addresses"
             case .servingConnections: remainder = "serves connections"
             }
             guard Instant.now() < tracker.deadline else {
+                let remainsHere: Bool = status.virtualAddresses.contains { $0.remainsOn == member.id }
+                if tracker.phase == .awaitingClaim || remainsHere, undo() {
+                    throw CommandError(
+                        .failure,
+                        "no other node has claimed the addresses of \(name), so the drain was undone; see `gwnode status`"
+                    )
+                }
                 throw CommandError(.failure, "\(name) is drained but still \(remainder); see `gwnode status`")
             }
             sleep(for: .milliseconds(waits ? 250 : 50))

@@ -55,6 +55,19 @@ import gwnode
         #expect(tracker.phase == .movingAddresses && status.leadsOrHoldsAddress(2))
     }
 
+    @Test func givesUpSoonIfAReleasedAddressFindsNoHolder() throws {
+        var status = try status(connections: 0, isComplete: true)
+        var tracker = DrainTracker(
+            of: status.nodes[1], holding: [status.virtualAddresses[0].address], waitsForLastConnection: true,
+            at: Self.start)
+        status.virtualAddresses[0].holder = nil
+        _ = tracker.observe(status, at: Self.start)
+        #expect(tracker.phase == .awaitingClaim && tracker.deadline == Self.start + .seconds(20))
+        status.virtualAddresses[0].holder = 1
+        _ = tracker.observe(status, at: Self.start)
+        #expect(tracker.phase == .finished)
+    }
+
     @Test func aPauseOfTheNodeDoesNotFinishTheDrain() throws {
         var silent = try status(connections: 3)
         (silent.nodes[1].alive, silent.nodes[1].forwarding, silent.nodes[1].drain) = (false, nil, nil)

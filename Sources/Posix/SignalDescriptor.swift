@@ -34,8 +34,10 @@ public struct SignalDescriptor: ~Copyable, Sendable {
     }
 }
 
-/// Ignores SIGPIPE, so that a write to a closed connection fails with EPIPE instead of killing the process.
-public func ignoreBrokenPipes() { signal(SIGPIPE, SIG_IGN) }
+/// Makes a write to a closed connection, or beyond `ulimit -f`, fail with an error instead of killing the process.
+public func ignoreSignalsOfFailedWrites() {
+    for number in [SIGPIPE, SIGXFSZ] { signal(number, SIG_IGN) }
+}
 
 public func blockSignalOnThisThread(_ signal: Int32) {
     var set = sigset_t()

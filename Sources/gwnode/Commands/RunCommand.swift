@@ -66,7 +66,7 @@ struct RunCommand: Command {
         // Block the signals before any other thread starts, so that all threads inherit the mask and only this one
         // receives them.
         let signalDescriptor = try StartupError.wrap { () throws(SystemError) in try SignalDescriptor(signals) }
-        ignoreBrokenPipes()
+        ignoreSignalsOfFailedWrites()
         let (configuration, seed) = try prepare(path)
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)
         let systemd = SystemdNotifier()

@@ -26,7 +26,7 @@ final class EngineHarness {
 
     private init<E: Engine & ~Copyable>(_: E.Type) throws {
         // Ignore SIGPIPE as a worker does, because not every way of sending can suppress the signal.
-        ignoreBrokenPipes()
+        ignoreSignalsOfFailedWrites()
         let wake = try WakeEvent()
         engine = try E(capacity: 8, clients: 4, wake: wake.raw, memory: WorkerMemoryLimits())
         self.wake = wake

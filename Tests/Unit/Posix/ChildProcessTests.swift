@@ -25,7 +25,7 @@ import Testing
 
     /// The test process ignores SIGPIPE, as every gateway does.
     @Test func childDoesNotInheritIgnoredSignals() throws {
-        ignoreBrokenPipes()
+        ignoreSignalsOfFailedWrites()
         let child = try ChildProcess("/bin/sh", ["-c", "kill -PIPE $$; exit 0"])
         #expect(child.wait() == .killed(signal: SIGPIPE))
     }

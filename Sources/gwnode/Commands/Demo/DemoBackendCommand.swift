@@ -29,7 +29,7 @@ struct DemoBackendCommand: Command {
     }
 
     func run() throws(CommandError) {
-        ignoreBrokenPipes()
+        ignoreSignalsOfFailedWrites()
         do throws(SystemError) {
             var server = try Server(address: listen, name: name)
             try server.run()

@@ -102,7 +102,7 @@ struct ProxyCommand: Command {
         let signals = try StartupError.wrap { () throws(SystemError) in
             try SignalDescriptor([SIGINT, SIGTERM, SIGHUP])
         }
-        ignoreBrokenPipes()
+        ignoreSignalsOfFailedWrites()
         let (configuration, seed) = try RunCommand.prepare(path)
         // Log only errors, because a node's startup and shutdown messages are meant for cluster operators and would be
         // noise in `gwnode proxy`.

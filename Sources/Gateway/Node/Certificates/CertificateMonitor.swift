@@ -42,11 +42,19 @@ struct CertificateMonitor {
         if Instant.now() >= nextPermissionCheck {
             nextPermissionCheck = .now() + .seconds(1)
             NodeTrustFiles(dataDirectory: node.dataDirectory).restrictKeyPermissions()
+            retryNodeCertificate()
         }
         if case let current = dataPlane.hasClockSkew.load(ordering: .relaxed), current != hasClockSkew {
             (hasClockSkew, nextCheck) = (current, .zero)
         }
         return nodeCertificate.refresh() || Instant.now() >= nextCheck
+    }
+
+    /// A load can fail for lack of a thread or descriptor, which no change of the files would reveal.
+    private mutating func retryNodeCertificate() {
+        guard nodeCertificate.entries.values.contains(where: { $0.problem?.isUnresponsive == false }) else { return }
+        nodeCertificate.reload()
+        if nodeCertificate.entries.values.allSatisfy({ $0.problem == nil }) { nextCheck = .zero }
     }
 
     mutating func checkCertificates(of listeners: ListenerTLSController, _ upstreams: UpstreamTLSController) {

@@ -58,20 +58,26 @@ package struct DNSLookup: Sendable {
     /// The DNS questions that are ready to be sent. The caller removes them with `takeQuestions`.
     private var questions: [DNSQuestion] = []
 
-    init(_ name: DNSName, _ families: AddressFamilies, _ configuration: ResolvConf, _ hosts: HostsFile) {
+    init(
+        _ name: DNSName, _ families: AddressFamilies, _ configuration: ResolvConf, _ hosts: HostsFile,
+        lastSource: String?
+    ) {
         self.name = name
         self.families = families
         self.configuration = configuration
         self.hosts = hosts
         switch name {
         case .host(let host):
-            searches = [HostAddressLookup(host, known: hosts[host], families, configuration)]
+            searches = [HostAddressLookup(host, known: hosts[host], families, configuration, lastSource: lastSource)]
             questions = searches.compactMap(\.question)
         case .service(let service):
             serviceNames = configuration.candidates(for: service)
             queryNextServiceName()
         }
     }
+
+    var source: String? { searches.first?.source }
+    var hasSourceFailed: Bool { searches.first?.hasSourceFailed == true }
 
     mutating func takeQuestions() -> [DNSQuestion] {
         defer { questions = [] }

@@ -36,6 +36,7 @@ package struct DNSResolver: Sendable {
         var record: DNSCacheEntry
         var familyChoice: AddressFamilyChoice
         var lookup: DNSLookup?
+        var source: String?
         var startedAt = Instant.zero
         var nextLookup = Instant.zero
 
@@ -116,7 +117,9 @@ package struct DNSResolver: Sendable {
         for (host, deadline) in systemLookups where deadline <= now { finishSystemLookup(of: host, [], at: now) }
         for (name, entry) in entries where entry.lookup == nil && entry.nextLookup <= now {
             var entry = entry
-            entry.lookup = DNSLookup(name, entry.familyChoice.families(expedited[name], at: now), configuration, hosts)
+            entry.lookup = DNSLookup(
+                name, entry.familyChoice.families(expedited[name], at: now), configuration, hosts,
+                lastSource: entry.source)
             entry.startedAt = now
             entries[name] = entry
             advanceLookup(of: name, at: now)
@@ -177,7 +180,9 @@ package struct DNSResolver: Sendable {
         let questions = entries[name]?.lookup?.takeQuestions() ?? []
         queued += questions.map { (name, $0) }
         guard let outcome = entries[name]?.lookup?.outcome else { return }
-        guard case .failed = outcome, case .host(let host) = name, configuration.hasOtherSources else {
+        guard case .failed = outcome, case .host(let host) = name, configuration.hasOtherSources,
+            entries[name]?.lookup?.hasSourceFailed == false
+        else {
             return store(outcome, for: name, at: now)
         }
         systemLookups[host] = now + Self.systemTimeout
@@ -189,6 +194,7 @@ package struct DNSResolver: Sendable {
         guard var entry = entries[name] else { return }
         let previous = entry.record
         entry.record.update(outcome, at: now)
+        entry.source = entry.lookup?.source
         entry.lookup = nil
         switch outcome {
         case .failed:

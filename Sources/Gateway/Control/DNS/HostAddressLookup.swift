@@ -14,9 +14,16 @@ struct HostAddressLookup: Sendable {
     private let families: AddressFamilies
     private let recordTypes: [DNSQuestion.RecordType]
     private var exists = false
+    /// The name of the search list that has the addresses, or had them in the last lookup.
+    private(set) var source: String?
+    private(set) var hasSourceFailed: Bool = false
     private var candidates: DNSSearchList
 
-    init(_ name: String, known: [IPAddress], _ families: AddressFamilies, _ configuration: ResolvConf) {
+    init(
+        _ name: String, known: [IPAddress], _ families: AddressFamilies, _ configuration: ResolvConf,
+        lastSource: String? = nil
+    ) {
+        source = lastSource
         self.name = name
         self.families = families
         candidates = configuration.candidates(for: name)
@@ -33,6 +40,7 @@ struct HostAddressLookup: Sendable {
         case .found(let answer):
             if addresses.isEmpty { failure = nil }
             addresses += answer.addresses
+            source = current.name
             ttl = min(ttl, answer.minimumTTL)
             triesOtherFamily = families == .both
         case .noRecords(let nameExists):
@@ -41,6 +49,8 @@ struct HostAddressLookup: Sendable {
         // A passing failure must not move the backends to the other family.
         case .serverFailure(let reason):
             failure = failure ?? reason
+            // A namesake in the next search domain may be another service.
+            hasSourceFailed = current.name == source
             triesOtherFamily = families == .both
         case .unanswered(let reason):
             failure = failure ?? reason
@@ -50,7 +60,7 @@ struct HostAddressLookup: Sendable {
         if triesOtherFamily, let next = recordTypes.last, next != current.recordType {
             question = DNSQuestion(current.name, next)
         } else {
-            question = addresses.isEmpty ? candidates.next(recordTypes[0]) : nil
+            question = addresses.isEmpty && !hasSourceFailed ? candidates.next(recordTypes[0]) : nil
         }
     }
 

@@ -4,6 +4,7 @@ import Posix
 /// all judge it by its `rule`. The raw value is its name in reports and in the API.
 package enum NodeCondition: String, CaseIterable, Sendable {
     case noCarrier = "no-carrier"
+    case missingGuard = "missing-guard"
     case noBGPConnection = "no-bgp-connection"
     case unreachableRoute = "unreachable-route"
     case allRoutesFail = "all-routes-fail"
@@ -30,6 +31,7 @@ package enum NodeCondition: String, CaseIterable, Sendable {
     package var rule: ConditionRule {
         switch self {
         case .noCarrier: ConditionRule(rank: 10, prevents: .allRequests)
+        case .missingGuard: ConditionRule(rank: 10, prevents: .allRequests)
         case .noBGPConnection: ConditionRule(rank: 20, prevents: .allRequests)
         case .unreachableRoute: ConditionRule(rank: 30, prevents: .someRequests, clears: .afterAnotherAttempt)
         case .allRoutesFail: ConditionRule(rank: 35, prevents: .connections)
@@ -61,6 +63,7 @@ package enum NodeCondition: String, CaseIterable, Sendable {
     func summary(count: Int) -> String {
         switch self {
         case .noCarrier: "has no carrier on its interface"
+        case .missingGuard: "cannot start its guard process"
         case .noBGPConnection: "has no BGP session"
         case .unreachableRoute: "was unreachable at \(counted(count, "routed address", plural: "routed addresses"))"
         case .allRoutesFail: "can serve no route"

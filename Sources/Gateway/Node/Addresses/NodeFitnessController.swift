@@ -33,6 +33,7 @@ final class NodeFitnessController {
     /// take over the virtual addresses but show that an upstream is reachable.
     private var reportingEvaluator = NodeFitnessEvaluator()
     private var fileDifferences: FileDifferenceTimer = FileDifferenceTimer()
+    private var guardProcess: GuardMonitor?
     private var hooks: AddressHookMonitor?
     private var bgp: BGPConnectionMonitor?
     private var carrier: CarrierMonitor?
@@ -54,6 +55,7 @@ final class NodeFitnessController {
         self.succession = succession
         self.anycast = anycast
         self.avoid = avoid
+        guardProcess = GuardMonitor(node)
         hooks = AddressHookMonitor(node)
         bgp = BGPConnectionMonitor(node)
         carrier = CarrierMonitor(node)
@@ -73,6 +75,7 @@ final class NodeFitnessController {
         checkForSkippedChanges(view)
         let hasClockSkew: Bool = view.reachableReports(at: now).values.contains { $0.clockOffsetSeconds != nil }
         dataPlane.hasClockSkew.store(hasClockSkew, ordering: .relaxed)
+        guardProcess?.update(dataPlane.reportExtension, isRunning: view.guardIdentity != nil, at: now)
         hooks?.update(dataPlane.reportExtension, isHolder: !view.heldAddresses.isEmpty)
         bgp?.update(dataPlane, view, at: now)
         addressProblems.update(

@@ -1,3 +1,4 @@
+import Glibc
 import Posix
 import TLS
 
@@ -16,6 +17,9 @@ package enum RaftNodeError: Error, Equatable, Sendable, CustomStringConvertible 
     package var description: String {
         switch self {
         case .storage(let error): error.description
+        case .system(let error) where error.code == EADDRNOTAVAIL:
+            "\(error); if this node has run before, give the machine that address again, or run "
+                + "`gwnode join HOST TOKEN --rejoin`. Otherwise, \(error.hint)"
         case .system(let error): "\(error); \(error.hint)"
         case .timing(let fault): "timing: \(fault)"
         case .restore(let failure):

@@ -16,8 +16,10 @@ import Testing
         try TestBackend { socket, _ in
             let request = try socket.readMessage()
             if request.startLine.contains("/crash") { return }
+            let isWarmingUp = request.startLine.contains("/deploying-\(name)")
             let status =
-                request.startLine.contains("/broken") ? 500 : request.startLine.contains("/maintenance") ? 503 : 200
+                isWarmingUp || request.startLine.contains("/broken")
+                ? 500 : request.startLine.contains("/maintenance") ? 503 : 200
             try socket.send("HTTP/1.1 \(status) X\r\nConnection: close\r\nContent-Length: 3\r\n\r\n\(name)")
         }
     }
@@ -71,6 +73,13 @@ import Testing
         let gateway = try gateway()
         for _ in 0..<20 { _ = try gateway.connect().get("/broken") }
         #expect(gateway.ejections(first.address) == 0 && gateway.ejections(second.address) == 0)
+    }
+
+    @Test func anEjectionEndsWhenTheOtherBackendFails() throws {
+        let gateway = try gateway("ejection: { time: '5m' }")
+        for _ in 0..<12 { _ = try gateway.connect().get("/deploying-one") }
+        #expect(gateway.ejections(first.address) == 1)
+        try gateway.poll { try gateway.connect().get("/deploying-two").status == 200 }
     }
 
     @Test func aRequestCountsOnceForEachBackend() throws {

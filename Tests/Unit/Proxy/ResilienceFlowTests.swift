@@ -126,6 +126,17 @@ import Testing
         #expect(alone.ejections(dead.address) == 0)
     }
 
+    @Test func aBackendWithoutKeepAliveGetsAResetSoThatNoPortWaits() throws {
+        let backend = try TestBackend { socket, backend in
+            let request = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 2\r\n\r\nok")
+            do { _ = try socket.readToEnd() } catch TestSocket.TransferError.reset { backend.record(request) }
+        }
+        let gateway = try TestGateway([backend.address])
+        #expect(try gateway.connect().get().text == "ok")
+        #expect(backend.waitForRequests(1))
+    }
+
     @Test func ejectedBackendReturnsAfterEjectionTime() throws {
         let failing = try TestBackend { request in
             request.startLine.contains("/bad")

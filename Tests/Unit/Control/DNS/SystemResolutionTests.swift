@@ -47,6 +47,21 @@ private let app = DNSName.host("app.internal")
         #expect(harness.addresses(app) == (isAccepted ? ["10.0.0.1"] : []))
     }
 
+    @Test func aServerFailureDoesNotMoveANameToTheNextDomain() {
+        var harness = ResolverHarness(resolvConf: "search stage prod")
+        harness.zone.records["app.stage"] = [.address("10.0.0.1")]
+        harness.zone.records["app.prod"] = [.address("10.0.0.2")]
+        harness.watch(.host("app"))
+        harness.run(.seconds(1))
+        harness.habit = { query, response in
+            if query.question.name == "app.stage" { response = .serverError(code: 2) }
+            return .milliseconds(1)
+        }
+        harness.run(.seconds(60))
+        #expect(harness.addresses(.host("app")) == ["10.0.0.1"])
+        #expect(harness.queries.count { $0.name == "app.stage" } > 2)
+    }
+
     @Test func aLaterServerCannotDenyANameWhileAnEarlierOneIsThinking() {
         var harness = harness(hasTwoServers: true)
         harness.habit = { query, response in

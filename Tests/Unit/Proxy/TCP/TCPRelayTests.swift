@@ -27,6 +27,19 @@ import Testing
         #expect(gateway.base.activeRequests(backend.address) == 0)
     }
 
+    @Test func aBackendThatClosesAtOnceDoesNotAttractAllConnections() throws {
+        let (good, forwarder) = try (TestBackend.echoing(after: "ready\n"), TestBackend { _, _ in })
+        var configuration = TCPGateway.configuration([good.address, forwarder.address])
+        configuration.upstreams[0].algorithm = .leastConnections
+        let gateway = try TCPGateway(configuration)
+        var served: [TestSocket] = []
+        for _ in 0..<20 {
+            if let client = try? gateway.connect(), (try? client.readLine()) == "ready" { served.append(client) }
+            #expect(gateway.base.wait { gateway.base.activeRequests(forwarder.address) == 0 })
+        }
+        #expect(served.count >= 5)
+    }
+
     @Test(arguments: EngineHarness.engines) func aBulkReplyFollowsTheClientsHalfClose(engine: IOEngineKind) throws {
         let backend = try TestBackend { socket, _ in try socket.send(try socket.readToEnd()) }
         let gateway = try TCPGateway(backend, engine: engine)

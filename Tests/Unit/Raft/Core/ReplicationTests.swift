@@ -82,6 +82,13 @@ import Testing
         #expect(cluster[1].ready().messages.allSatisfy { $0.message.lane == .control })
     }
 
+    @Test func aLeaderWithAnotherHistoryAppendsNothing() {
+        var cluster = CoreCluster()
+        cluster.deliver(append(term: 1, after: (0, 0), [entry(1, 1), entry(2, 1)], commit: 2), from: 1, to: 2)
+        cluster.deliver(append(term: 2, after: (1, 1), [entry(2, 2), entry(3, 2)], commit: 3), from: 3, to: 2)
+        #expect(cluster[2].last.index == LogIndex(2) && cluster[2].hasDivergedFromLeader)
+    }
+
     @Test("a late append does not cut off what came after it")
     func lateAppendTruncatesNothing() {
         var cluster = CoreCluster()

@@ -12,6 +12,7 @@ struct SharedOutage: Sendable {
     private var passedAt: [BackendAddress: Instant] = [:]
     private var failedAt: [BackendAddress: Instant] = [:]
     private var downSince: [BackendAddress: Instant] = [:]
+    private var passedBeforeDown: [BackendAddress: Instant] = [:]
     private var affected: [BackendAddress] = []
     private var unconfirmed: [BackendAddress] = []
     private var deferredUntil: [BackendAddress: Instant] = [:]
@@ -35,6 +36,8 @@ struct SharedOutage: Sendable {
         passedAt = passedAt.filter { verdicts[$0.key] != nil }
         failedAt = failedAt.filter { verdicts[$0.key] != nil && upstream.health != nil }
         let down: [BackendAddress] = verdicts.filter { $0.value.contains { $0.status == .down } }.map(\.key)
+        passedBeforeDown = passedBeforeDown.filter { down.contains($0.key) }
+        for address in down where downSince[address] == nil { passedBeforeDown[address] = passedAt[address] }
         downSince = Dictionary(uniqueKeysWithValues: down.map { ($0, downSince[$0] ?? now) })
         deferredUntil = deferredUntil.filter { now < $0.value }
         for standby in affected { deferredUntil[standby] = now + upstream.recoveryGrace }
@@ -45,9 +48,11 @@ struct SharedOutage: Sendable {
             guard standby != selected, let start = downSince[selected], let since = downSince[standby],
                 max(since, start) - min(since, start) <= Self.window
             else { return false }
-            if verdicts[standby]?.contains(where: \.isUnresponsive) == true { return true }
+            if [selected, standby].allSatisfy({ verdicts[$0]?.contains(where: \.isUnresponsive) == true }) {
+                return true
+            }
             // A replica declines all along, unlike a backend that has lost a dependency together with the selected one.
-            guard let failure, let pass = passedAt[standby], let check = upstream.health else { return false }
+            guard let failure, let pass = passedBeforeDown[standby], let check = upstream.health else { return false }
             return pass + check.interval * 5 / 2 >= failure
         }
     }

@@ -156,7 +156,9 @@ private struct Node {
     mutating func promotedStandbyTakesOverAtOnce(asStandby: HealthVerdict, seconds: UInt64) {
         node.report(asStandby, on: 2, 3)
         node.settle(after: .seconds(seconds))
+        node.check(1, giving: .timedOut(after: .seconds(2)))
         node.report(down, on: 1)
+        node.check(2, giving: .connected)
         node.report(up, on: 2)
         #expect(node.usable == [key(2)])
     }

@@ -14,7 +14,10 @@ extension Worker where E: ~Copyable {
         }
         // The forward-auth server's address is only needed as the Host of the subrequest if the client's request names
         // no host.
-        let server = table.pointee.targets[Int(forward.target)].backends.first?.address.socketAddress
+        let servers = table.pointee.targets[Int(forward.target)].backends
+        let (server, timeout) = (
+            servers.first?.address.socketAddress, CompiledForwardAuth.timeout(servers: servers.count)
+        )
         // The subrequest states the request's target three times.
         let targetBytes = variables.path.count + variables.query.count
         if targetBytes > 1024 { scratch.growHead(for: context.parsed.head.byteCount + 2 * targetBytes) }
@@ -22,7 +25,7 @@ extension Worker where E: ~Copyable {
         guard let count = forward.writeSubrequest(headers, fields, variables, backend: server, into: scratch.head),
             startSubrequest(
                 .forwardAuth(context.suspension), UnsafeRawBufferPointer(rebasing: scratch.head[..<count]),
-                to: .upstream(forward.target, of: table), timeout: CompiledForwardAuth.timeout, for: request)
+                to: .upstream(forward.target, of: table), timeout: timeout, for: request)
         else { return .rejected(.unverifiable) }
         return .pending
     }

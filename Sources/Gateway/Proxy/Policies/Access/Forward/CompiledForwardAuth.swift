@@ -22,7 +22,8 @@ struct CompiledForwardAuth {
         "X-Original-Method", "X-Original-URI", "X-Original-Host", "X-Original-Forwarded-For", "X-Auth-Request-Redirect",
     ]
     /// The time within which the authentication server must decide, including connecting and retries.
-    static let timeout = Nanoseconds.seconds(60)
+    /// Giving up early helps only if another server can take over.
+    static func timeout(servers: Int) -> Nanoseconds { .seconds(servers > 1 ? 5 : 60) }
 
     /// The index of the authentication server's upstream in `RoutingTable.targets`.
     let target: Int32

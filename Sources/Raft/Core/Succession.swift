@@ -27,8 +27,8 @@ extension Raft {
     /// nothing, and would discard the replies that are on their way.
     mutating func campaignDeadline() -> Instant {
         // On a slow disk, a vote can wait for another write before its own.
-        let patience: Nanoseconds = timing.longLeaseDuration * (campaignsWithoutLeader > 1 ? 2 : 1)
-        return max(randomElectionDeadline(), adaptsLease ? now + patience : now)
+        let timeout: Nanoseconds = timing.longLeaseDuration * (campaignsWithoutLeader > 1 ? 2 : 1)
+        return max(randomElectionDeadline(), adaptsLease ? now + timeout : now)
     }
 
     /// A refusal may mean a split vote, which only a new term resolves. The wait for slower voters doubles with each

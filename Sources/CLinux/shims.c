@@ -35,6 +35,8 @@ void clinux_set_max_arenas(int count) { mallopt(M_ARENA_MAX, count); }
 
 void clinux_trim_heap(void) { malloc_trim(0); }
 
+int clinux_replace_descriptor(int number, int source) { return dup3(source, number, O_CLOEXEC); }
+
 int clinux_fallocate(int descriptor, off_t offset, off_t length) {
     return fallocate(descriptor, 0, offset, length);
 }

@@ -117,6 +117,8 @@ void clinux_set_mmap_threshold(int bytes);
 void clinux_set_max_arenas(int count);
 /// Returns free heap pages to the kernel with malloc_trim(3).
 void clinux_trim_heap(void);
+/// Makes `number` a close-on-exec duplicate of `source` with dup3(2).
+int clinux_replace_descriptor(int number, int source);
 /// Calls fallocate(2) with mode 0.
 int clinux_fallocate(int descriptor, off_t offset, off_t length);
 /// Sets the name of the calling thread, truncated to 15 bytes.

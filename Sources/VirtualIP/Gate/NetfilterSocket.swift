@@ -7,14 +7,14 @@ struct NetfilterSocket: ~Copyable {
     private static let responseTimeout = timeval(tv_sec: 0, tv_usec: 100_000)
     private static let datagramBytes: Int = 32 << 10
 
-    private let descriptor: FileDescriptor
+    private let descriptor: SlowClosingSocket
     private var sequence: UInt32 = 0
 
     /// Throws if the kernel has no netfilter.
     init() throws(SystemError) {
-        let raw = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_NETFILTER)
-        guard raw >= 0 else { throw SystemError("open a netfilter socket") }
-        descriptor = FileDescriptor(owning: raw)
+        let opened = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_NETFILTER)
+        guard opened >= 0 else { throw SystemError("open a netfilter socket") }
+        descriptor = SlowClosingSocket(owning: opened)
         var timeout = Self.responseTimeout
         setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
         // The kernel queues an acknowledgement for each message, and forwarding many addresses takes hundreds of rules.

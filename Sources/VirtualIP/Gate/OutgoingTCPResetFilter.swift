@@ -65,7 +65,7 @@ package final class OutgoingTCPResetFilter: Sendable {
         }
     }
 
-    /// Lends the socket for other tables and subsystems, because closing one more would delay a killed gateway's exit.
+    /// Lends the socket for other tables and subsystems, because closing one more would delay a killed gateway's restart.
     func withSocket<Result: Sendable>(_ body: (inout NetfilterSocket) throws(SystemError) -> Result)
         throws(SystemError) -> Result
     {

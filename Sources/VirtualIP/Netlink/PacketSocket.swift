@@ -7,7 +7,7 @@ import Posix
 struct PacketSocket: ~Copyable, Sendable {
     private static let maxAddressBytes = 8
 
-    private let descriptor: FileDescriptor
+    private let descriptor: SlowClosingSocket
     private let interface: UInt32
 
     /// Opens the socket, which needs CAP_NET_RAW. It receives nothing until `startCapture` is called.
@@ -15,8 +15,8 @@ struct PacketSocket: ~Copyable, Sendable {
         let flags = Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = socket(AF_PACKET, Int32(SOCK_DGRAM.rawValue) | flags, 0)
         guard raw >= 0 else { throw SystemError("open a packet socket") }
-        let descriptor = FileDescriptor(owning: raw)
-        try Self.bind(raw, Self.address(on: interface, protocolNumber: 0, []))
+        let descriptor = SlowClosingSocket(owning: raw)
+        try Self.bind(descriptor.raw, Self.address(on: interface, protocolNumber: 0, []))
         self.interface = interface
         self.descriptor = descriptor
     }

@@ -7,6 +7,7 @@ import Node
 import Posix
 import Raft
 import Synchronization
+import VirtualIP
 
 struct RunCommand: Command {
     static let syntax = CommandSyntax(
@@ -67,6 +68,7 @@ struct RunCommand: Command {
         // receives them.
         let signalDescriptor = try StartupError.wrap { () throws(SystemError) in try SignalDescriptor(signals) }
         ignoreSignalsOfFailedWrites()
+        SlowClosingSocket.reserveLowDescriptors()
         let (configuration, seed) = try prepare(path)
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)
         let systemd = SystemdNotifier()

@@ -119,6 +119,8 @@ void clinux_set_max_arenas(int count);
 void clinux_trim_heap(void);
 /// Makes `number` a close-on-exec duplicate of `source` with dup3(2).
 int clinux_replace_descriptor(int number, int source);
+/// Starts loading the cache line at `address`, which need not be valid.
+static inline void clinux_prefetch(const void *address) { __builtin_prefetch(address, 1); }
 /// Calls fallocate(2) with mode 0.
 int clinux_fallocate(int descriptor, off_t offset, off_t length);
 /// Sets the name of the calling thread, truncated to 15 bytes.

@@ -64,6 +64,7 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
         links[Int(offset)] = Self.live
         count += 1
         (elements + Int(offset)).initialize(to: element)
+        prefetch(whole: elements + Int(firstFree))
         return Index(firstIndex + offset)
     }
 

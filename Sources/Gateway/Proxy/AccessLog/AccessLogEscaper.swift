@@ -14,7 +14,7 @@ enum AccessLogEscaper {
         _ bytes: UnsafeRawBufferPointer, as format: AccessLogFormat, into target: UnsafeMutableRawBufferPointer
     ) -> Int {
         let capacity = target.count - ellipsis.utf8CodeUnitCount
-        let head = UnsafeRawBufferPointer(rebasing: bytes.prefix(max(capacity, 0)))
+        let head = UnsafeRawBufferPointer(start: bytes.baseAddress, count: min(bytes.count, max(capacity, 0)))
         var end = ByteScanner.quotableEnd(head.bytes)
         target.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[..<end]))
         for byte in bytes[end...] {

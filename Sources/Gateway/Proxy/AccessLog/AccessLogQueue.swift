@@ -34,6 +34,7 @@ final class AccessLogQueue: @unchecked Sendable {
         // Sequential consistency prevents a lost wakeup: either the log writer thread sees this log line, or this
         // thread sees that the writer is asleep.
         head.store(start + line.count, ordering: .sequentiallyConsistent)
+        prefetch(base + offset + first, cacheLines: 6)
         let isHalfFull = used <= capacity / 2 && used + line.count > capacity / 2
         wakeup.notifyLineQueued(isUrgent: isHalfFull)
     }

@@ -237,6 +237,7 @@ private struct FreeList {
         guard count > 0 else { return nil }
         count -= 1
         if count < lowWaterMark { lowWaterMark = count }
+        if count > 0 { prefetch(entries[count - 1], cacheLines: 8) }
         return entries[count]
     }
 

@@ -121,6 +121,7 @@ package struct HTTP2WorkerState: ~Copyable {
         >
     {
         let stream = spareStreams.popLast() ?? .allocate(capacity: 1)
+        prefetch(whole: spareStreams.last)
         allocations.recordAcquired(stream)
         stream.initialize(to: HTTP2Stream(0, on: connection))
         stream.pointee.next = connection.pointee.firstStream

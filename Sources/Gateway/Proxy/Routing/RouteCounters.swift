@@ -26,6 +26,9 @@ struct RouteCounters {
     @inline(__always)
     var served: ServedCounters { ServedCounters(counters) }
 
+    @inline(__always)
+    func prefetchCommonLines() { prefetch(counters, cacheLines: 2) }
+
     /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
     func recordRequest(status: UInt16, duration: Nanoseconds) {

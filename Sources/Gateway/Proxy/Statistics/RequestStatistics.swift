@@ -13,6 +13,11 @@ struct RequestStatistics {
     }
 
     @inline(__always)
+    func prefetchCounters(of plan: UnsafePointer<RoutePlan>) {
+        RouteCounters(plan.pointee.counters, worker: worker).prefetchCommonLines()
+    }
+
+    @inline(__always)
     func count(_ request: UnsafeMutablePointer<Request>, at now: Instant) {
         let (status, duration) = (request.pointee.response.status, now - request.pointee.startedAt)
         let reason = request.pointee.exchange.failure?.failureReason

@@ -6,10 +6,12 @@ import Posix
 extension Worker where E: ~Copyable {
     mutating func handleBackendData(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
         let connection = backendConnections[slot]
+        prefetch(whole: connection)
         switch connection.pointee.state {
         case .hedging: if handleHedgeData(slot, UnsafeRawBufferPointer(bytes)) { handleBackendData(slot, bytes) }
         case .serving:
             let request = requests[connection.pointee.request]
+            if connection.pointee.awaitsHead { prefetchForResponse(request, clients, statistics) }
             if connection.pointee.delivery.isProbing {
                 connection.pointee.delivery.stopProbing(engine.descriptor(slot))
             }

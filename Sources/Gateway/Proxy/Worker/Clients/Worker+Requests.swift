@@ -224,6 +224,7 @@ extension Worker where E: ~Copyable {
         let decision = table.pointee.route(
             head, of: bytes, fields, listener: listener, client: request.pointee.clientAddress, headers: headers)
         let plan = decision.map { table.pointee.plans[Int($0.planIndex)] } ?? table.pointee.unmatchedPlan
+        prefetch(plan, cacheLines: 4)
         request.pointee.attempts.table = table
         request.pointee.plan = plan
         request.pointee.planIndex = decision?.planIndex ?? -1

@@ -41,20 +41,22 @@ package struct RouteTrafficInterval: Equatable, Sendable {
 
 /// Finds the busiest routes from the differences between successive readings of monotonic counters.
 package struct RouteTrafficIntervalMeter: Sendable {
+    package typealias Reading = [(label: String, totals: RouteTotals)]
+
     private struct Load: Equatable {
         var requests: UInt64
         var active: Int
     }
 
-    private var last: (at: Instant, load: Load, stats: [String: RouteStats])?
+    private var last: (at: Instant, load: Load, reading: Reading)?
     private var nextSample = Instant.zero
 
     package init() {}
 
     /// Returns the traffic of the busiest routes since the previous sample, or nil if it is too early for a new one.
-    /// The expensive `stats` closure is skipped while the node is idle.
+    /// The expensive `read` closure is skipped while the node is idle.
     package mutating func sample(
-        _ proxy: ProxyStatistics, _ stats: () -> [(label: String, stats: RouteStats)], at now: Instant
+        _ proxy: ProxyStatistics, _ read: () -> Reading, at now: Instant
     ) -> RouteTrafficInterval? {
         guard now >= nextSample else { return nil }
         let load = Load(requests: proxy.requests, active: proxy.activeRequests)
@@ -62,39 +64,54 @@ package struct RouteTrafficIntervalMeter: Sendable {
             last?.at = now
             return RouteTrafficInterval()
         }
-        let current = stats()
+        let current = read()
         // Scanning thousands of routes takes several milliseconds, so wait one millisecond per route before sampling
         // again.
         nextSample = now + .milliseconds(UInt64(current.count))
         let previous = last
-        last = (now, load, Dictionary(current.map { ($0.label, $0.stats) }) { first, _ in first })
+        last = (now, load, current)
         guard let previous, now > previous.at else { return RouteTrafficInterval() }
-        let routes = current.compactMap { label, stats in
-            RouteTrafficInterval.Route(label, stats, since: previous.stats[label] ?? RouteStats())
+        let baselines: [RouteTotals] = Self.baselines(for: current, in: previous.reading)
+        let busiest: [RouteTrafficInterval.Route] = Self.busiest(
+            of: zip(current, baselines).compactMap { RouteTrafficInterval.Route($0.label, $0.totals, since: $1) })
+        return RouteTrafficInterval(span: now - previous.at, routes: busiest)
+    }
+
+    /// The order changes only with the configuration, so the labels rarely need hashing.
+    private static func baselines(for current: Reading, in previous: Reading) -> [RouteTotals] {
+        if current.elementsEqual(previous, by: { $0.label == $1.label }) { return previous.map { $0.totals } }
+        let byLabel: [String: RouteTotals] = Dictionary(previous.map { ($0.label, $0.totals) }) { first, _ in first }
+        return current.map { byLabel[$0.label] ?? RouteTotals() }
+    }
+
+    private static func busiest(of routes: [RouteTrafficInterval.Route]) -> [RouteTrafficInterval.Route] {
+        let limit: Int = RouteTrafficInterval.Limit.routes
+        var busiest: [RouteTrafficInterval.Route] = []
+        for route in routes {
+            let above: Int? = busiest.lastIndex { (route.requests, $0.label) < ($0.requests, route.label) }
+            let rank: Int = above.map { $0 + 1 } ?? 0
+            guard rank < limit else { continue }
+            if busiest.count == limit { busiest.removeLast() }
+            busiest.insert(route, at: rank)
+            busiest[rank].label = route.label.truncated(toBytes: RouteTrafficInterval.Limit.labelBytes)
         }
-        let busiest = routes.sorted { ($1.requests, $0.label) < ($0.requests, $1.label) }
-        return RouteTrafficInterval(
-            span: now - previous.at, routes: Array(busiest.prefix(RouteTrafficInterval.Limit.routes)))
+        return busiest
     }
 }
 
 extension RouteTrafficInterval.Route {
     /// Computes a route's traffic from the difference between two readings of its counters. Returns nil if no request
     /// has completed since `previous`.
-    fileprivate init?(_ label: String, _ stats: RouteStats, since previous: RouteStats) {
+    fileprivate init?(_ label: String, _ totals: RouteTotals, since previous: RouteTotals) {
         // The counters of a route restart at zero if it was removed and added again.
-        let baseline = previous.requestCount <= stats.requestCount ? previous : RouteStats()
-        let requests = stats.timedCount &- baseline.timedCount
+        let baseline = previous.responses <= totals.responses ? previous : RouteTotals()
+        let requests = totals.responses - baseline.responses
         if requests == 0 { return nil }
         self.init(
-            label: label.truncated(toBytes: RouteTrafficInterval.Limit.labelBytes), requests: requests,
-            errors: stats.responses[4] &- baseline.responses[4], duration: stats.totalDuration - baseline.totalDuration)
-        clientErrors = stats.responses[3] &- baseline.responses[3]
+            label: label, requests: requests, errors: totals.serverErrors &- baseline.serverErrors,
+            duration: totals.duration - baseline.duration)
+        clientErrors = totals.clientErrors &- baseline.clientErrors
     }
-}
-
-extension RouteStats {
-    fileprivate var timedCount: UInt64 { durationBuckets.reduce(0, &+) }
 }
 
 extension RouteTrafficInterval: BinaryCodable {

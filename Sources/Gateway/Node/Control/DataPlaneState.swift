@@ -194,6 +194,8 @@ package final class DataPlaneState: Sendable {
         }
     }
 
+    var routeTotals: [(label: String, totals: RouteTotals)] { state.withLock { $0.registry.routeTotals } }
+
     /// This node's statistics for each listener with `forwardTo`, in configuration order.
     var tcpListenerStats: [(name: String, stats: TCPListenerStats)] {
         state.withLock { state in

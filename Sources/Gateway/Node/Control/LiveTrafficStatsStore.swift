@@ -50,9 +50,9 @@ final class LiveTrafficStatsStore: Sendable {
 
     /// Returns the traffic of the busiest routes, or nil if there is nothing new to report.
     func sampleRoutes(
-        _ proxy: ProxyStatistics, _ stats: () -> [(label: String, stats: RouteStats)]
+        _ proxy: ProxyStatistics, _ totals: () -> RouteTrafficIntervalMeter.Reading
     ) -> RouteTrafficInterval? {
-        state.withLock { $0.routeSampler.sample(proxy, stats, at: .now()) }
+        state.withLock { $0.routeSampler.sample(proxy, totals, at: .now()) }
     }
 
     /// Stores the cluster's current traffic statistics and appends them to the history.

@@ -142,7 +142,7 @@ struct NodeStatusReporter: Sendable {
         let (proxy, upstreams) = (context.workers.statistics, dataPlane.upstreamStats)
         traffic.update(proxy, upstreams, cluster: view.current?.state ?? ClusterState())
         guard liveStats.update(proxy, upstreams) else { return false }
-        if let routes = liveStats.sampleRoutes(proxy, { dataPlane.routeStats }) {
+        if let routes = liveStats.sampleRoutes(proxy, { dataPlane.routeTotals }) {
             dataPlane.reportExtension.update { $0.routes = routes }
         }
         let busyKeys = context.limits.limiter.busyKeys.report(at: .now())

@@ -106,6 +106,8 @@ package struct CrossReloadStateRegistry: ~Copyable {
     /// Returns the statistics of a route that is in the newest routing table.
     package func stats(route label: String) -> RouteStats? { routes?.stats(route: label) }
 
+    package var routeTotals: [(label: String, totals: RouteTotals)] { routes?.totals ?? [] }
+
     package func served(route label: String) -> ServedRequests? { routes?.served(route: label) }
 
     package func served(upstream: String) -> ServedRequests? { upstreams[upstream]?.runtime.served }

@@ -71,10 +71,26 @@ final class RouteCountersOwner: @unchecked Sendable {
         return total
     }
 
+    var totals: RouteTotals {
+        var total: RouteTotals = RouteTotals()
+        for worker in 0..<workers { total.add(RouteCounters(counters, worker: worker)) }
+        return total
+    }
+
     var served: ServedRequests {
         var total = ServedRequests()
         for worker in 0..<workers { RouteCounters(counters, worker: worker).served.add(to: &total) }
         return total
+    }
+}
+
+extension RouteTotals {
+    fileprivate mutating func add(_ counters: RouteCounters) {
+        func count(ofClass digit: Int) -> UInt64 { counters[RouteCounters.offsetOfResponses + digit - 1] }
+        clientErrors &+= count(ofClass: 4)
+        serverErrors &+= count(ofClass: 5)
+        for digit in 2...5 { responses &+= count(ofClass: digit) }
+        duration = duration + Nanoseconds(counters[RouteCounters.offsetOfDuration])
     }
 }
 

@@ -7,12 +7,10 @@ import Testing
 @testable import GatewayTestKit
 
 @Suite struct RouteTrafficSampleTests {
-    private static func routeStats(_ requests: UInt64, errors: UInt64 = 0) -> RouteStats {
-        var routeStats = RouteStats()
-        routeStats.responses = [0, requests - errors, 0, 0, errors]
-        routeStats.durationBuckets[1] = requests
-        routeStats.totalDuration = .milliseconds(3 * requests)
-        return routeStats
+    private static func routeStats(_ requests: UInt64, errors: UInt64 = 0) -> RouteTotals {
+        var totals = RouteTotals()
+        (totals.responses, totals.serverErrors, totals.duration) = (requests, errors, .milliseconds(3 * requests))
+        return totals
     }
 
     private static func statistics(requests: UInt64, active: Int = 0) -> ProxyStatistics {
@@ -86,5 +84,15 @@ import Testing
         #expect(routes.map(\.requestsPerSecond) == [50, 40])
         #expect(routes.map(\.errorsPerSecond) == [0, 2])
         #expect(routes.map(\.meanMilliseconds) == [1, 5])
+    }
+
+    @Test func keepsTheBusiestRoutesWhenTheirOrderChanges() {
+        var sampler = RouteTrafficIntervalMeter()
+        let before = (UInt64(0)..<100).map { ("\($0)", Self.routeStats(1000 - $0)) }
+        let after = (UInt64(0)..<100).map { ("\($0 * 37 % 100)", Self.routeStats(1000)) }
+        _ = sampler.sample(Self.statistics(requests: 1), { before }, at: .zero + .seconds(1))
+        let traffic = sampler.sample(Self.statistics(requests: 2), { after }, at: .zero + .seconds(2))
+        let expected: [String] = (76..<100).reversed().map { "\($0)" }
+        #expect(traffic?.routes.map(\.label) == expected)
     }
 }

@@ -128,6 +128,10 @@ package final class CompiledRoutes {
 
     func stats(route label: String) -> RouteStats? { counters(route: label)?.stats }
 
+    var totals: [(label: String, totals: RouteTotals)] {
+        files.values.flatMap { file in file.counters.map { label, owner in (label, owner.totals) } }
+    }
+
     func served(route label: String) -> ServedRequests? { counters(route: label)?.served }
 
     func labels(of ids: Set<CountersID>) -> [CountersID: String] {

@@ -9,7 +9,8 @@ package struct ProbeStreak: Equatable, Sendable, BinaryCodable {
     private var length: Int8
 
     package init(hasPassed: Bool, after previous: ProbeStreak?) {
-        let before: Int8 = previous?.length ?? 0
+        // A first success is steady at once. A recovery is not, because the other nodes may not have seen it yet.
+        let before: Int8 = previous?.length ?? Self.steadyLength
         length = hasPassed ? min(max(before, 0) + 1, Self.steadyLength) : max(min(before, 0) - 1, -Self.steadyLength)
     }
 

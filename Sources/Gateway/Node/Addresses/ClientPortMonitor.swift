@@ -13,6 +13,14 @@ struct ClientPortMonitor {
         fileprivate let node: NodeID
         fileprivate let target: ClientPortProbes.Target
         let endpoint: SocketAddress
+
+        fileprivate func produced(_ result: ClientPortProbes.Result) -> Bool {
+            result.node == node && result.service == target.service
+        }
+
+        fileprivate func hasPassed(_ failures: [SocketAddress: Int32]) -> Bool {
+            failures[endpoint].map { $0 == ECONNREFUSED && !target.isListening } ?? true
+        }
     }
 
     private static let subject: String = "blocked ports"
@@ -25,7 +33,10 @@ struct ClientPortMonitor {
     /// The networks to which this node is connected.
     private(set) var networks: [ClientNetwork] = []
     private var own: ClientPortProbes = ClientPortProbes()
+    /// The probes that have just begun to time out, and are to be repeated at once.
+    private(set) var unconfirmed: [Probe] = []
     private var blocked: [SocketAddress] = []
+    private var recentlyOpen: RecentlyOpenPorts = RecentlyOpenPorts()
     private var clientEvidenceEnd: Instant = .zero
 
     init(_ node: NodeConfiguration, _ dataPlane: DataPlaneState, _ workers: WorkerPool) {
@@ -65,19 +76,36 @@ struct ClientPortMonitor {
         let previous: [ClientPortProbes.Result] = own.results
         own.rounds = min(own.rounds + 1, ClientPortProbes.startupRounds)
         own.results = probes.map { probe in
-            let hasPassed: Bool =
-                failures[probe.endpoint].map { $0 == ECONNREFUSED && !probe.target.isListening } ?? true
-            let before: ProbeStreak? = previous.first { $0.node == probe.node && $0.service == probe.target.service }?
-                .streak
+            let before: ProbeStreak? = previous.first(where: probe.produced)?.streak
             return .init(
                 node: probe.node, service: probe.target.service,
-                streak: ProbeStreak(hasPassed: hasPassed, after: before))
+                streak: ProbeStreak(hasPassed: probe.hasPassed(failures), after: before))
+        }
+        findUnconfirmed(among: probes, failures)
+    }
+
+    /// Records the outcome of repeating the `unconfirmed` probes.
+    mutating func recordRepetition(failures: [SocketAddress: Int32]) {
+        for probe in unconfirmed {
+            guard let index = own.results.firstIndex(where: probe.produced) else { continue }
+            own.results[index].streak = ProbeStreak(
+                hasPassed: probe.hasPassed(failures), after: own.results[index].streak)
+        }
+        findUnconfirmed(among: unconfirmed, failures)
+    }
+
+    /// Refusals wait for the next round, because a node that stops or starts refuses for a moment.
+    private mutating func findUnconfirmed(among probes: [Probe], _ failures: [SocketAddress: Int32]) {
+        unconfirmed = probes.filter { probe in
+            failures[probe.endpoint] == ETIMEDOUT
+                && own.results.first(where: probe.produced)?.streak.failsSteadily == false
         }
     }
 
     mutating func report(_ view: ClusterStateView, at now: Instant) {
         let peers: [ClientPortProbes] = view.reachableReports(at: now).values.map(\.portProbes)
-        let results: [ClientPortProbes.Result] = own.results + peers.flatMap(\.results)
+        let results: [ClientPortProbes.Result] =
+            own.results + recentlyOpen.update(with: own.results, at: now) + peers.flatMap(\.results)
         let services: [SocketAddress] = own.targets.map(\.service)
         let suspected: [SocketAddress] = services.filter {
             blocked.contains($0) || results.isReachedOnlyElsewhere($0, than: node.node.id)

@@ -20,6 +20,9 @@ final class NetworkMonitor: Sendable {
     private static let interval = Nanoseconds.seconds(3)
     private static let firstDelay: Nanoseconds = .seconds(1)
     private static let probeTimeout = Nanoseconds.milliseconds(1500)
+    private static let repeatedProbeTimeout: Nanoseconds = .milliseconds(500)
+    /// The other nodes' results are also read between rounds.
+    private static let verdictInterval: Nanoseconds = .milliseconds(500)
     private static let maxEndpoints = 128
     /// The number of consecutive checks that must fail, so that a move or a lost packet is not reported.
     private static let failuresToReport = 3
@@ -72,7 +75,7 @@ final class NetworkMonitor: Sendable {
         var links: SharedLinkMonitor? = SharedLinkMonitor(node, dataPlane.reportExtension)
         var sets: NftablesSetProbe = NftablesSetProbe()
         var nextRound: Instant = .now() + Self.firstDelay
-        while Poll.wait(for: stopping.raw, until: nextRound).isEmpty {
+        while wait(until: nextRound, updating: &ports) {
             nextRound = .now() + Self.interval
             guard var netlink = try? NetlinkSocket(), let present = try? netlink.addresses()
             else { continue }
@@ -92,6 +95,7 @@ final class NetworkMonitor: Sendable {
                 let failures = failures(of: probes.map(\.endpoint))
             {
                 ports.record(probes, failures: failures)
+                confirmFailures(of: &ports)
             }
             guard let view = view.current else { continue }
             ports.report(view, at: .now())
@@ -117,8 +121,28 @@ final class NetworkMonitor: Sendable {
         }
     }
 
-    private func failures(of endpoints: [SocketAddress]) -> [SocketAddress: Int32]? {
-        TCPPortProbe.failures(of: endpoints, within: Self.probeTimeout, interruption: stopping.raw)
+    /// Returns false if the node stops.
+    private func wait(until deadline: Instant, updating ports: inout ClientPortMonitor) -> Bool {
+        while Poll.wait(for: stopping.raw, until: min(deadline, .now() + Self.verdictInterval)).isEmpty {
+            if Instant.now() >= deadline { return true }
+            if let view = view.current { ports.report(view, at: .now()) }
+        }
+        return false
+    }
+
+    private func confirmFailures(of ports: inout ClientPortMonitor) {
+        for _ in 1..<Self.failuresToReport where !ports.unconfirmed.isEmpty {
+            if let view = view.current { ports.report(view, at: .now()) }
+            guard let failures = failures(of: ports.unconfirmed.map(\.endpoint), within: Self.repeatedProbeTimeout)
+            else { return }
+            ports.recordRepetition(failures: failures)
+        }
+    }
+
+    private func failures(of endpoints: [SocketAddress], within timeout: Nanoseconds = NetworkMonitor.probeTimeout)
+        -> [SocketAddress: Int32]?
+    {
+        TCPPortProbe.failures(of: endpoints, within: timeout, interruption: stopping.raw)
     }
 
     private func describe(_ address: IPAddress, _ problem: VirtualIPPlacementProblem) -> ClusterProblem {

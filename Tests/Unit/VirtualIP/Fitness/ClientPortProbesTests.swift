@@ -24,4 +24,19 @@ import VirtualIP
         let results = here.map { result(of: 1, $0) } + [result(of: 2, elsewhere)]
         #expect(results.verdict(on: service, of: NodeID(1)) == expected)
     }
+
+    @Test func aRestartingNodeStillShowsThatThePortCanBeReached() {
+        var recent = RecentlyOpenPorts()
+        func verdict(_ elsewhere: [ClientPortProbes.Result], at second: UInt64) -> ClientPortProbes.Verdict {
+            let results =
+                [result(of: 1, "---")] + elsewhere + recent.update(with: elsewhere, at: .zero + .seconds(second))
+            return results.verdict(on: service, of: NodeID(1))
+        }
+        #expect(verdict([result(of: 2, "+")], at: 0) == .blocked)
+        #expect(verdict([], at: 15) == .blocked)
+        #expect(verdict([], at: 16) == .unknown)
+        #expect(verdict([result(of: 2, "+")], at: 17) == .blocked)
+        #expect(verdict([result(of: 2, "+-")], at: 18) == .unknown)
+        #expect(verdict([], at: 19) == .unknown)
+    }
 }

@@ -24,6 +24,8 @@ from lab.ports import free_ports
 from lab.process import expect_signal, run, send_signal
 from lab.waiting import TIMEOUT, wait_for
 
+NETLINK_NETFILTER = 12
+
 
 def reports(machine):
     return (machine.data / "crashes").read_text().splitlines()
@@ -51,6 +53,29 @@ def crash(machine):
     ctypes.CDLL(None).tgkill(pid, pid, signal.SIGILL)
     machine.wait_for_end()
     machine.exits.check()
+
+
+def slow_sockets_close_after_the_guards_channel(machine):
+    """The kernel closes descriptors from the highest to the lowest."""
+    process = Path(f"/proc/{machine.gateway}")
+
+    def descriptors(table, inode_column, is_wanted=bool):
+        rows = [line.split() for line in (process / "net" / table).read_text().splitlines()[1:]]
+        sockets = {f"socket:[{row[inode_column]}]" for row in rows if is_wanted(row)}
+        return [int(link.name) for link in (process / "fd").iterdir() if link.readlink().name in sockets]
+
+    def netfilter_sockets():
+        found = descriptors("netlink", 9, lambda row: int(row[1]) == NETLINK_NETFILTER)
+        return found if len(found) > 1 else None
+
+    def channels():
+        return descriptors("unix", 6, lambda row: int(row[4]) == socket.SOCK_SEQPACKET)
+
+    # Other descriptors come and go while they are listed.
+    slow = wait_for("the netfilter sockets", netfilter_sockets, ignoring=(FileNotFoundError,))
+    slow += wait_for("a packet socket", lambda: descriptors("packet", 8), ignoring=(FileNotFoundError,))
+    to_guard = wait_for("the guard's channels", channels, ignoring=(FileNotFoundError,))
+    check("no slow socket delays the guard's notice", holds=max(slow) < min(to_guard))
 
 
 def the_next_start_shows_a_crash(machine):
@@ -149,6 +174,7 @@ def main():
     machine = Machine(1, Network(1), folder, folder / "gwnode")
     machine.set_up("init", "--address", VIP, "--timing", "cautious")
 
+    slow_sockets_close_after_the_guards_channel(machine)
     the_next_start_shows_a_crash(machine)
     the_report_resolves_to_a_line(machine, symbols)
     a_running_node_shows_the_crash_of_its_guard(machine)

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import crowds
+from databases import Databases
 from day import Day, Scenario
 from lab.machines import Machine
 from lab.network import CLIENT, VIP, on
@@ -23,12 +24,18 @@ PATIENCE_SECONDS = 5
 CLIENT_PORTS = "tcp dport { 80, 443 }"
 
 
-def scenario(
-    group: str, setup: Setup = PLAIN, *, peer: str = "haproxy", seconds: float = 10, is_heavy: bool = False
+def scenario(  # noqa: PLR0913
+    group: str,
+    setup: Setup = PLAIN,
+    *,
+    peer: str = "haproxy",
+    seconds: float = 10,
+    patience: float = PATIENCE_SECONDS,
+    is_heavy: bool = False,
 ) -> Callable[[Script], None]:
     def add(script: Script) -> None:
         name = script.__name__.replace("_", "-")
-        SCENARIOS[name] = Scenario(name, group, script, setup, (peer,), seconds, PATIENCE_SECONDS, is_heavy)
+        SCENARIOS[name] = Scenario(name, group, script, setup, (peer,), seconds, patience, is_heavy)
 
     return add
 
@@ -78,6 +85,10 @@ def without_address(machine: Machine) -> Trouble:
     on(machine.name, "ip -batch -", "address flush dev eth0\nlink set eth0 down\n")
     repair = f"link set eth0 up\naddress add {machine.address}/24 dev eth0\nroute add default via {CLIENT}\n"
     return Trouble(f"no address on {machine}", lambda: on(machine.name, "ip -batch -", repair), lambda: True)
+
+
+def open_sessions(day: Day) -> None:
+    day.cause_for(1, day.crowd(crowds.sessions(clients=6)))
 
 
 @scenario("calm")
@@ -591,3 +602,30 @@ def backends_reject_standbys(day: Day) -> None:
     """A new allow list has only the gateway from which the backends have had requests."""
     match = f"ip saddr != {day.holder().address} tcp dport {BACKEND_PORT}"
     day.cause(*(links.firewall(backend.name, "input", match, "reject") for backend in day.backends))
+
+
+@scenario("tcp", Setup(backends=1, databases=Databases.PINGED), seconds=9)
+def database_is_full(day: Day) -> None:
+    """The server refuses the health checks too, but still serves its sessions."""
+    open_sessions(day)
+    day.cause(day.website.databases[0].full())
+
+
+@scenario("tcp", Setup(backends=3, databases=Databases.EQUALS), seconds=7)
+def one_of_three_databases_is_full(day: Day) -> None:
+    """The full server has the fewest connections, so it looks like the best choice."""
+    day.cause(day.website.databases[0].full(), day.crowd(crowds.sessions(clients=60, interval=0.1)))
+
+
+@scenario("tcp", Setup(databases=Databases.REPLICATED), seconds=8, patience=10)
+def primary_stalls(day: Day) -> None:
+    """Nobody promotes the replica, so the sessions have nowhere better to go."""
+    open_sessions(day)
+    day.cause(day.website.databases[0].frozen())
+
+
+@scenario("tcp", Setup(databases=Databases.REPLICATED), seconds=8)
+def primary_restarts(day: Day) -> None:
+    restart = day.website.databases[0].stopped()
+    day.cause(day.crowd(crowds.sessions(clients=35, interval=0.2)))
+    day.cause_for(2.2, restart)

@@ -8,10 +8,11 @@ import time
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 
+from databases import DATABASE_PORT
 from figures import Request
 from lab.network import VIP
 from lab.troubles import storms
-from visitors import FAILURES, STREAMS, Traffic, Visitor, connect
+from visitors import FAILURES, STREAMS, Connection, ResponseError, Traffic, Visitor, connect, recording
 from website import HOST
 
 
@@ -126,6 +127,40 @@ def beyond_capacity(attempt: storms.Attempt) -> Behaviour:
         capacity = await storms.peak_rate(attempt, seconds=2, clients=3 * len(os.sched_getaffinity(0)))
         crowd.arrived = capacity > 0
         await storms.Storm(attempt, capacity).run()
+
+    return run
+
+
+def sessions(clients: int, interval: float = 0) -> Behaviour:
+    """Clients of the database arrive in turn, and stay. Each counts as a request, and once admitted as a stream."""
+
+    async def write(connection: Connection) -> None:
+        connection.writer.write(b"INCR visits\r\n")
+        if not (reply := await connection.reader.readuntil()).startswith(b":"):
+            raise ResponseError(reply.decode().strip())
+
+    async def stay(traffic: Traffic, connection: Connection) -> None:
+        try:
+            while time.monotonic() < traffic.ended:
+                await asyncio.sleep(0.5)
+                await asyncio.wait_for(write(connection), traffic.patience)
+        except FAILURES:
+            traffic.cut += 1
+
+    async def client(crowd: Crowd) -> None:
+        with recording(crowd.traffic.crowd_requests), contextlib.ExitStack() as cleanup:
+            async with asyncio.timeout(crowd.traffic.patience):
+                connection = Connection(*await asyncio.open_connection(VIP, DATABASE_PORT))
+                cleanup.callback(connection.close)
+                await write(connection)
+            crowd.arrived = True
+            await stay(crowd.traffic, connection)
+
+    async def run(crowd: Crowd) -> None:
+        for _ in range(clients):
+            # Sessions outlast the crowd, so that a cut after the repair counts too.
+            crowd.traffic.tasks.create_task(client(crowd))
+            await asyncio.sleep(interval)
 
     return run
 

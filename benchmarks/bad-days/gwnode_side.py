@@ -7,6 +7,7 @@ import subprocess
 import time
 from typing import Any
 
+from databases import DATABASE_PORT, Databases
 from figures import Status
 from lab.machines import Machine
 from lab.network import VIP, pids
@@ -18,6 +19,16 @@ from side import Side
 from website import HOST, Website
 
 STATUS_TIMEOUT = 6
+
+
+def database_upstream(website: Website, kind: Databases) -> dict[str, Any]:
+    upstream: dict[str, Any] = {"name": "database", "backends": [database.endpoint for database in website.databases]}
+    command, reply = kind.value
+    if command:
+        upstream["health"] = {"send": f"{command}\r\n", "expect": reply}
+    if kind is Databases.REPLICATED:
+        upstream["algorithm"] = "failover"
+    return upstream
 
 
 def gateway_file(website: Website) -> dict[str, Any]:
@@ -50,6 +61,9 @@ def gateway_file(website: Website) -> dict[str, Any]:
         "routes": [route | {"host": HOST} for route in routes],
         "upstreams": [app, *({"name": name, "backends": [website.other.endpoint]} for name in ("events", "reports"))],
     }
+    if setup.databases:
+        lists["listeners"].append({"name": "database", "port": DATABASE_PORT, "forwardTo": "database"})
+        lists["upstreams"].append(database_upstream(website, setup.databases))
     if website.mix:
         for key, items in lists.items():
             items.extend(website.mix.gateway_file()[key])

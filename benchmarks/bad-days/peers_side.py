@@ -4,6 +4,7 @@ import signal
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from databases import DATABASE_PORT, Databases
 from lab.failover.haproxy import mix_sections
 from lab.machines import Machine
 from lab.network import VIP, addresses_of, on
@@ -38,6 +39,15 @@ vrrp_instance address {{
     }}
 }}
 """
+
+
+def database_section(website: Website, kind: Databases) -> str:
+    lines = ["listen database", "mode tcp", f"bind :{DATABASE_PORT}"]
+    command, reply = kind.value
+    if command:
+        lines += ["option tcp-check", f'tcp-check send "{command}\\r\\n"', f"tcp-check expect string {reply}"]
+    lines += [f"server {database.machine} {database.endpoint} check" for database in website.databases]
+    return "\n    ".join(lines)
 
 
 def haproxy_file(website: Website, pem: Path, extra_paths: list[str]) -> str:
@@ -86,6 +96,7 @@ backend events
     server other {website.other.endpoint} check
 backend reports
     server other {website.other.endpoint} check
+{database_section(website, setup.databases) if setup.databases else ""}
 {mix_sections(website.mix) if website.mix else ""}
 """
 

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from databases import Database, Databases
 from lab.certificates import EC_KEY, make_certificate
 from lab.machines import Machine
 from lab.mix.driver import Mix
@@ -42,6 +43,7 @@ class Setup:
     second_network: bool = False
     connections: int | None = None
     memory_megabytes: int | None = None
+    databases: Databases | None = None
 
 
 class Backend:
@@ -106,6 +108,7 @@ class Website:
         self.other = Backend("other", 50, folder, Setup())
         if setup.sorry_server:
             self.sorry = Backend("sorry", 49, folder, setup)
+        self.databases = self.start_databases() if setup.databases else []
         self.mix = Mix(folder, [VIP]) if with_mix else None
         if setup.certificate_on_share or setup.log_on_share:
             self.share = Share(folder)
@@ -126,6 +129,13 @@ class Website:
         if self.setup.backend_names:
             return [f"{backend.name}.test:{BACKEND_PORT}" for backend in self.backends]
         return [backend.endpoint for backend in self.backends]
+
+    def start_databases(self) -> list[Database]:
+        first, *others = (Database(backend.name, backend.address, self.folder) for backend in self.backends)
+        if self.setup.databases is Databases.REPLICATED:
+            for replica in others:
+                replica.follow(first)
+        return [first, *others]
 
     def cluster_address(self, machine: Machine) -> str:
         return f"10.79.0.{machine.number}" if self.setup.second_network else machine.address

@@ -516,7 +516,7 @@ NIGHTLY = [
         requires=[
             *ORIGINALS,
             DNSMASQ,
-            *(Requirement(name, "setup-test") for name in ("bindfs", "h2load", "wrk")),
+            *(Requirement(name, "setup-test") for name in ("bindfs", "h2load", "redis-server", "wrk")),
             *(Requirement(name, "setup-bad-days") for name in ("gunicorn", "uwsgi_python3")),
         ],
         uses_ports=False,

@@ -629,3 +629,16 @@ def primary_restarts(day: Day) -> None:
     restart = day.website.databases[0].stopped()
     day.cause(day.crowd(crowds.sessions(clients=35, interval=0.2)))
     day.cause_for(2.2, restart)
+
+
+@scenario("rotation", Setup(certificate_chain=True), peer="nginx")
+def certificate_file_is_cut_off(day: Day) -> None:
+    """A copy is interrupted, and the script reloads the proxy regardless."""
+    day.cause(day.website.shortened_chain(intermediate_bytes=300))
+    day.side.reload(day.holder())
+
+
+@scenario("rotation", Setup(certificate_chain=True), peer="nginx")
+def certificate_lacks_intermediate(day: Day) -> None:
+    """Somebody copies cert.pem in place of fullchain.pem, and notices it before any reload."""
+    day.cause(day.website.shortened_chain(intermediate_bytes=0))

@@ -57,7 +57,7 @@ class Day:
         self.side, self.seconds = side, seconds
         self.website, self.machines = side.website, side.machines
         self.network, self.backends = side.website.network, side.website.backends
-        self.traffic = Traffic(self.website.certificate.path, patience)
+        self.traffic = Traffic(self.website.trusted.path, patience)
         self.troubles: list[Trouble] = []
         self.statuses: list[Status] = []
         self.promised_failovers: list[float] = []

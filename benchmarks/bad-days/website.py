@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from databases import Database, Databases
-from lab.certificates import EC_KEY, make_certificate
+from lab.certificates import EC_KEY, Certificate, make_certificate
 from lab.machines import Machine
 from lab.mix.driver import Mix
 from lab.network import CLIENT, VIP, Network, add_cable, add_machine, bring_up, launcher, on, pids, plug_in
@@ -37,6 +37,7 @@ class Setup:
     sorry_server: bool = False
     key: tuple[str, ...] = EC_KEY
     stored_certificate: bool = False
+    certificate_chain: bool = False
     certificate_on_share: bool = False
     log_on_share: bool = False
     bad_storage: bool = False
@@ -112,8 +113,7 @@ class Website:
         self.mix = Mix(folder, [VIP]) if with_mix else None
         if setup.certificate_on_share or setup.log_on_share:
             self.share = Share(folder)
-        certificate_folder = self.share.path if setup.certificate_on_share else folder
-        self.certificate = make_certificate(certificate_folder, HOST, f"DNS:{HOST}", key=setup.key)
+        self.certificate, self.trusted = self.make_certificates()
         if setup.bad_storage:
             self.storage = Storage(folder)
             for machine in self.machines:
@@ -129,6 +129,26 @@ class Website:
         if self.setup.backend_names:
             return [f"{backend.name}.test:{BACKEND_PORT}" for backend in self.backends]
         return [backend.endpoint for backend in self.backends]
+
+    def make_certificates(self) -> tuple[Certificate, Certificate]:
+        """Returns the website's certificate, and the one that clients trust."""
+        folder = self.share.path if self.setup.certificate_on_share else self.folder
+        root = issuer = None
+        if self.setup.certificate_chain:
+            usage = ["keyUsage=keyCertSign"]
+            root = make_certificate(folder, "root", extensions=usage)
+            issuer = make_certificate(folder, "intermediate", extensions=usage, issuer=root)
+        leaf = make_certificate(folder, HOST, f"DNS:{HOST}", key=self.setup.key, issuer=issuer)
+        if issuer:
+            leaf.path.write_text(leaf.path.read_text() + issuer.path.read_text())
+        return leaf, root or leaf
+
+    def shortened_chain(self, intermediate_bytes: int) -> Trouble:
+        """The file keeps the website's certificate, and only this much of the intermediate."""
+        path = self.certificate.path
+        whole = path.read_text()
+        path.write_text(whole[: whole.rindex("-----BEGIN") + intermediate_bytes])
+        return Trouble("shortened chain", lambda: path.write_text(whole), lambda: path.read_text() != whole)
 
     def start_databases(self) -> list[Database]:
         first, *others = (Database(backend.name, backend.address, self.folder) for backend in self.backends)

@@ -6,6 +6,7 @@ import signal
 import socket
 import threading
 import time
+from email.utils import formatdate, parsedate_to_datetime
 from pathlib import Path
 from typing import BinaryIO
 
@@ -32,11 +33,13 @@ class Application:
     def serve(self, connection: socket.socket) -> None:
         with connection, connection.makefile("rb") as reader, contextlib.suppress(OSError):
             while line := reader.readline():
-                while reader.readline().strip():
-                    pass
-                self.respond(line.decode().split()[1], connection, reader)
+                fields = {}
+                while field := reader.readline().strip():
+                    name, _, value = field.partition(b":")
+                    fields[name.lower()] = value.strip()
+                self.respond(line.decode().split()[1], fields, connection, reader)
 
-    def respond(self, path: str, connection: socket.socket, reader: BinaryIO) -> None:
+    def respond(self, path: str, fields: dict[bytes, bytes], connection: socket.socket, reader: BinaryIO) -> None:
         match path.split("/")[1:]:
             case ["events"]:
                 send_forever(connection, "text/event-stream", b"data: tick\n\n", EVENT_SECONDS)
@@ -50,11 +53,25 @@ class Application:
                 head = f"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: {len(page)}\r\n\r\n"
                 connection.sendall(head.encode() + page)
                 return
+            case ["assets", name]:
+                connection.sendall(file_response(Path(f"{self.name}-{name}"), fields.get(b"if-modified-since")))
+                return
             case ["crash"]:
                 raise ConnectionAbortedError
         status = "500 Internal Server Error" if self.is_broken else "200 OK"
         response = f"HTTP/1.1 {status}\r\nContent-Length: {len(self.name)}\r\n\r\n{self.name}"
         connection.sendall(response.encode())
+
+
+def file_response(file: Path, since: bytes | None) -> bytes:
+    """Like many simple file servers, this has no entity tags, and takes an older file for unmodified."""
+    if not file.exists():
+        return b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n"
+    modified, body = int(file.stat().st_mtime), file.read_bytes()
+    if since and modified <= parsedate_to_datetime(since.decode()).timestamp():
+        return b"HTTP/1.1 304 Not Modified\r\n\r\n"
+    date = formatdate(modified, usegmt=True)
+    return f"HTTP/1.1 200 OK\r\nLast-Modified: {date}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
 
 
 def send_forever(connection: socket.socket, content_type: str, chunk: bytes, interval: float) -> None:

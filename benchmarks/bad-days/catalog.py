@@ -8,11 +8,12 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import crowds
+import errands
 from databases import Databases
 from day import Day, Scenario
 from lab.machines import Machine
 from lab.network import CLIENT, VIP, on
-from lab.troubles import Trouble, any_of, disks, links, processes, storms
+from lab.troubles import Trouble, any_of, disks, links, processes, repeated, storms
 from servers import WORKERS, Server
 from visitors import STREAMS
 from website import BACKEND_PORT, HOST, Setup
@@ -642,3 +643,38 @@ def certificate_file_is_cut_off(day: Day) -> None:
 def certificate_lacks_intermediate(day: Day) -> None:
     """Somebody copies cert.pem in place of fullchain.pem, and notices it before any reload."""
     day.cause(day.website.shortened_chain(intermediate_bytes=0))
+
+
+@scenario("deployments", Setup(http_checks=True))
+def backends_are_drained_in_turn(day: Day) -> None:
+    """The script goes on to the next backend as soon as one has warmed up, which is before a check notices that."""
+    for backend in day.backends:
+        day.side.drain(backend)
+        day.cause_for(4, backend.failing())
+        day.side.readmit(backend)
+
+
+@scenario("deployments", Setup(backends=1, cache_seconds=1), peer="nginx", seconds=8)
+def rollback_behind_cache(day: Day) -> None:
+    """The restored file is older than the cached one. Clients expect it only once that has expired."""
+    for release, age in (("bad", 60), ("good", 3600)):
+        day.backends[0].deploy("shop.js", release, age)
+        day.cause_for(1.5, day.crowd(crowds.repeating(errands.read("/assets/shop.js", release))))
+        time.sleep(2.5)
+
+
+@scenario("deployments", Setup(cache_seconds=300), peer="nginx")
+def new_assets_reach_one_backend_first(day: Day) -> None:
+    """There are several assets, so that the first request for one of them gets the other backend's 404."""
+    names = [f"{number}.js" for number in range(8)]
+    for backend in day.backends:
+        for name in names:
+            backend.deploy(name, backend.name)
+        day.cause(day.crowd(crowds.repeating(*(errands.read(f"/assets/{name}") for name in names))))
+        time.sleep(2)
+
+
+@scenario("deployments", Setup(static_files=True), peer="nginx", seconds=8)
+def release_link_is_swapped(day: Day) -> None:
+    day.cause(day.crowd(crowds.repeating(errands.load_page_and_script)))
+    day.cause(repeated("deployments", day.website.releases.deploy, lambda: 1.3))

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import os
 import random
 import time
@@ -9,6 +10,7 @@ from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 
 from databases import DATABASE_PORT
+from errands import Errand
 from figures import Request
 from lab.network import VIP
 from lab.troubles import storms
@@ -127,6 +129,20 @@ def beyond_capacity(attempt: storms.Attempt) -> Behaviour:
         capacity = await storms.peak_rate(attempt, seconds=2, clients=3 * len(os.sched_getaffinity(0)))
         crowd.arrived = capacity > 0
         await storms.Storm(attempt, capacity).run()
+
+    return run
+
+
+def repeating(*errands: Errand) -> Behaviour:
+    """One client runs the errands in turn. Each counts as a request."""
+
+    async def run(crowd: Crowd) -> None:
+        for errand in itertools.cycle(errands):
+            with recording(crowd.traffic.crowd_requests):
+                async with asyncio.timeout(crowd.traffic.patience):
+                    await errand()
+            crowd.arrived = True
+            await asyncio.sleep(0.1)
 
     return run
 

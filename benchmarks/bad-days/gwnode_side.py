@@ -5,6 +5,7 @@ import json
 import signal
 import subprocess
 import time
+from collections.abc import Iterator
 from typing import Any
 
 from databases import DATABASE_PORT, Databases
@@ -16,7 +17,7 @@ from lab.troubles.processes import status_field
 from lab.waiting import wait_for
 from servers import PHP_ROOT, Server
 from side import Side
-from website import HOST, Website
+from website import HOST, Backend, Website
 
 STATUS_TIMEOUT = 6
 
@@ -29,6 +30,13 @@ def database_upstream(website: Website, kind: Databases) -> dict[str, Any]:
     if kind is Databases.REPLICATED:
         upstream["algorithm"] = "failover"
     return upstream
+
+
+def asset_routes(website: Website) -> Iterator[dict[str, Any]]:
+    if seconds := website.setup.cache_seconds:
+        yield {"path": "/assets", "upstream": "app", "cache": {"lifetime": f"{seconds}s"}}
+    if website.setup.static_files:
+        yield {"path": "/static", "files": str(website.releases.current)}
 
 
 def gateway_file(website: Website) -> dict[str, Any]:
@@ -51,6 +59,7 @@ def gateway_file(website: Website) -> dict[str, Any]:
         {"path": "/events", "upstream": "events"},
         {"path": "/reports", "upstream": "reports"},
         {"path": "/ping", "respond": {"body": "pong"}},
+        *asset_routes(website),
     ]
     certificate = "shop" if setup.stored_certificate else website.certificate.files
     lists: dict[str, list[Any]] = {
@@ -75,6 +84,8 @@ def node_settings(website: Website, machine: Machine) -> dict[str, Any]:
     settings: dict[str, Any] = {}
     if setup.server is Server.PHP:
         settings["fileRoots"] = [str(PHP_ROOT)]
+    if setup.static_files:
+        settings.setdefault("fileRoots", []).append(str(website.releases.folder))
     if setup.log_on_share:
         settings["accessLog"] = {"to": "file", "path": f"{website.share.path}/{machine}.log"}
     if setup.connections:
@@ -164,6 +175,12 @@ class GwnodeSide(Side):
         gateway["routes"].append({"path": "/new", "respond": {"body": "new"}})
         self.file.write_text(json.dumps(gateway))
         spawn(self.command(self.machines[0], "config", "apply", str(self.file)), self.website.folder / "change.log")
+
+    def drain(self, backend: Backend) -> None:
+        self.machines[0].require("backend", "drain", "app", backend.endpoint, "--wait")
+
+    def readmit(self, backend: Backend) -> None:
+        self.machines[0].require("backend", "enable", "app", backend.endpoint)
 
     def status(self) -> Status | None:
         # The first machine usually holds the address, so the last is the least likely to be frozen or cut off.

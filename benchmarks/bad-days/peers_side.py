@@ -1,10 +1,12 @@
 """keepalived with HAProxy or nginx: Debian's settings, and what the usual tutorial adds."""
 
 import signal
+import socket
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from databases import DATABASE_PORT, Databases
+from lab.checks import CheckError
 from lab.failover.haproxy import mix_sections
 from lab.machines import Machine
 from lab.network import VIP, addresses_of, on
@@ -12,7 +14,7 @@ from lab.process import send_signal, stop
 from lab.waiting import wait_for
 from servers import PHP_ROOT, Server
 from side import Side
-from website import Website
+from website import Backend, Website
 
 if TYPE_CHECKING:
     import subprocess
@@ -41,6 +43,10 @@ vrrp_instance address {{
 """
 
 
+def admin_socket(machine: Machine) -> str:
+    return f"/run/{machine}-haproxy.sock"
+
+
 def database_section(website: Website, kind: Databases) -> str:
     lines = ["listen database", "mode tcp", f"bind :{DATABASE_PORT}"]
     command, reply = kind.value
@@ -50,7 +56,7 @@ def database_section(website: Website, kind: Databases) -> str:
     return "\n    ".join(lines)
 
 
-def haproxy_file(website: Website, pem: Path, extra_paths: list[str]) -> str:
+def haproxy_file(website: Website, machine: Machine, pem: Path, extra_paths: list[str]) -> str:
     setup = website.setup
     is_php = setup.server is Server.PHP
     protocol = "proto fcgi" if is_php else ""
@@ -70,6 +76,7 @@ def haproxy_file(website: Website, pem: Path, extra_paths: list[str]) -> str:
         app.append("compression algo gzip")
     app_lines = "\n    ".join(app)
     return f"""global
+    stats socket {admin_socket(machine)} level admin
     {f"maxconn {setup.connections}" if setup.connections else ""}
 defaults
     mode http
@@ -109,6 +116,7 @@ def nginx_file(website: Website, machine: Machine, extra_paths: list[str]) -> st
         app.append(f"server {website.sorry.endpoint} backup;")
     if setup.sticky:
         app.append("hash $session;")
+    cache = f"proxy_pass http://app; proxy_cache assets; proxy_cache_valid {setup.cache_seconds}s;"
     log_folder = website.share.path if setup.log_on_share else machine.disk
     kinds = ("client_body", "fastcgi", "proxy", "scgi", "uwsgi")
     return f"""daemon off;
@@ -122,6 +130,7 @@ http {{
     sendfile on;
     access_log {log_folder}/{machine}.log;
     {" ".join(f"{kind}_temp_path {machine.disk}/{kind};" for kind in kinds)}
+    {f"proxy_cache_path {machine.disk}/cache keys_zone=assets:1m;" if setup.cache_seconds else ""}
     map $cookie_session $session {{
         "" $request_id;
         default $cookie_session;
@@ -146,6 +155,8 @@ http {{
             include /etc/nginx/fastcgi.conf;
             fastcgi_pass app;
         }}
+        {f"location /assets {{ {cache} }}" if setup.cache_seconds else ""}
+        {f"location /static {{ root {website.releases.current}; }}" if setup.static_files else ""}
         location /events {{
             proxy_pass http://{website.other.endpoint};
             proxy_http_version 1.1;
@@ -171,7 +182,7 @@ class PeersSide(Side):
         if self.program == "nginx":
             text = nginx_file(self.website, machine, extra_paths)
         else:
-            text = haproxy_file(self.website, self.pem, extra_paths)
+            text = haproxy_file(self.website, machine, self.pem, extra_paths)
         self.file(machine, self.program).write_text(text)
 
     def install(self) -> None:
@@ -225,6 +236,21 @@ class PeersSide(Side):
             # An editor syncs the file that it saves.
             self.launch(machine, "sync", self.file(machine, self.program))
             self.reload(machine)
+
+    def drain(self, backend: Backend) -> None:
+        self.set_state(backend, "maint")
+
+    def readmit(self, backend: Backend) -> None:
+        self.set_state(backend, "ready")
+
+    def set_state(self, backend: Backend, state: str) -> None:
+        """This needs HAProxy, because nginx has no such command."""
+        for machine in self.machines:
+            with socket.socket(socket.AF_UNIX) as connection:
+                connection.connect(admin_socket(machine))
+                connection.sendall(f"set server app/s{self.website.backends.index(backend)} state {state}\n".encode())
+                if error := connection.recv(1024).decode().strip():
+                    raise CheckError(f"HAProxy on {machine} refuses the state {state}: {error}")
 
     def status(self) -> None:
         return None

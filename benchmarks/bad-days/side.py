@@ -13,7 +13,7 @@ from lab.machines import Machine
 from lab.network import launcher, pids
 from lab.process import send_signal, spawn
 from lab.troubles import Trouble
-from website import Website
+from website import Backend, Website
 
 # This is the RestartSec of gwnode's and HAProxy's units.
 RESTART_SECONDS = 0.1
@@ -50,6 +50,13 @@ class Side(abc.ABC):
     @abc.abstractmethod
     def change(self) -> None:
         """Adds a route, without waiting. During a trouble, the change may fail."""
+
+    @abc.abstractmethod
+    def drain(self, backend: Backend) -> None:
+        """Takes a backend out of service, as a deployment's script does."""
+
+    @abc.abstractmethod
+    def readmit(self, backend: Backend) -> None: ...
 
     @abc.abstractmethod
     def status(self) -> Status | None:

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,6 +16,7 @@ from lab.process import run, send_signal, spawn, stop
 from lab.troubles import Trouble, processes
 from lab.troubles.disks import Share, Storage
 from lab.waiting import wait_for
+from releases import Releases
 from servers import Server
 
 HOST, BACKEND_PORT = "shop.test", 9000
@@ -34,6 +36,8 @@ class Setup:
     http_checks: bool = False
     sticky: bool = False
     compression: bool = False
+    cache_seconds: int | None = None
+    static_files: bool = False
     sorry_server: bool = False
     key: tuple[str, ...] = EC_KEY
     stored_certificate: bool = False
@@ -73,6 +77,12 @@ class Backend:
     def wait_for_connections(self, count: int) -> None:
         wait_for(f"{count} connections to {self.name}", lambda: on(self.name, "ss -Htn").count("\n") >= count)
 
+    def deploy(self, asset: str, content: str, age: float = 0) -> None:
+        staged, modified = self.folder / f"{self.name}.staged", time.time() - age
+        staged.write_text(content)
+        os.utime(staged, (modified, modified))
+        staged.replace(self.folder / f"{self.name}-{asset}")
+
     def killed(self) -> Trouble:
         self.process.kill()
         self.process.wait()
@@ -110,6 +120,8 @@ class Website:
         if setup.sorry_server:
             self.sorry = Backend("sorry", 49, folder, setup)
         self.databases = self.start_databases() if setup.databases else []
+        if setup.static_files:
+            self.releases = Releases(folder / "releases")
         self.mix = Mix(folder, [VIP]) if with_mix else None
         if setup.certificate_on_share or setup.log_on_share:
             self.share = Share(folder)

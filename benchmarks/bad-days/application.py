@@ -56,11 +56,30 @@ class Application:
             case ["assets", name]:
                 connection.sendall(file_response(Path(f"{self.name}-{name}"), fields.get(b"if-modified-since")))
                 return
+            case ["legacy"]:
+                connection.sendall(b"HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\napp\r\n0\r\n\r\n")
+                raise ConnectionAbortedError
+            case ["inbox", name]:
+                connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+                Path(f"{self.name}-{name}").write_bytes(read_body(reader, fields))
+                return
             case ["crash"]:
                 raise ConnectionAbortedError
         status = "500 Internal Server Error" if self.is_broken else "200 OK"
         response = f"HTTP/1.1 {status}\r\nContent-Length: {len(self.name)}\r\n\r\n{self.name}"
         connection.sendall(response.encode())
+
+
+def read_body(reader: BinaryIO, fields: dict[bytes, bytes]) -> bytes:
+    """Returns as much as has arrived, if the connection ends early."""
+    if b"transfer-encoding" not in fields:
+        return reader.read(int(fields.get(b"content-length", 0)))
+    body = b""
+    while size := int(reader.readline() or b"0", 16):
+        body += reader.read(size)
+        reader.readline()
+    reader.readline()
+    return body
 
 
 def file_response(file: Path, since: bytes | None) -> bytes:

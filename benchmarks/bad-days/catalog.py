@@ -678,3 +678,21 @@ def new_assets_reach_one_backend_first(day: Day) -> None:
 def release_link_is_swapped(day: Day) -> None:
     day.cause(day.crowd(crowds.repeating(errands.load_page_and_script)))
     day.cause(repeated("deployments", day.website.releases.deploy, lambda: 1.3))
+
+
+@scenario("applications", Setup(backends=1), seconds=5)
+def upload_is_acknowledged_early(day: Day) -> None:
+    """Like many receivers of webhooks, the backend responds before it reads the body."""
+    day.cause(day.crowd(crowds.repeating(errands.upload_and_read_back)))
+
+
+@scenario("applications", seconds=3)
+def http10_response_is_chunked(day: Day) -> None:
+    """A handler of Python's http.server sends this if it streams without setting its protocol version."""
+    day.cause(day.crowd(crowds.repeating(errands.read("/legacy"))))
+
+
+@scenario("applications", seconds=3)
+def path_has_encoded_file_name(day: Day) -> None:
+    """An API takes a file's name as one segment, and a script passes the names that `find .` prints."""
+    day.cause(day.crowd(crowds.repeating(errands.read("/files/.%2Freport.pdf"))))

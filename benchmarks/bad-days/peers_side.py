@@ -156,7 +156,7 @@ http {{
             fastcgi_pass app;
         }}
         {f"location /assets {{ {cache} }}" if setup.cache_seconds else ""}
-        {f"location /static {{ root {website.releases.current}; }}" if setup.static_files else ""}
+        {f"location /static/ {{ alias {website.releases.current}/; }}" if setup.static_files else ""}
         location /events {{
             proxy_pass http://{website.other.endpoint};
             proxy_http_version 1.1;

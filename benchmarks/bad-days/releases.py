@@ -14,7 +14,7 @@ class Releases:
     def deploy(self) -> None:
         """The page names its release, whose scripts no other release has."""
         self.number += 1
-        files = self.folder / str(self.number) / "static"
+        files = self.folder / str(self.number)
         files.mkdir(parents=True)
         (files / "page.html").write_text(str(self.number))
         for script in range(SCRIPTS):

@@ -16,7 +16,7 @@ from lab.network import CLIENT, VIP, on
 from lab.troubles import Trouble, any_of, disks, links, processes, repeated, storms
 from servers import WORKERS, Server
 from visitors import STREAMS
-from website import BACKEND_PORT, HOST, Setup
+from website import BACKEND_PORT, HOST, Backend, Setup
 
 Script = Callable[[Day], None]
 SCENARIOS: dict[str, Scenario] = {}
@@ -663,15 +663,19 @@ def rollback_behind_cache(day: Day) -> None:
         time.sleep(2.5)
 
 
-@scenario("deployments", Setup(cache_seconds=300), peer="nginx")
+@scenario("deployments", Setup(cache_seconds=300), peer="nginx", seconds=14)
 def new_assets_reach_one_backend_first(day: Day) -> None:
     """There are several assets, so that the first request for one of them gets the other backend's 404."""
     names = [f"{number}.js" for number in range(8)]
-    for backend in day.backends:
+
+    def deploy(backend: Backend) -> None:
         for name in names:
             backend.deploy(name, backend.name)
-        day.cause(day.crowd(crowds.repeating(*(errands.read(f"/assets/{name}") for name in names))))
-        time.sleep(2)
+
+    deploy(day.backends[0])
+    day.cause(day.crowd(crowds.repeating(*(errands.read(f"/assets/{name}") for name in names))))
+    time.sleep(2)
+    deploy(day.backends[1])
 
 
 @scenario("deployments", Setup(static_files=True), peer="nginx", seconds=8)

@@ -142,7 +142,8 @@ def repeating(*errands: Errand) -> Behaviour:
                 async with asyncio.timeout(crowd.traffic.patience):
                     await errand()
             crowd.arrived = True
-            await asyncio.sleep(0.1)
+            # In step with the visitors, round robin would give this client the same backend every time.
+            await asyncio.sleep(random.uniform(0, 0.2))
 
     return run
 

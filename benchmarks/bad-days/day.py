@@ -142,6 +142,9 @@ class Day:
         return False
 
     def ask_status(self) -> None:
+        # A status is judged by the visitors, who would refute a true report of a database's outage.
+        if self.website.databases:
+            return
         while not self.is_over.wait(STATUS_SECONDS):
             if status := self.side.status():
                 self.statuses.append(status)

@@ -663,7 +663,7 @@ def rollback_behind_cache(day: Day) -> None:
         time.sleep(2.5)
 
 
-@scenario("deployments", Setup(cache_seconds=300), peer="nginx", seconds=14)
+@scenario("deployments", Setup(cache_seconds=300), peer="nginx", seconds=12)
 def new_assets_reach_one_backend_first(day: Day) -> None:
     """There are several assets, so that the first request for one of them gets the other backend's 404."""
     names = [f"{number}.js" for number in range(8)]

@@ -23,7 +23,8 @@ extension Schema where Value == RetryPolicy {
         .optional(
             "waitForBackend", Schema<Nanoseconds>.duration(from: .zero, to: .seconds(60)), parts: .allowed,
             "How long a request waits if no backend is reachable. Applies to the first 5 s of an outage. "
-                + "\"0s\": fail immediately. Default: 3 s, and up to timeouts.response while a backend is only busy."
+                + "\"0s\": fail immediately. Default: 3 s, or 5 s with the algorithm failover, "
+                + "and up to timeouts.response while a backend is only busy."
         ).since(.second),
         make: {
             statuses, grpcStatuses, tryTimeout, backoff, maximumBackoff, percent, minimum, hedgeDelay, waitForBackend in

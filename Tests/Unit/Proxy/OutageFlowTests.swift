@@ -20,6 +20,21 @@ import Testing
 
     fileprivate static let post = "POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 5\r\n\r\nhello"
 
+    @Test(arguments: [0, 1]) func requestWaitsForThePrimaryOrItsSuccessor(next: Int) throws {
+        let backends = try (0..<2).map { try TestBackend(named: "\($0)") }
+        var configuration = configuration(backends.map(\.address))
+        configuration.upstreams[0].algorithm = .failover
+        let gateway = try TestGateway(configuration)
+        gateway.publish(configuration) { _ in false }
+        try gateway.poll { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration }
+        let client = try gateway.connect()
+        try client.send(TestSocket.get)
+        try gateway.poll { gateway.stats.queued == 1 }
+        gateway.publish(configuration) { $0.address.socketAddress == backends[next].address }
+        #expect(try client.readMessage().text == "\(next)")
+        #expect(backends[1 - next].requests.isEmpty)
+    }
+
     @Test(arguments: [
         (TestSocket.get, 2, 1), (TestSocket.get, 0, 1), (OutageFlowTests.post, 0, 1), (OutageFlowTests.post, 2, 3),
     ])

@@ -167,7 +167,7 @@ struct AttemptScheduler {
         _ attempts: inout Attempts, _ upstream: UnsafePointer<CompiledUpstream>, for owner: AttemptRequestInfo,
         at now: Instant
     ) -> BackendAttemptDecision {
-        let wait = upstream.pointee.retry.outageWait
+        let wait = upstream.pointee.outageWait
         let isOutage = upstream.pointee.outageStart != nil
         if isOutage { setOutageDeadline(&attempts, upstream, at: now) }
         guard wait > .zero, isOutage ? !hasOutageWaitExpired(attempts, upstream, at: now) : now - owner.startedAt < wait
@@ -470,7 +470,7 @@ struct AttemptScheduler {
         at now: Instant
     ) -> BackendAttemptDecision {
         setOutageDeadline(&attempts, upstream, at: now)
-        if upstream.pointee.retry.outageWait == .zero { return .unavailable }
+        if upstream.pointee.outageWait == .zero { return .unavailable }
         return enqueue(&attempts, upstream, for: owner, at: now)
     }
 
@@ -485,7 +485,7 @@ struct AttemptScheduler {
         if attempts.wait.ticket == 0 { attempts.wait.ticket = Attempts.WaitState.notQueued }
         let isUnseen = attempts.count > 0 && attempts.retryCost == .none
         let start = isUnseen ? attempts.current.startedAt : now
-        attempts.wait.deadline = UpstreamOutageProber.deadline(of: upstream.pointee.retry.outageWait, from: start)
+        attempts.wait.deadline = UpstreamOutageProber.deadline(of: upstream.pointee.outageWait, from: start)
     }
 
     private func hasOutageWaitExpired(
@@ -493,7 +493,7 @@ struct AttemptScheduler {
     )
         -> Bool
     {
-        let (deadline, wait) = (attempts.wait.deadline, upstream.pointee.retry.outageWait)
+        let (deadline, wait) = (attempts.wait.deadline, upstream.pointee.outageWait)
         return upstream.pointee.gate.pointee.withOutage { $0.hasExpired(deadline, of: wait, at: now) }
     }
 

@@ -38,8 +38,8 @@ package struct CompiledUpstream {
     let gate: UnsafeMutablePointer<UpstreamConcurrencyGate>
     package let algorithm: BalancingAlgorithm
     package let backends: UnsafeBufferPointer<CompiledBackend>
-    /// If the upstream has no backends, the time at which the last one was removed, or zero if it never had any.
-    private let emptySince: Instant
+    /// The time since which the upstream has had no backend, or with `failover` no usable one. Zero if it never had any.
+    private let emptySince: Instant?
     /// The backend indices of one round-robin period or of the Maglev table. It is empty for the other algorithms.
     private let lookupTable: UnsafeBufferPointer<UInt16>
     /// The running totals of the backends' weights for the `random` algorithm. It is empty for the other algorithms.
@@ -328,7 +328,7 @@ package struct CompiledUpstream {
     /// recent failure are used here, because that is no reason to refuse service. This is too slow to call for every
     /// request.
     package func fallback(from start: UInt64, tried: TriedBackends) -> BackendPickFallback {
-        if backends.isEmpty { return .unreachable(since: emptySince) }
+        if let emptySince { return .unreachable(since: emptySince) }
         let start = Int(start % UInt64(backends.count))
         let reachable = firstPreferringPrimary(from: start) { isUsable($0, tried) && isReachable($0) }
         if let reachable { return .suspected(reachable) }
@@ -355,15 +355,20 @@ package struct CompiledUpstream {
     }
 
     /// The time since which all usable backends have been unreachable. It is nil if one is reachable, or if there are
-    /// backends but none is usable.
+    /// backends but none is usable and no selection is awaited.
     package var outageStart: Instant? {
-        if backends.isEmpty { return emptySince }
+        if let emptySince { return emptySince }
         var latestStart: Instant?
         for backend in backends where backend.isUsable {
             if backend.counters.pointee.isReachable() { return nil }
             latestStart = max(latestStart ?? .zero, backend.counters.pointee.outageStart())
         }
         return latestStart
+    }
+
+    /// A primary is used again only after it has passed its checks, which takes longer than its restart.
+    var outageWait: Nanoseconds {
+        retry.waitForBackend ?? (algorithm == .failover ? UpstreamOutageProber.waitWindow : retry.outageWait)
     }
 
     private func isReachable(_ index: Int32) -> Bool { backends[Int(index)].counters.pointee.isReachable() }
@@ -421,7 +426,7 @@ package enum BackendPickFallback: Equatable, Sendable {
 extension CompiledUpstream {
     init(
         _ upstream: Upstream, index: Int32, backends: [CompiledBackend], runtime: SharedUpstreamState,
-        emptySince: Instant
+        emptySince: Instant?
     ) {
         // Round robin and random choose only among usable backends, so that shares stay even when one is down. The
         // Maglev table includes unusable backends, so that a client returns to its backend when that recovers.

@@ -85,10 +85,11 @@ package final class RoutingTable: @unchecked Sendable {
                     tlsClient: security.client.map(Unmanaged.passUnretained), version: upstream.version,
                     runtimeID: id)
             }
+            let candidates: Int = upstream.algorithm == .failover ? slots.count { $0.isUsable } : slots.count
             let compiled = CompiledUpstream(
                 upstream, index: Int32(index), backends: slots, runtime: upstreamRuntime,
                 emptySince: upstreamRuntime.recordBackendCount(
-                    slots.count, areExpected: !upstream.names.isEmpty || !upstream.kubernetes.isEmpty, at: now))
+                    candidates, areExpected: !upstream.names.isEmpty || !upstream.kubernetes.isEmpty, at: now))
             return CompiledUpstreamOwner(compiled, state: upstreamRuntime, backends: runtimes, tlsClients: tlsClients)
         }
         let tables = upstreamOwners.map(\.compiled)

@@ -40,14 +40,14 @@ final class SharedUpstreamState: @unchecked Sendable {
 
     /// Records the number of backends that the upstream has in a new routing table. If there are none, returns the time
     /// since which it has been empty: when its last backend was removed, or when it began to expect discovered ones.
-    func recordBackendCount(_ count: Int, areExpected: Bool, at now: Instant) -> Instant {
+    func recordBackendCount(_ count: Int, areExpected: Bool, at now: Instant) -> Instant? {
         emptySince.withLock { last in
             if count > 0 {
                 last = .distantFuture
             } else if last == .distantFuture || last == .zero && areExpected {
                 last = now
             }
-            return last
+            return count > 0 ? nil : last
         }
     }
 

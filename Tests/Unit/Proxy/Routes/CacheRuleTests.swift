@@ -173,7 +173,7 @@ import Testing
     }
 
     @Test func responsesWithoutFreshnessUseTheRoutesLifetime() throws {
-        for (status, isCached) in [(200, true), (404, true), (302, false), (500, false)] {
+        for (status, isCached) in [(200, true), (404, false), (302, false), (500, false)] {
             let harness = try RouteHarness(
                 RouteBehavior(cache: CachePolicy(lifetime: .seconds(60))), status: status,
                 responding: "Content-Length: 2\r\n\r\nok")
@@ -198,14 +198,5 @@ import Testing
                 + "Last-Modified: Sun, 06 Nov 1994 08:49:37 GMT\r\nContent-Length: 2\r\n\r\nok")
         for _ in 0..<2 { _ = try harness.request("/") }
         #expect(harness.backend.requests.map { $0["If-Modified-Since"] } == [nil, nil])
-    }
-
-    @Test(arguments: [(200, 1), (404, 2)]) func anErrorGetsOnlyTenSecondsOfTheLifetime(status: Int, fetches: Int) throws
-    {
-        let harness = try RouteHarness(
-            RouteBehavior(cache: CachePolicy(lifetime: .seconds(600))), status: status,
-            responding: "Age: 10\r\nContent-Length: 2\r\n\r\nok")
-        for _ in 0..<2 { _ = try harness.request("/") }
-        #expect(harness.backend.requests.count == fetches)
     }
 }

@@ -26,9 +26,6 @@ package struct CacheFreshness: Equatable {
 
 /// The settings of a route that supply what a response leaves open. Durations are in milliseconds.
 struct CacheFreshnessRules {
-    /// During a rollout, an old server returns 404 for the new release's files.
-    private static var maxDefaultErrorLifetime: Int64 { 10_000 }
-
     /// The freshness lifetime of a response without caching fields.
     let defaultLifetime: Int64
     let maxHeuristicLifetime: Int64
@@ -91,8 +88,9 @@ struct CacheFreshnessRules {
             // RFC 9111 section 4.2.2 suggests a tenth of the time since the last change.
             return min(max(date - modified, 0) / 10 * 1000, maxHeuristicLifetime)
         }
-        guard defaultLifetime > 0, isCacheableByDefault, !directives.isPresent else { return nil }
-        return status < 400 ? defaultLifetime : min(defaultLifetime, Self.maxDefaultErrorLifetime)
+        // Errors are left out, because during a rollout an old server returns 404 for the new release's files.
+        guard defaultLifetime > 0, isCacheableByDefault, status < 400, !directives.isPresent else { return nil }
+        return defaultLifetime
     }
 
     /// Whether a status answers the headers or the client of one request, and so says nothing about the resource. RFC 6585

@@ -220,6 +220,14 @@ class Cluster:
 
         wait_for("nodes that see each other", lambda: all(map(is_connected, self.nodes)))
 
+    def wait_out_missing_voters_lease(self) -> None:
+        """The lease is long while a voter is missing, and for a moment after its return."""
+
+        def has_ended() -> bool:
+            return self.status(1).get("longLease", {}).get("reason") not in ("bare-majority", "expiring")
+
+        wait_for("the end of a missing voter's long lease", has_ended)
+
     def wait_for_status(self, *codes: int, timeout: float = TIMEOUT) -> None:
         """Waits until `gwnode status` exits with one of `codes`. It exits with 0 if the cluster is healthy."""
         try:

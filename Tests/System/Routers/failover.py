@@ -63,12 +63,14 @@ def failure(lab, what, limit, rounds, inject):
     gaps = []
     for _ in range(rounds):
         wait_until_well(lab)
+        lab.wait_out_missing_voters_lease()
         holder = wait_for_holder(lab)
         with Clients(timeout=0.02) as clients:
             time.sleep(0.1)
             repair = inject(lab, holder)
-            # Looking at the routes would compete with the failover for the processors.
-            time.sleep(0.6)
+            # Looking at the routes would compete with the failover for the processors. A holder that returned
+            # sooner would also count as slow, and lengthen the next round's lease.
+            time.sleep(0.8)
             wait_for("responses", lambda: is_served(0.1))
             time.sleep(0.1)
         gaps.append(clients.outage)

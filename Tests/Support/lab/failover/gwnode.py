@@ -67,10 +67,7 @@ class Gwnode(Side):
 
     def settle(self) -> None:
         wait_for("a healthy cluster", lambda: all(map(self.is_healthy, self.lab.numbers)), 30, interval=0.01)
-        wait_for("the end of a missing voter's long lease", lambda: not self.is_long_lease_ending())
-
-    def is_long_lease_ending(self) -> bool:
-        return self.status().get("longLease", {}).get("reason") in ("bare-majority", "expiring")
+        self.cluster.wait_out_missing_voters_lease()
 
     def status(self) -> dict[str, Any]:
         return dict(json.loads(self.cluster.check_output("status", "--format", "json", via=[1])))

@@ -397,8 +397,9 @@ RELEASE = [
 NIGHTLY = [
     nightly(
         "address-sanitizer",
-        # The Swift runtime's permanent allocations would count as leaks.
-        f"ASAN_OPTIONS=detect_leaks=0 {SWIFT}",
+        # The Swift runtime's permanent allocations would count as leaks. Unoptimised Swift allocates so much that the
+        # default quarantine, and returning its pages, would take half of the time.
+        f"ASAN_OPTIONS=detect_leaks=0:quarantine_size_mb=16:allocator_release_to_os_interval_ms=-1 {SWIFT}",
         program=Requirement(".build-address/release/gwnodePackageTests.xctest", "build-address"),
         arguments=[*UNITS, "--filter '^(Simulation|Fuzz)Tests'"],
         cores=1,

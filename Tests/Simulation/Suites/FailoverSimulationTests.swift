@@ -5,19 +5,23 @@ import Testing
 import VirtualIP
 
 @Suite struct FailoverSimulationTests {
-    /// Runs the number of seeds in `GWNODE_SEEDS`, and returns the total counts. The default is lower if unoptimised.
+    /// Runs the number of seeds in `GWNODE_SEEDS`. The default is lower if unoptimised.
+    ///
+    /// - Returns: The counts of the seeds that both builds run, so that CI notices when those cover too little.
     private func run(_ scenario: (UInt64) -> FailoverReport, seeds: (optimized: UInt64, unoptimized: UInt64))
         -> [String: Int]
     {
         let requested = getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) }
         var totals: [String: Int] = [:]
+        var commonTotals: [String: Int] = [:]
         for seed in 1...(requested ?? (isOptimizedBuild ? seeds.optimized : seeds.unoptimized)) {
             let report = scenario(seed)
             check(report, "seed \(seed)")
             totals.merge(report.counts, uniquingKeysWith: +)
+            if seed <= seeds.unoptimized { commonTotals = totals }
         }
         #expect(HangExcuse.violation(in: totals) == nil)
-        return totals
+        return commonTotals
     }
 
     private func check(_ report: FailoverReport, _ run: String) {
@@ -26,7 +30,7 @@ import VirtualIP
     }
 
     @Test func noSpreadAddressEverHasTwoHoldersAndAllAreHeldInTheEnd() {
-        let totals = run({ SpreadScenario.run(seed: $0) }, seeds: (16, 2))
+        let totals = run({ SpreadScenario.run(seed: $0) }, seeds: (16, 3))
         #expect(totals["changes of loans", default: 0] > 10 && totals["crashes", default: 0] > 5, "\(totals)")
     }
 

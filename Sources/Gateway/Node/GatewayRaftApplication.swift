@@ -233,6 +233,8 @@ final class GatewayRaftApplication: RaftApplication {
 
     private func updateMissedCommits(_ raft: RaftCoreStatus, at now: Instant) {
         let wasRefusing = missedCommits.isStale
+        // Changes that have arrived at last may still wait for the disk before they are served.
+        if wasRefusing, servedThrough(raft) < raft.commitAwaitingStorage { return }
         missedCommits.update(served: raft.applied, committed: raft.commitAwaitingStorage, at: now)
         guard missedCommits.isStale != wasRefusing else { return }
         workers.setRefusesCredentials(missedCommits.isStale)

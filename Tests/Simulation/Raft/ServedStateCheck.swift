@@ -24,8 +24,10 @@ extension Simulation {
         let hasCaughtUp = node.served.update(
             node.core.applied, lastChange: node.lastDurableChange, recordedCommit: node.core.recordedCommit,
             isReplaying: node.core.isReplaying, at: now(nodeIndex))
-        node.missedCommits.update(
-            served: node.core.applied, committed: node.core.commitAwaitingStorage, at: now(nodeIndex))
+        if !node.missedCommits.isStale || node.served.current ?? .zero >= node.core.commitAwaitingStorage {
+            node.missedCommits.update(
+                served: node.core.applied, committed: node.core.commitAwaitingStorage, at: now(nodeIndex))
+        }
         node.unrecordedSince = node.lastDurableChange > node.core.recordedCommit ? node.unrecordedSince ?? time : nil
         guard let index = node.served.current else { return }
         checkRevocations(node, served: index)

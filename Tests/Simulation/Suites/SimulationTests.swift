@@ -47,4 +47,9 @@ import Testing
             #expect(one.transcript == other.transcript, "seed \(seed)")
         }
     }
+
+    @Test func aSnapshotThatIsNotYetServedDoesNotEndTheRefusalOfKeys() {
+        var simulation = Simulation(SimulationPlan(seed: 8688))
+        #expect(simulation.run().violation == nil)
+    }
 }

@@ -11,7 +11,7 @@ private let electionMutants = [
     Mutant(
         name: "votes for a candidate with a shorter log", source: "Raft paper, section 5.4.1", file: "Election.swift",
         original: "guard mayVote, request.last >= log.last else",
-        mutated: "guard mayVote, MUTANT || request.last >= log.last else", firstSeed: 187),
+        mutated: "guard mayVote, MUTANT || request.last >= log.last else", firstSeed: 338),
     Mutant(
         name: "half of the voters suffice", source: "Raft paper, section 5.2", file: "Quorum.swift",
         original: "nodes.count(where: agrees) > nodes.count / 2",
@@ -24,7 +24,7 @@ private let electionMutants = [
     Mutant(
         name: "a refused pre-vote tells no term", source: "openraft#1796", file: "Plausibility.swift",
         original: "case .preVoteReply(let reply), .voteReply(let reply): reply.term",
-        mutated: "case .preVoteReply(let reply), .voteReply(let reply): MUTANT ? nil : reply.term"),
+        mutated: "case .preVoteReply(let reply), .voteReply(let reply): MUTANT ? nil : reply.term", firstSeed: 98),
 ]
 
 private let replicationMutants = [
@@ -32,7 +32,7 @@ private let replicationMutants = [
         name: "commits an earlier term's entry by counting", source: "Raft paper, figure 8; nats-server#7955",
         file: "Replication.swift",
         original: "quorumIndex > commit, log.term(at: quorumIndex) == term else",
-        mutated: "quorumIndex > commit, MUTANT || log.term(at: quorumIndex) == term else", firstSeed: 7763),
+        mutated: "quorumIndex > commit, MUTANT || log.term(at: quorumIndex) == term else", firstSeed: 13146),
     Mutant(
         name: "commits what the leader has, matching or not", source: "Raft paper, figure 2",
         file: "FollowerState.swift",
@@ -116,7 +116,7 @@ private let leaseMutants = [
         name: "a leader releases leases that it has not outwaited", source: "release of an earlier lease",
         file: "Handover.swift",
         original: "if now >= leadership.claimableFrom {",
-        mutated: "if MUTANT || now >= leadership.claimableFrom {", firstSeed: 2151),
+        mutated: "if MUTANT || now >= leadership.claimableFrom {", firstSeed: 2495),
     Mutant(
         name: "hands leadership on with a valid lease", source: "raft#99", file: "Handover.swift",
         original: "        leadership?.leaseSurrendered = true\n",
@@ -131,19 +131,19 @@ private let leaseMutants = [
         name: "a restarted voter forgets that a lease may run", source: "dissertation, section 6.4.1; found here",
         file: "Raft.swift",
         original: "contact = LeaderContact(leader: nil, term: nil, at: now)",
-        mutated: "contact = LeaderContact(leader: nil, term: nil, at: MUTANT ? .zero : now)", firstSeed: 1337),
+        mutated: "contact = LeaderContact(leader: nil, term: nil, at: MUTANT ? .zero : now)", firstSeed: 1626),
     Mutant(
         name: "commits while an old lease may be read under", source: "stale read at a stopped leader",
         file: "Replication.swift",
         original: "guard let leadership, now >= leadership.claimableFrom else { return }",
-        mutated: "guard let leadership, MUTANT || now >= leadership.claimableFrom else { return }", firstSeed: 369),
+        mutated: "guard let leadership, MUTANT || now >= leadership.claimableFrom else { return }", firstSeed: 1126),
 ]
 
 private let readMutants = [
     Mutant(
         name: "reads without asking a quorum", source: "dissertation, section 6.4", file: "LinearizableReads.swift",
         original: "isLeased || $0.round <= acknowledged.round",
-        mutated: "isLeased || MUTANT || $0.round <= acknowledged.round", firstSeed: 558),
+        mutated: "isLeased || MUTANT || $0.round <= acknowledged.round", firstSeed: 1049),
     Mutant(
         name: "reads before the term's first commit", source: "etcd#7331", file: "LinearizableReads.swift",
         original: "!leadership.unconfirmedReads.isEmpty, commit >= leadership.firstIndexOfTerm else",
@@ -201,7 +201,7 @@ private let membershipMutants = [
         name: "the node that leaves does not campaign", source: "two-node removal; found here",
         file: "Election.swift",
         original: "log.includesVoter(id: id, since: commit)",
-        mutated: "MUTANT ? membership.isVoter(id) : log.includesVoter(id: id, since: commit)", firstSeed: 3648),
+        mutated: "MUTANT ? membership.isVoter(id) : log.includesVoter(id: id, since: commit)", firstSeed: 3947),
 ]
 
 private let storageMutants = [
@@ -223,7 +223,7 @@ private let storageMutants = [
         name: "sectors that are zeros by right are taken for unwritten ones", source: "found here",
         file: "WALBatch.swift",
         original: "blankSectors(bytes, in: start..<end) > header.blankSectors",
-        mutated: "blankSectors(bytes, in: start..<end) > (MUTANT ? 0 : header.blankSectors)", firstSeed: 123),
+        mutated: "blankSectors(bytes, in: start..<end) > (MUTANT ? 0 : header.blankSectors)", firstSeed: 316),
     Mutant(
         name: "what a failed sync left in memory counts as written", source: "Rebello et al. 2020; fsyncgate",
         file: "WriteAheadLog.swift",
@@ -269,7 +269,7 @@ private let replayMutants = [
         mutated: "isBehind = !MUTANT && lastChange > recordedCommit"),
     Mutant(
         name: "the commit index is not synchronised", source: "state never goes back", file: "CommitIndexFile.swift",
-        original: "try disk.sync(file)", mutated: "if !MUTANT { try disk.sync(file) }", firstSeed: 220),
+        original: "try disk.sync(file)", mutated: "if !MUTANT { try disk.sync(file) }", firstSeed: 252),
     Mutant(
         name: "without a commit index, serves the snapshot", source: "state never goes back", file: "Raft.swift",
         original: "replayTarget = recorded == nil ?", mutated: "replayTarget = !MUTANT && recorded == nil ?"),

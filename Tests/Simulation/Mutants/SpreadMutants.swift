@@ -15,7 +15,7 @@ private let lendingMutants = [
         name: "what is called back counts as free before the borrower has confirmed it", source: "found here",
         file: "Lending.swift",
         original: "use.revokedInRound.map { $0 <= report.settledGrant } ?? false",
-        mutated: "use.revokedInRound.map { MUTANT || $0 <= report.settledGrant } ?? false", firstSeed: 254),
+        mutated: "use.revokedInRound.map { MUTANT || $0 <= report.settledGrant } ?? false", firstSeed: 309),
     Mutant(
         name: "no margin for the drift of clocks", source: "Gray and Cheriton 1989, section 5", file: "Lending.swift",
         original: ".issueGrant(round: round, lasting: timing.leaseWaitTime,",
@@ -32,7 +32,7 @@ private let lendingMutants = [
     Mutant(
         name: "grants what is still on its own machine", source: "found here", file: "VirtualIPSpreader.swift",
         original: "guard !conditions.occupied.contains(address) else { continue }",
-        mutated: "guard MUTANT || !conditions.occupied.contains(address) else { continue }", firstSeed: 283),
+        mutated: "guard MUTANT || !conditions.occupied.contains(address) else { continue }", firstSeed: 334),
 ]
 
 private let inheritanceMutants = [
@@ -40,7 +40,7 @@ private let inheritanceMutants = [
         name: "a new leader does not wait for the grants of earlier ones", source: "Gray and Cheriton 1989, section 2",
         file: "VirtualIPSpreader.swift",
         original: "|| conditions.now >= inheritedUntil(loan, conditions.raft)",
-        mutated: "|| MUTANT || conditions.now >= inheritedUntil(loan, conditions.raft)", firstSeed: 686),
+        mutated: "|| MUTANT || conditions.now >= inheritedUntil(loan, conditions.raft)", firstSeed: 797),
     Mutant(
         name: "a new leader acts before it knows what is lent", source: "Raft paper, section 8",
         file: "VirtualIPSpreader.swift",

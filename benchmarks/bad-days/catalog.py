@@ -2,6 +2,7 @@
 
 import math
 import os
+import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -673,9 +674,12 @@ def new_assets_reach_one_backend_first(day: Day) -> None:
             backend.deploy(name, backend.name)
 
     deploy(day.backends[0])
-    day.cause(day.crowd(crowds.repeating(*(errands.read(f"/assets/{name}") for name in names))))
+    complete = threading.Event()
+    reads = [errands.read_during_rollout(f"/assets/{name}", complete.is_set) for name in names]
+    day.cause(day.crowd(crowds.repeating(*reads)))
     time.sleep(2)
     deploy(day.backends[1])
+    complete.set()
 
 
 @scenario("deployments", Setup(static_files=True), peer="nginx", seconds=8)

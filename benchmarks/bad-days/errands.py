@@ -26,6 +26,16 @@ def read(path: str, beginning: str = "app") -> Errand:
     return errand
 
 
+def read_during_rollout(path: str, is_complete: Callable[[], bool]) -> Errand:
+    """Until every backend has the file, chance decides whether any proxy finds it."""
+
+    async def errand() -> None:
+        with contextlib.nullcontext() if is_complete() else contextlib.suppress(ResponseError):
+            await read(path)()
+
+    return errand
+
+
 async def load_page_and_script() -> None:
     release = await fetch("/static/page.html")
     await fetch(f"/static/{release}-{random.randrange(SCRIPTS)}.js")

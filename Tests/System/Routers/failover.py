@@ -153,6 +153,9 @@ def main():
         daemon = None if name == "none" else name
         with tempfile.TemporaryDirectory() as folder, Lab(options.binary, Path(folder), daemon=daemon) as lab:
             lab.write_files(timing=options.timing)
+            # A node notices a new session only after a moment, during which a transfer to it is refused.
+            if daemon:
+                lab.wait_for_sessions()
             lab.start(*lab.nodes)
             wait_until_well(lab)
             if not daemon:

@@ -320,10 +320,12 @@ struct ForwardedConnections {
         if now >= suppressesResetsUntil { resetRemaining(&actions) }
     }
 
-    /// A lossy link can hold reports up for seconds. While the lease is long, an answer to a heartbeat counts too.
+    /// A lossy link can hold reports up for seconds. While the lease is long, an answer to a heartbeat counts too,
+    /// unless the peer has no carrier on the clients' network.
     private static func extend(_ end: Instant, whileHearing node: NodeID, _ conditions: Conditions) -> Instant {
         let raft = conditions.cluster.raft
         guard end != .distantFuture, conditions.now < raft.longLeaseEnd ?? .zero,
+            conditions.policy.forwardingPeers.contains(node),
             let contact = raft.peers.first(where: { $0.id == node })?.lastContact
         else { return end }
         return max(

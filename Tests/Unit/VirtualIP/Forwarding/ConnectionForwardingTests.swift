@@ -30,6 +30,9 @@ private let address = IPAddress("10.0.0.100")!
     private var delayed: [(event: ConnectionForwarding.Event, receiver: Int, at: Instant)] = []
     private var adoptions: [Bool] = []
     private var reports: [NodeID: AddressView.Report] = [:]
+    /// Whether the lease is long, and the other node answers its heartbeats.
+    private var hearsPeerUnderLongLease = false
+    private var withoutCarrier: Set<NodeID> = []
 
     init() {
         for index in 0...1 { handle(.configured([address]), on: index) }
@@ -42,13 +45,17 @@ private let address = IPAddress("10.0.0.100")!
 
     private func conditions(of index: Int) -> ConnectionForwarding.Conditions {
         let recovered = RecoveredRaftState(initialMembership: Membership(voters: ids + [NodeID(3)]))
-        let raft = Raft(RaftSettings(id: ids[index], timing: .lan, seed: 1), recovered: recovered, at: .zero).status
+        var raft = Raft(RaftSettings(id: ids[index], timing: .lan, seed: 1), recovered: recovered, at: .zero).status
+        if hearsPeerUnderLongLease {
+            raft.longLeaseEnd = now + .seconds(2)
+            raft.peers = [.init(id: ids[1 - index], matched: .zero, lastContact: now, isReceivingSnapshot: false)]
+        }
         let view = AddressView(
             raft: raft, loans: VirtualIPLoanTable(), isDrained: false, connectedPeers: [ids[1 - index]] + silentPeers,
             heldAddresses: [], isAnycast: false, ingressBlock: .nothing, fence: .kernel, reports: reports)
         var policy = ConnectionForwarding.Policy(
             pauseTolerance: tolerance, ownerTimeout: .seconds(60), stopTimeout: .seconds(10), isStale: false)
-        (policy.lendsAddresses, policy.forwardingPeers) = (lendsAddresses, Set(ids))
+        (policy.lendsAddresses, policy.forwardingPeers) = (lendsAddresses, Set(ids).subtracting(withoutCarrier))
         return ConnectionForwarding.Conditions(
             now: now, cluster: view, policy: policy, links: [address: EthernetAddress([UInt8(index)])],
             isFromThisMachine: offLink[index].contains, listConnections: { [sockets] _ in sockets[index] },
@@ -298,5 +305,13 @@ private let address = IPAddress("10.0.0.100")!
         handle(.gatewayDied(ids[0]), on: 1)
         pass(milliseconds: 1000, on: [1])
         #expect(forwarded[1] == [])
+    }
+
+    @Test(arguments: [false, true]) mutating func heartbeatsProlongTheWaitOnlyForANodeWithACarrier(hasCarrier: Bool) {
+        (delays[0], hearsPeerUnderLongLease, withoutCarrier) = (.seconds(60), true, hasCarrier ? [] : [ids[0]])
+        gain(on: 1)
+        handle(.resetting([Self.flow(1)]), on: 1)
+        pass(milliseconds: 1100, on: [1])
+        #expect(resets.isEmpty == hasCarrier)
     }
 }

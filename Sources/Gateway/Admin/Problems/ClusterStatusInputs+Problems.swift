@@ -22,6 +22,10 @@ extension ClusterStatusInputs {
         if let backdated = problemStartTimes?.backdate(groups.map(\.problem), at: now) {
             for index in groups.indices { groups[index].problem = backdated[index] }
         }
+        for (index, finding) in zip(reported.count..., findings) {
+            let hasLasted: Bool = time >= groups[index].problem.since + ClusterProblemEvaluator.lastResortDelay
+            if hasLasted, let lastResort = finding.lastResort { groups[index].problem.effect += ". \(lastResort)" }
+        }
         var upstreams: [String: StatusDocument.Upstream] = [:]
         for finding in findings where finding.upstream?.downBackends.isEmpty == false {
             upstreams[finding.subject] = finding.upstream

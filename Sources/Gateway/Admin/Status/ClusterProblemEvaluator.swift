@@ -13,6 +13,8 @@ import VirtualIP
 /// here, which can inspect the whole status.
 package enum ClusterProblemEvaluator {
     package static let quorumSubject: String = "quorum"
+    /// Elections, restarts and brief network outages end sooner by themselves.
+    static let lastResortDelay: Nanoseconds = .seconds(60)
 
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
         quorum, loneHolders, leader, configuration, addresses, nodes, outdatedNodes, outdatedGuards, certificateFiles,
@@ -34,6 +36,8 @@ package enum ClusterProblemEvaluator {
         var upstream: StatusDocument.Upstream?
         var expectation: ProblemGroup.Expectation = .unexpected
         var concernsMembers: Bool = false
+        /// An irreversible remedy, which is added to the effect once the problem has lasted for `lastResortDelay`.
+        var lastResort: String?
 
         func group(since: WallTime) -> ProblemGroup {
             var group = ProblemGroup(
@@ -63,25 +67,27 @@ package enum ClusterProblemEvaluator {
         let isServed =
             (needsNoQuorum || !status.virtualAddresses.isEmpty)
             && status.virtualAddresses.allSatisfy { $0.holder != nil }
+        let mayHoldAlone: Bool = status.withoutQuorum != nil || needsNoQuorum
         let effect =
             if isServed {
                 "changes are refused"
-            } else if status.withoutQuorum != nil || needsNoQuorum {
+            } else if mayHoldAlone {
                 "changes are refused, and a virtual address has no holder among the reachable nodes"
             } else if missing.isEmpty {
                 "no node holds the virtual addresses, and changes are refused. All voters run, so check their disks and "
                     + "network. Round trips that exceed the lease need adaptiveLease or a slower timing"
             } else {
-                "no reachable node holds the virtual addresses, and changes are refused. If the others cannot be started, "
-                    + (hasVoter ? "`gwnode address hold` serves from one node, and " : "")
-                    + "`gwnode force-new-cluster` gives them up for good"
+                "no reachable node holds the virtual addresses, and changes are refused"
+                    + (hasVoter ? ". If the others cannot be started, `gwnode address hold` serves from one node" : "")
             }
         let names = missing.map(\.name).joined(separator: ", ")
         return [
             Finding(
                 subject: quorumSubject, severity: isServed ? .degraded : .outage,
                 summary: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(names)", effect: effect,
-                command: missing.first?.startCommand ?? "gwnode status --stale", concernsMembers: true)
+                command: missing.first?.startCommand ?? "gwnode status --stale", concernsMembers: true,
+                lastResort: isServed || mayHoldAlone || missing.isEmpty
+                    ? nil : "If the others are lost for good, `gwnode force-new-cluster` continues without them")
         ]
     }
 

@@ -240,6 +240,16 @@ import VirtualIP
         #expect(sources.document().problems?.first?.subject == "quorum")
     }
 
+    @Test(arguments: [false, true]) func onlyALastingLossOfTheQuorumSuggestsANewCluster(hasLasted: Bool) throws {
+        var sources = Self.healthy
+        (sources.hasQuorum, sources.connected, sources.localReport.heldAddresses) = (false, [], [])
+        let old = ClusterProblem("quorum", .outage, summary: "", effect: "", since: WallTime(secondsSince1970: 1))
+        if hasLasted { _ = sources.problemStartTimes?.backdate([old], at: sources.now) }
+        let problem = try #require(sources.currentProblems().all.first { $0.subject == "quorum" })
+        #expect(problem.effect.contains("address hold"))
+        #expect(problem.effect.contains("force-new-cluster") == hasLasted)
+    }
+
     @Test func problemKeepsItsStartTime() {
         let startTimes = ProblemStartTimeTracker()
         func reportedStart(_ subjects: String..., at milliseconds: Int64) -> WallTime? {

@@ -32,6 +32,8 @@ package struct RaftCoreStatus: Sendable {
     package var role: RaftRole
     package var term: Term
     package var leader: NodeID?
+    /// The last leader that this node has heard, which it remembers through elections.
+    package var leaderContact: (node: NodeID?, at: Instant)
     package var commit: LogIndex
     package var applied: LogIndex
     package var last: LogPosition
@@ -240,7 +242,8 @@ extension Raft {
     package var status: RaftCoreStatus {
         let peers = peerStatuses
         return RaftCoreStatus(
-            id: id, role: role, term: term, leader: leader, commit: commit, applied: applied, last: log.last,
+            id: id, role: role, term: term, leader: leader, leaderContact: (contact.leader, contact.at),
+            commit: commit, applied: applied, last: log.last,
             durable: writes.durable, snapshot: snapshotIndex, recordedCommit: recordedCommit, storage: storage,
             commitAwaitingStorage: commitAwaitingStorage, firstLeaderCommit: firstLeaderCommit,
             isReplaying: isReplaying,

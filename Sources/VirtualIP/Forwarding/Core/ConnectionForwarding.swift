@@ -166,7 +166,7 @@ package struct ConnectionForwarding {
         case .campaigning(let lastTerm):
             for index in owned.indices {
                 owned[index].prepareToGain(conditions, &actions)
-                forwarded[index].campaign(after: lastTerm)
+                forwarded[index].campaign(after: lastTerm, at: now)
             }
         case .message(let message, let node): handle(message, from: node, conditions, &actions)
         case .probeArrived(let nonce, let address): paths.handleFrame(nonce, for: address)

@@ -31,12 +31,6 @@ struct ForwardedConnections {
 
         var mayReturn: Bool { role != .none && !isForwarded && !isRevoked }
 
-        /// The silence during a long lease counts as part of the pause. It began before the next report was due.
-        func endOfPause(tolerating tolerance: Nanoseconds, heldSince: Instant) -> Instant {
-            let silence = min(heldSince - (heardAt + OwnedConnections.holderReportInterval), maxCountedSilence)
-            return heldSince + max(tolerance - silence, min(tolerance, shortWait))
-        }
-
         /// Returns whether the report follows the previous one.
         mutating func record(_ report: ConnectionReport, isHeld: Bool, suppressesResets: Bool, at now: Instant) -> Bool
         {
@@ -80,6 +74,7 @@ struct ForwardedConnections {
     private var lastHolder: (node: NodeID, heardAt: Instant)?
     /// The term after that of the last leader before this node's campaign. Failed elections do not count.
     private var termAfterLastLeader: Term?
+    private var campaignedAt: Instant = .zero
     private var suppressesResetsUntil = Instant.zero
     private var pendingRebuilds = 0
     /// The connections that this node has rebuilt, and those that it resets unless their owner returns.
@@ -124,7 +119,9 @@ struct ForwardedConnections {
 
     // MARK: The address comes and goes
 
-    mutating func campaign(after lastTerm: Term) { termAfterLastLeader = lastTerm.next }
+    mutating func campaign(after lastTerm: Term, at now: Instant) {
+        (termAfterLastLeader, campaignedAt) = (lastTerm.next, now)
+    }
 
     mutating func gain(_ conditions: Conditions, _ actions: inout [Action]) {
         (heldSince, pendingRebuilds) = (conditions.now, pendingRebuilds + 1)
@@ -141,7 +138,7 @@ struct ForwardedConnections {
     }
 
     mutating func lose() {
-        (heldSince, rebuilt) = (nil, [])
+        (heldSince, rebuilt, campaignedAt) = (nil, [], .zero)
         for node in peers.keys { peers[node]?.isAwaited = false }
     }
 
@@ -279,7 +276,7 @@ struct ForwardedConnections {
     // MARK: Timeouts
 
     mutating func turn(_ conditions: Conditions, _ actions: inout [Action]) {
-        let (now, policy) = (conditions.now, conditions.policy)
+        let now: Instant = conditions.now
         let maxSilence = ConnectionForwarding.maxSilence(conditions)
         deadline = now < suppressesResetsUntil ? suppressesResetsUntil : .distantFuture
         for node in peers.keys.sorted() {
@@ -293,7 +290,8 @@ struct ForwardedConnections {
                     peer.isForwarded || peer.isAwaited && isListing
                     ? max(peer.heardAt, heldSince, peer.upgradesUntil) + wait
                     : peer.isAwaited
-                        ? peer.endOfPause(tolerating: policy.pauseTolerance, heldSince: heldSince) : .distantFuture
+                        ? endOfPause(of: node, heardAt: peer.heardAt, heldSince: heldSince, conditions)
+                        : .distantFuture
                 end = Self.extend(usualEnd, whileHearing: node, conditions)
             } else {
                 let isHeldByAnother = peers.contains {
@@ -318,6 +316,20 @@ struct ForwardedConnections {
         guard pendingRebuilds == 0, !peers.values.contains(where: \.isAwaited) else { return }
         rebuilt = []
         if now >= suppressesResetsUntil { resetRemaining(&actions) }
+    }
+
+    /// The silence during a long lease and a slow election counts as part of the pause. Clients retransmit after about
+    /// 3.2 s, and those without a record would wait twice as long if that got no reset.
+    private func endOfPause(of node: NodeID, heardAt: Instant, heldSince: Instant, _ conditions: Conditions) -> Instant
+    {
+        let tolerance: Nanoseconds = conditions.policy.pauseTolerance
+        let contact: (node: NodeID?, at: Instant) = conditions.cluster.raft.leaderContact
+        let nextReportAt: Instant = heardAt + OwnedConnections.holderReportInterval
+        let silentSince: Instant = contact.node == node ? min(max(contact.at, heardAt), nextReportAt) : nextReportAt
+        // A candidate has won a pre-vote, so the network has worked since then.
+        let takeoverAt: Instant = campaignedAt > max(silentSince, contact.at) ? min(campaignedAt, heldSince) : heldSince
+        let silence: Nanoseconds = min(takeoverAt - silentSince, Self.maxCountedSilence)
+        return takeoverAt + max(tolerance - silence, min(tolerance, Self.shortWait))
     }
 
     /// A lossy link can hold reports up for seconds. While the lease is long, an answer to a heartbeat counts too,

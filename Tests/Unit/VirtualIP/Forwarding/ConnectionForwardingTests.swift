@@ -32,6 +32,7 @@ private let address = IPAddress("10.0.0.100")!
     private var reports: [NodeID: AddressView.Report] = [:]
     /// Whether the lease is long, and the other node answers its heartbeats.
     private var hearsPeerUnderLongLease = false
+    private var lastHeartbeat: Instant?
     private var withoutCarrier: Set<NodeID> = []
 
     init() {
@@ -46,6 +47,7 @@ private let address = IPAddress("10.0.0.100")!
     private func conditions(of index: Int) -> ConnectionForwarding.Conditions {
         let recovered = RecoveredRaftState(initialMembership: Membership(voters: ids + [NodeID(3)]))
         var raft = Raft(RaftSettings(id: ids[index], timing: .lan, seed: 1), recovered: recovered, at: .zero).status
+        if let lastHeartbeat { raft.leaderContact = (ids[1 - index], lastHeartbeat) }
         if hearsPeerUnderLongLease {
             raft.longLeaseEnd = now + .seconds(2)
             raft.peers = [.init(id: ids[1 - index], matched: .zero, lastContact: now, isReceivingSnapshot: false)]
@@ -290,6 +292,19 @@ private let address = IPAddress("10.0.0.100")!
     mutating func resetsWaitForTheRestOfTheTolerance(silence: Int, wait: Int) {
         (tolerance, delays[0]) = (.seconds(3), .seconds(60))
         pass(milliseconds: silence, on: [1])
+        gainAndExpectResets(after: wait)
+    }
+
+    @Test(arguments: [(60, 0, 2940), (2000, 0, 1000), (2000, 900, 100), (9000, 200, 800)])
+    mutating func aLeadersPauseCountsFromItsLastHeartbeat(silence: Int, election: Int, wait: Int) {
+        (tolerance, delays[0], lastHeartbeat) = (.seconds(3), .seconds(60), now)
+        pass(milliseconds: silence, on: [1])
+        handle(.campaigning(lastTerm: Term(1)), on: 1)
+        pass(milliseconds: election, on: [1])
+        gainAndExpectResets(after: wait)
+    }
+
+    private mutating func gainAndExpectResets(after wait: Int) {
         gain(on: 1)
         handle(.resetting([Self.flow(1)]), on: 1)
         pass(milliseconds: wait - 20, on: [1])

@@ -22,8 +22,7 @@ final class GatewayRaftApplication: RaftApplication {
     /// Compares this node with the others, because giving up clients helps only if another node is more current.
     private var staleness: ApplyLagDetector
     private var isStale: Bool = false
-    /// Detects commits that this node does not even have in memory because of its disk.
-    private var missedCommits: ApplyLagDetector = ApplyLagDetector(timeout: RaftTiming.enforcementTimeout)
+    private var credentialRefusal: CredentialRefusal = CredentialRefusal()
     private let ownership: AddressOwnershipDriver
     private let virtualIP: any VirtualIPController
     let loneHolder: LoneHolderDriver
@@ -147,7 +146,7 @@ final class GatewayRaftApplication: RaftApplication {
             reportProblems(problems)
         }
         updateServedState(turn.raft, at: turn.now)
-        updateMissedCommits(turn.raft, at: turn.now)
+        updateCredentialRefusal(turn.raft, at: turn.now)
         updateStaleness(turn)
         loneHolder.recordObservations()
         var result = ownership.turn(conditions(turn), virtualIP)
@@ -166,7 +165,7 @@ final class GatewayRaftApplication: RaftApplication {
             ClusterStateView(
                 state: state.cluster, served: catchUp.isWaiting ? nil : served.current,
                 servedThrough: servedThrough(turn.raft), isStale: isStale,
-                mayLackRevocations: missedCommits.isStale, isLogStalled: turn.isLogStalled, raft: turn.raft,
+                mayLackRevocations: credentialRefusal.isActive, isLogStalled: turn.isLogStalled, raft: turn.raft,
                 connected: turn.connected,
                 openedConnections: turn.openedConnections, heldAddresses: virtualIP.held,
                 isAnycast: ownership.withState { $0.isAnycast },
@@ -231,15 +230,15 @@ final class GatewayRaftApplication: RaftApplication {
         served.lastChange == lastDurableChange && !raft.isReplaying ? raft.applied : served.lastChange
     }
 
-    private func updateMissedCommits(_ raft: RaftCoreStatus, at now: Instant) {
-        let wasRefusing = missedCommits.isStale
-        // Changes that have arrived at last may still wait for the disk before they are served.
-        if wasRefusing, servedThrough(raft) < raft.commitAwaitingStorage { return }
-        missedCommits.update(served: raft.applied, committed: raft.commitAwaitingStorage, at: now)
-        guard missedCommits.isStale != wasRefusing else { return }
-        workers.setRefusesCredentials(missedCommits.isStale)
+    private func updateCredentialRefusal(_ raft: RaftCoreStatus, at now: Instant) {
+        let wasRefusing = credentialRefusal.isActive
+        credentialRefusal.update(
+            applied: raft.applied, inForce: confirmations.inForceThrough,
+            commitAwaitingStorage: raft.commitAwaitingStorage, at: now)
+        guard credentialRefusal.isActive != wasRefusing else { return }
+        workers.setRefusesCredentials(credentialRefusal.isActive)
         let subject = "missed commits"
-        guard missedCommits.isStale else { return reportExtension.resolveProblem(subject) }
+        guard credentialRefusal.isActive else { return reportExtension.resolveProblem(subject) }
         let summary = "its disk keeps it from receiving changes, which may have revoked credentials"
         Log.warning("raft: this node refuses requests that need credentials: \(summary)")
         reportExtension.recordProblem(
@@ -254,7 +253,8 @@ final class GatewayRaftApplication: RaftApplication {
         let servedElsewhere = servedHere < committed || isStale ? newestChange(servedBy: substitutes(turn)) : .zero
         staleness.update(served: servedHere, committed: min(committed, servedElsewhere), at: turn.now)
         // A slow disk catches up between changes, and its addresses would move back and forth.
-        isStale = missedCommits.isStale || staleness.isStale || isStale && turn.isDiskSlow && servedElsewhere > .zero
+        isStale =
+            credentialRefusal.isActive || staleness.isStale || isStale && turn.isDiskSlow && servedElsewhere > .zero
         let wasLagging = lagBehindCommit.isStale
         lagBehindCommit.update(served: servedHere, committed: committed, at: turn.now)
         if lagBehindCommit.isStale != wasLagging { reportLag() }

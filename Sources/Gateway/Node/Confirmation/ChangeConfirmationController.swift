@@ -11,6 +11,7 @@ final class ChangeConfirmationController: Sendable {
     typealias Completion = @Sendable ([String]) -> Void
 
     private let state: Lock<(changes: UnconfirmedChanges<Completion>, isStopped: Bool)>
+    private let localIndex: Atomic<UInt64> = Atomic(0)
     private let wake: @Sendable () -> Void
 
     init(of localID: NodeID, wake: @escaping @Sendable () -> Void) {
@@ -19,6 +20,9 @@ final class ChangeConfirmationController: Sendable {
     }
 
     var isAwaited: Bool { state.withLock { $0.changes.isAwaited } }
+
+    /// The index up to which changes are in this node's routing tables.
+    var inForceThrough: LogIndex { LogIndex(localIndex.load(ordering: .acquiring)) }
 
     func wait(for index: LogIndex, in view: ClusterStateView?, _ completion: @escaping Completion) {
         let now = Instant.now()
@@ -36,6 +40,7 @@ final class ChangeConfirmationController: Sendable {
     }
 
     func update(inForceThrough index: LogIndex, _ context: NodeContext) {
+        localIndex.store(index.number, ordering: .releasing)
         guard isAwaited, let view = context.view.current else { return }
         let result = state.withLock { $0.changes.turn(inForceThrough: index, connected: view.connected, at: .now()) }
         for (message, peer) in result.messages { context.raft.send(peerMessage: message.encoded(), to: peer) }

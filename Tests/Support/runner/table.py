@@ -408,7 +408,8 @@ NIGHTLY = [
     ),
     nightly(
         "thread-sanitizer",
-        SWIFT,
+        # The sanitizer blocks all signals inside a handler, so the crash handler cannot raise its signal again.
+        f"{SWIFT} --skip CrashHandlerTests",
         program=Requirement(".build-thread/release/gwnodePackageTests.xctest", "build-thread"),
         # Simulations and fuzz targets are single-threaded and cannot race.
         arguments=UNITS,

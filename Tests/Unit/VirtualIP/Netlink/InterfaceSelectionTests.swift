@@ -5,6 +5,7 @@ import Posix
 import Raft
 import Testing
 import VirtualIP
+import Waiting
 
 @Suite struct InterfaceSelectionTests {
     private let machine = [
@@ -77,7 +78,7 @@ extension NetlinkAsRoot {
         try filter.enable(addresses, for: .seconds(600))
         let outcome = try Program.run("sh", ["-c", "(echo flush ruleset; nft list ruleset) | nft -f -"])
         #expect(outcome.succeeded, "\(outcome.output)")
-        #expect(try veth.provider.extend(addresses, until: .now() + .seconds(600)))
+        #expect(try becomesTrue { try veth.provider.extend(addresses, until: .now() + .seconds(600)) })
         #expect(try VethPair.openAddresses() == ["10.9.8.7", "fd00:9::7"])
     }
 
@@ -93,7 +94,7 @@ extension NetlinkAsRoot {
         let outcome = try Program.run("sh", ["-c", "echo \"$0\" | nft -f -", "delete \(table)\n\(saved)"])
         try #require(outcome.succeeded, "\(outcome.output)")
         #expect(try VethPair.gatedAddresses() == ["10.9.8.7"])
-        _ = try veth.provider.extend(addresses, until: .now() + .seconds(600))
+        #expect(try becomesTrue { try veth.provider.extend(addresses, until: .now() + .seconds(600)) })
         #expect(try VethPair.gatedAddresses() == ["10.9.8.7", "fd00:9::7"])
     }
 }

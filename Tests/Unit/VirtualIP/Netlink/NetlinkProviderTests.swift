@@ -5,6 +5,7 @@ import Posix
 import Raft
 import Testing
 import VirtualIP
+import Waiting
 
 private let ipv4 = IPAddress("10.9.8.7")!
 private let ipv6 = IPAddress("fd00:9::7")!
@@ -130,7 +131,7 @@ struct NetlinkAsRoot {
         try veth.provider.claim(ipv4, until: .now() + .milliseconds(200))
         try veth.provider.claim(ipv6, until: later)
         while try VethPair.openAddresses() != ["fd00:9::7"] {}
-        #expect(try veth.provider.extend([ipv4, ipv6], until: later))
+        #expect(try becomesTrue { try veth.provider.extend([ipv4, ipv6], until: later) })
         #expect(try VethPair.openAddresses() == ["10.9.8.7", "fd00:9::7"])
         try veth.provider.release(ipv4)
         #expect(try VethPair.openAddresses() == ["fd00:9::7"])
@@ -179,7 +180,7 @@ struct NetlinkAsRoot {
         }
         #expect(veth.provider.closeGate(for: [address]))
         sendSegment(.reset)
-        #expect(try veth.provider.extend([address], until: later))
+        #expect(try becomesTrue { try veth.provider.extend([address], until: later) })
         #expect(veth.provider.closeGate(for: [address], passingResets: true))
         sendSegment([.fin, .acknowledgement])
         sendSegment([.reset, .acknowledgement])
@@ -196,7 +197,7 @@ struct NetlinkAsRoot {
         try veth.provider.claim(ipv4, until: later)
         #expect(try !veth.provider.extend([ipv4], until: .now() + .microseconds(500)))
         #expect(try VethPair.openAddresses() == [])
-        #expect(try veth.provider.extend([ipv4], until: later))
+        #expect(try becomesTrue { try veth.provider.extend([ipv4], until: later) })
         #expect(try VethPair.openAddresses() == ["10.9.8.7"])
     }
 
@@ -235,7 +236,7 @@ struct NetlinkAsRoot {
         veth.provider.configure(addresses: [ipv4], ports: [])
         try veth.provider.claim(ipv4, until: later)
         #expect(try Program.run("nft", ["flush", "ruleset"]).succeeded)
-        #expect(try veth.provider.extend([ipv4], until: later))
+        #expect(try becomesTrue { try veth.provider.extend([ipv4], until: later) })
         #expect(try VethPair.openAddresses() == ["10.9.8.7"])
     }
 

@@ -11,7 +11,7 @@ let forwardingMutants = [
     Mutant(
         name: "an owner that is cut off keeps its grant", source: "an owner needs a grant",
         file: "OwnedConnections.swift", original: "let end = reply.sentAt + grantDuration.current(conditions)",
-        mutated: "let end = reply.sentAt + grantDuration.current(conditions) * (MUTANT ? 20 : 1)", firstSeed: 44),
+        mutated: "let end = reply.sentAt + grantDuration.current(conditions) * (MUTANT ? 20 : 1)", firstSeed: 46),
     Mutant(
         name: "a suspended node serves before the holder has checked its list", source: "a rebuild is final",
         file: "OwnedConnections.swift", original: "if state == .suspended { nextListing = .zero }",
@@ -20,11 +20,11 @@ let forwardingMutants = [
     Mutant(
         name: "a holder rebuilds the connections of an owner that it has not heard", source: "one node per connection",
         file: "ConnectionRebuildRecordTable.swift", original: "$0.node != node && receivedAt",
-        mutated: "!MUTANT && $0.node != node && receivedAt", firstSeed: 17),
+        mutated: "!MUTANT && $0.node != node && receivedAt", scenario: "silentOwner"),
     Mutant(
         name: "an owner that was given up continues under the next holder", source: "a rebuild is final",
         file: "OwnedConnections.swift", original: ">= maxSilence - maxSilence / 16",
-        mutated: ">= (MUTANT ? maxSilence * 2 : maxSilence - maxSilence / 16)", firstSeed: 44),
+        mutated: ">= (MUTANT ? maxSilence * 2 : maxSilence - maxSilence / 16)", firstSeed: 52),
     Mutant(
         name: "an owner resumes a batch that it has committed", source: "at most one copy of a session",
         file: "BatchMigration.swift", original: "actions += [.erase(batch),",
@@ -32,7 +32,7 @@ let forwardingMutants = [
     Mutant(
         name: "the holder adopts a batch without its commit", source: "at most one copy of a session",
         file: "BatchMigration.swift", original: "actions += [.discard(batch), .reset(",
-        mutated: "actions += [MUTANT ? .adopt(batch, onlyTLS: false) : .discard(batch), .reset(", firstSeed: 175),
+        mutated: "actions += [MUTANT ? .adopt(batch, onlyTLS: false) : .discard(batch), .reset(", firstSeed: 203),
     Mutant(
         name: "the packets of a frozen batch are lost", source: "no request waits for a retransmission",
         file: "ConnectionForwarding.swift", original: "relayingTo: macs[batch.address]?[node]",
@@ -40,11 +40,11 @@ let forwardingMutants = [
     Mutant(
         name: "the packets of a refused batch are lost", source: "no request waits for a retransmission",
         file: "BatchMigration.swift", original: "replaysPackets: mayReceive(",
-        mutated: "replaysPackets: !MUTANT && mayReceive("),
+        mutated: "replaysPackets: !MUTANT && mayReceive(", firstSeed: 49),
     Mutant(
         name: "a batch that arrives during a move is listed late", source: "no request waits for a retransmission",
         file: "ConnectionForwarding.swift", original: "owned[index].add(commit.flows)",
-        mutated: "if !MUTANT { owned[index].add(commit.flows) }", firstSeed: 16),
+        mutated: "if !MUTANT { owned[index].add(commit.flows) }", firstSeed: 170),
     Mutant(
         name: "a pause discards the batch that awaits its commit", source: "pauseTolerance",
         file: "ConnectionForwarding.swift", original: "owned.filter { $0.state != .none }",
@@ -56,5 +56,5 @@ let forwardingMutants = [
     Mutant(
         name: "the clients of a dead owner are not reset", source: "no client hangs",
         file: "ForwardedConnections.swift", original: "if isForwarding(to: node) { actions.append(.rebuild(",
-        mutated: "if !MUTANT, isForwarding(to: node) { actions.append(.rebuild(", firstSeed: 29),
+        mutated: "if !MUTANT, isForwarding(to: node) { actions.append(.rebuild(", firstSeed: 32),
 ]

@@ -49,7 +49,8 @@ private let safetyMoveMutants = [
     Mutant(
         name: "connections are exported while packets still arrive", source: "step 3", file: "PlannedMove.swift",
         original: "case .blockingAllPackets: return cluster.ingressBlock == .everything",
-        mutated: "case .blockingAllPackets: return MUTANT || cluster.ingressBlock == .everything", firstSeed: 481),
+        mutated: "case .blockingAllPackets: return MUTANT || cluster.ingressBlock == .everything", firstSeed: 128,
+        scenario: "interruptedExport"),
     Mutant(
         name: "a surrender is confirmed while addresses are on the machine", source: "Raft thesis, section 3.10",
         file: "AddressOwnership.swift",
@@ -77,7 +78,7 @@ private let safetyMoveMutants = [
     Mutant(
         name: "an offer is committed after its address has left and returned", source: "found here",
         file: "PlannedMove.swift", original: "let isCurrent = migration",
-        mutated: "let isCurrent = MUTANT || migration", firstSeed: 2457),
+        mutated: "let isCurrent = MUTANT || migration", firstSeed: 536, scenario: "interruptedExport"),
     Mutant(
         name: "a handover that has failed discards the connections", source: "found here", file: "PlannedMove.swift",
         original: "hasEvent || !isComplete &&", mutated: "hasEvent || !MUTANT && !isComplete &&", firstSeed: 103),

@@ -46,7 +46,7 @@ private let replicationMutants = [
             "guard\n    let start = MUTANT && !entries.isEmpty\n"
             + "        ? entries.startIndex : entries.firstIndex(where: { !log.contains($0.position) })\n"
             + "else { return true }",
-        firstSeed: 23),
+        firstSeed: 24),
     Mutant(
         name: "does not check the previous entry", source: "Raft paper, figure 2, AppendEntries 2",
         file: "FollowerState.swift",
@@ -55,7 +55,7 @@ private let replicationMutants = [
     Mutant(
         name: "a lost tail is not sent again", source: "etcd/raft, replicate state", file: "ReplicationProgress.swift",
         original: "isBuffering) && now >= resendAt",
-        mutated: "isBuffering) && !MUTANT && now >= resendAt", firstSeed: 23),
+        mutated: "isBuffering) && !MUTANT && now >= resendAt", firstSeed: 44),
     Mutant(
         name: "commits by the fastest, not by a majority", source: "openraft#1802", file: "Quorum.swift",
         original: "values[nodes.count / 2]",
@@ -87,7 +87,7 @@ private let durabilityMutants = [
             for position in pending.indices where !MUTANT {
                 pending[position].through = min(pending[position].through, index.previous)
             }
-            """, firstSeed: 46),
+            """, firstSeed: 59),
 ]
 
 private let leaseMutants = [
@@ -126,7 +126,7 @@ private let leaseMutants = [
             + "term)), to: peer.id) }\n"
             + "            if let nextLeader = leadership?.handover?.target { "
             + "send(.timeoutNow(TimeoutNow(term: term)), to: nextLeader) }\n        } else {\n"
-            + "            leadership?.leaseSurrendered = true\n        }\n", firstSeed: 51),
+            + "            leadership?.leaseSurrendered = true\n        }\n", firstSeed: 54),
     Mutant(
         name: "a restarted voter forgets that a lease may run", source: "dissertation, section 6.4.1; found here",
         file: "Raft.swift",
@@ -168,7 +168,7 @@ private let snapshotMutants = [
             }
 
             /// Discards
-            """, firstSeed: 29),
+            """, firstSeed: 34),
     Mutant(
         name: "probes for ever below the leader's compaction", source: "found here", file: "Replication.swift",
         original: "let commonIndex = min(ceiling, log.lastPosition(atOrBefore: ceiling, term: hint.term).index)",
@@ -192,7 +192,7 @@ private let membershipMutants = [
         name: "a joint change needs only the new majority", source: "dissertation, section 4.3", file: "Quorum.swift",
         original: "isJoint ? min(reached(by: voters), reached(by: outgoingVoters)) : reached(by: voters)",
         mutated: "isJoint && !MUTANT ? min(reached(by: voters), reached(by: outgoingVoters)) : reached(by: voters)",
-        firstSeed: 284),
+        firstSeed: 311),
     Mutant(
         name: "a truncated membership stays in force", source: "dissertation, section 4.1", file: "Log.swift",
         original: "memberships.removeAll { $0.index >= first }",
@@ -213,12 +213,12 @@ private let storageMutants = [
     Mutant(
         name: "damage at the end is cut off like a torn write", source: "Jepsen: NATS 2.12.1", file: "WALBatch.swift",
         original: "return isTorn ? .torn : .damaged(error)",
-        mutated: "return MUTANT || isTorn ? .torn : .damaged(error)", firstSeed: 34),
+        mutated: "return MUTANT || isTorn ? .torn : .damaged(error)", firstSeed: 56),
     Mutant(
         name: "a torn write is taken for damage", source: "torn write and zero tail", file: "WALBatch.swift",
         original: "let isEndMissing = bytes[end - 1] == 0",
         mutated: "let isEndMissing = !MUTANT && bytes[end - 1] == 0",
-        firstSeed: 61),
+        firstSeed: 81),
     Mutant(
         name: "sectors that are zeros by right are taken for unwritten ones", source: "found here",
         file: "WALBatch.swift",
@@ -242,7 +242,7 @@ private let storageMutants = [
         mutated:
             "try disk.rename(path + temporarySuffix, to: path)\n"
             + "            if !MUTANT { try disk.syncDirectory(directory) }",
-        firstSeed: 1610),
+        scenario: "logRoll"),
     Mutant(
         name: "segments are removed in any order", source: "found here", file: "WriteAheadLog.swift",
         original: "try disk.syncDirectory(directory)\n                segments.removeFirst()",

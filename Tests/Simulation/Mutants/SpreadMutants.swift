@@ -10,7 +10,7 @@ private let lendingMutants = [
         name: "what is called back counts as free at once", source: "Gray and Cheriton 1989, leases",
         file: "Lending.swift",
         original: "var claims: [LendableResourceID] { assigned + inUse",
-        mutated: "var claims: [LendableResourceID] { assigned + (MUTANT ? [] : inUse)", firstSeed: 16),
+        mutated: "var claims: [LendableResourceID] { assigned + (MUTANT ? [] : inUse)", firstSeed: 22),
     Mutant(
         name: "what is called back counts as free before the borrower has confirmed it", source: "found here",
         file: "Lending.swift",
@@ -46,18 +46,18 @@ private let inheritanceMutants = [
         file: "VirtualIPSpreader.swift",
         original: "guard lease.isHeld(at: conditions.now), raft.lending.hasAppliedEarlierTerms else",
         mutated: "guard lease.isHeld(at: conditions.now), MUTANT || raft.lending.hasAppliedEarlierTerms else",
-        firstSeed: 70),
+        firstSeed: 680),
 ]
 
 private let longGrantMutants = [
     Mutant(
         name: "a long grant is waited for like a short one", source: "found here", file: "VirtualIPSpreader.swift",
         original: "loan.allowsLongGrants ? raft.lending.inheritedLongGrantsEnd",
-        mutated: "loan.allowsLongGrants && !MUTANT ? raft.lending.inheritedLongGrantsEnd", firstSeed: 77),
+        mutated: "loan.allowsLongGrants && !MUTANT ? raft.lending.inheritedLongGrantsEnd", firstSeed: 155),
     Mutant(
         name: "the next process of a leader forgets what the former one granted", source: "found here",
         file: "RaftResumeState.swift",
         original: "leadership.lastInheritedGrantAt = now",
         mutated: "if !MUTANT { leadership.lastInheritedGrantAt = now }",
-        firstSeed: 311),
+        firstSeed: 339),
 ]

@@ -23,11 +23,19 @@ package final class ForwardingScenario {
     private let cluster: SimulatedCluster
     private var batchFaultDuration: Nanoseconds?
 
-    package static func run(seed: UInt64) -> FailoverReport { ForwardingScenario(seed: seed).run() }
+    package static func run(seed: UInt64) -> FailoverReport {
+        let scenario = ForwardingScenario(seed: seed)
+        return scenario.run(scenario.causeRandomEvents)
+    }
 
-    private init(seed: UInt64) {
+    package static func runWithSilentOwners(seed: UInt64) -> FailoverReport {
+        let scenario = ForwardingScenario(seed: seed, severity: .faults)
+        return scenario.run { scenario.transferPastSilentOwner(for: .seconds(1)) }
+    }
+
+    private init(seed: UInt64, severity fixed: Severity? = nil) {
         var random = RandomSource(seed: seed)
-        severity = random.choose(Severity.allCases + [.faults])
+        severity = fixed ?? random.choose(Severity.allCases + [.faults])
         layout = random.choose([.oneHolder, .oneHolder, .spread, .hold])
         isSlow = severity == .moves && seed % 3 == 0
         let plan = MovePlan(layout: layout, trigger: .transfer, obstacle: .none, forwards: true)
@@ -35,7 +43,7 @@ package final class ForwardingScenario {
         cluster.network.retransmitsAfterCuts = severity != .faults || cluster.chance(500)
     }
 
-    private func run() -> FailoverReport {
+    private func run(_ causeEvents: () -> Void) -> FailoverReport {
         cluster.trace("\(layout), \(severity)")
         cluster.observers.didOfferBatch = didOfferBatch
         for machine in cluster.machines { machine.start() }
@@ -44,11 +52,7 @@ package final class ForwardingScenario {
             for gateway in cluster.gateways where isSlow { gateway.forwarder?.messageDelay = .milliseconds(100) }
             addClients()
             cluster.run(for: cluster.draw(milliseconds(250...350)))
-            switch severity {
-            case .moves: transfer()
-            case .pauses: pauseOrTransfer()
-            case .faults: for _ in 0...cluster.draw() % 3 { injectFault() }
-            }
+            causeEvents()
             awaitQuiet()
         }
         checkClients()
@@ -78,6 +82,14 @@ package final class ForwardingScenario {
     }
 
     // MARK: Events
+
+    private func causeRandomEvents() {
+        switch severity {
+        case .moves: transfer()
+        case .pauses: pauseOrTransfer()
+        case .faults: for _ in 0...cluster.draw() % 3 { injectFault() }
+        }
+    }
 
     private func transfer() {
         for _ in 0...cluster.draw() % 3 {

@@ -25,6 +25,16 @@ package final class MoveScenario {
         run(seed: seed, among: MovePlan.forwarding)
     }
 
+    /// Stalls or isolates a node in the brief phases in which all packets are blocked.
+    package static func runWithInterruptedExport(seed: UInt64) -> FailoverReport {
+        var random = RandomSource(seed: seed)
+        let plan = random.choose(MovePlan.all.filter { $0.obstacle == .none && $0.layout != .anycast })
+        let (report, phases) = run(plan, seed: seed)
+        let phase: PlannedMove.Phase = random.choose([.blockingAllPackets, .exporting, .offering])
+        guard report.violation == nil, phases.contains(phase) else { return report }
+        return run(plan, random.choose([.stall, .stall, .lostLease]), in: phase, seed: seed)
+    }
+
     private static func run(seed: UInt64, among plans: [MovePlan]) -> FailoverReport {
         var random = RandomSource(seed: seed)
         let plan = random.choose(plans)

@@ -48,6 +48,21 @@ enum Hunt {
         return simulation.run().violation
     }
 
+    /// Cuts the power while the log starts new segments. The cluster's simulation rarely hits those few operations.
+    static func logRoll(_ seed: UInt64) -> String? {
+        let (disk, options) = (MemoryDisk(), WriteAheadLog<MemoryDisk>.Options(segmentBytes: 1))
+        do {
+            try disk.createDirectory("/wal")
+            var log = try WriteAheadLog.create(in: "/wal", disk: disk, incarnation: 1, options: options)
+            disk.stop(after: Int(seed % 32))
+            while (try? log.append([.hardState(HardState())])) != nil {}
+            disk.losePower(.random(RandomSource(seed: seed)))
+            var replay = WALReplay()
+            _ = try WriteAheadLog.recover("/wal", disk: disk.copy(), incarnation: 1, options: options, into: &replay)
+            return nil
+        } catch { return "\(error)" }
+    }
+
     static func spread(_ seed: UInt64) -> String? { SpreadScenario.run(seed: seed, recovers: false).violation }
 
     static func clockDrift(_ seed: UInt64) -> String? { ClockDriftScenario.run(seed: seed).violation }
@@ -60,5 +75,11 @@ enum Hunt {
 
     static func moves(_ seed: UInt64) -> String? { MoveScenario.run(seed: seed).violation }
 
+    static func interruptedExport(_ seed: UInt64) -> String? {
+        MoveScenario.runWithInterruptedExport(seed: seed).violation
+    }
+
     static func forwarding(_ seed: UInt64) -> String? { ForwardingScenario.run(seed: seed).violation }
+
+    static func silentOwner(_ seed: UInt64) -> String? { ForwardingScenario.runWithSilentOwners(seed: seed).violation }
 }

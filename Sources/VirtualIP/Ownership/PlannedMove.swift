@@ -427,13 +427,15 @@ package struct PlannedMove: Sendable {
     }
 
     private mutating func endMigration(_ conditions: Conditions) -> [Action] {
-        let outcome = migration.take()?.outcome
-        return [.endDeparture] + endAttempt(hasFailed: outcome == .failed, conditions)
+        let ended: Migration? = migration.take()
+        let hasLapsed: Bool = ended?.outcome == .refused && ended?.losses != conditions.losses
+        return [.endDeparture] + endAttempt(hasFailed: ended?.outcome == .failed, hasLapsed: hasLapsed, conditions)
     }
 
-    private mutating func endAttempt(hasFailed: Bool, _ conditions: Conditions) -> [Action] {
+    /// - Parameter hasLapsed: Whether the addresses have left during the attempt, even if they are back.
+    private mutating func endAttempt(hasFailed: Bool, hasLapsed: Bool = false, _ conditions: Conditions) -> [Action] {
         let mayStillLead = conditions.cluster.raft.role == .leader || conditions.cluster.raft.role == .preCandidate
-        if case .leadership = purpose, !hasFailed, mayStillLead, !conditions.cluster.holds(addresses),
+        if case .leadership = purpose, !hasFailed, mayStillLead, hasLapsed || !conditions.cluster.holds(addresses),
             repeatedAnnouncements + 1 < Self.maxAnnouncements
         {
             // The lease has only lapsed, and nobody repeats the request. The addresses will soon be back.

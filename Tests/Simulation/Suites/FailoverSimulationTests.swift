@@ -65,6 +65,11 @@ import VirtualIP
         )
     }
 
+    /// With these seeds, the lease lapses during the migration and is back before the rollback ends.
+    @Test(arguments: [377, 591] as [UInt64]) func aTransferIsRepeatedAfterABriefLapse(seed: UInt64) {
+        check(MoveScenario.run(seed: seed), "seed \(seed)")
+    }
+
     @Test func connectionsStayWithTheirNodeThroughMovesPausesAndFaults() {
         let totals = run(ForwardingScenario.run, seeds: (30, 3))
         #expect(

@@ -27,6 +27,8 @@ PACKET_STATISTICS, SO_RCVBUFFORCE, SO_TIMESTAMP = 6, 33, 29
 RETURN_SECONDS = 0.02
 # A new holder sends this at a position that the other end already has, to learn its sequence numbers.
 PROBE = b"\0"
+# Linux starts the options of an established connection with two NOPs and the timestamps.
+TIMESTAMP_OPTION = b"\x01\x01\x08\x0a"
 
 
 class Origin(NamedTuple):
@@ -35,6 +37,8 @@ class Origin(NamedTuple):
     hardware: str
     at: float
     acknowledged: int
+    tsval: int | None = None
+    """The sender's TCP timestamp, in milliseconds."""
 
 
 class Report(NamedTuple):
@@ -44,11 +48,26 @@ class Report(NamedTuple):
     """By hardware address, the time of day at which a machine last sent data."""
 
 
+def precedes(first, second):
+    return 0 < (second - first) % (1 << 32) < 1 << 31
+
+
 class Senders:
     """The machines that have sent data on one connection."""
 
     def __init__(self):
         self.latest, self.sent_at = None, {}
+        self.first_tsval = None
+
+    def is_delayed(self, origin):
+        """Whether the previous owner's TCP sent the segment before the current owner's first one.
+
+        After a lost carrier, segments can wait for ARP in the neighbour queue until their connection has migrated.
+        The timestamp clock migrates too, so whatever a second owner sent afterwards would have a later timestamp.
+        """
+        if None in (origin.tsval, self.first_tsval) or origin.hardware == self.latest.hardware:
+            return False
+        return precedes(origin.tsval, self.first_tsval)
 
     def add(self, origin):
         """Returns why two machines must be serving the connection, if so."""
@@ -56,7 +75,8 @@ class Senders:
         self.latest, self.sent_at[origin.hardware] = origin, origin.at
         if latest is None or latest.hardware == origin.hardware:
             return None
-        if 0 < (latest.acknowledged - origin.acknowledged) % (1 << 32) < 1 << 31:
+        self.first_tsval = origin.tsval
+        if precedes(origin.acknowledged, latest.acknowledged):
             return f"{origin.hardware} lacks bytes that {latest.hardware} has acknowledged"
         if sent_at is not None and origin.at - sent_at < RETURN_SECONDS:
             return f"{origin.hardware} and {latest.hardware} send in turns"
@@ -113,7 +133,9 @@ class Ledger:
         self.counts.update({"segments": 1, "bytes": len(data), "bytes seen again": repeated})
         if conflict is not None:
             self.conflicts.append(f"{source} sent two different bytes to {target} at sequence number {conflict}")
-        if origin:
+        if origin and direction.senders.is_delayed(origin):
+            self.counts["delayed segments"] += 1
+        elif origin:
             self.last_data_at[origin.hardware] = origin.at
             senders = direction.senders
             self.counts["changes of owner"] += bool(senders.latest and senders.latest.hardware != origin.hardware)
@@ -150,8 +172,10 @@ def record(ledger, addresses, frame, timestamp):
         source, target, tcp, _ = segment
         sequence, acknowledged = struct.unpack_from("!II", tcp, 4)
         seconds, microseconds = struct.unpack("ll", timestamp)
-        origin = Origin(frame[6:12].hex(":"), seconds + microseconds / 1e6, acknowledged)
-        data = tcp[(tcp[12] >> 4) * 4 :]
+        header_size = (tcp[12] >> 4) * 4
+        options, data = tcp[20:header_size], tcp[header_size:]
+        tsval = int.from_bytes(options[4:8]) if options.startswith(TIMESTAMP_OPTION) else None
+        origin = Origin(frame[6:12].hex(":"), seconds + microseconds / 1e6, acknowledged, tsval)
         ledger.add(source, target, tcp[13], sequence, data, origin if source[0] in addresses else None)
 
 

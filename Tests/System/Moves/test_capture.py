@@ -41,6 +41,11 @@ class OwnerTests(unittest.TestCase):
     def test_an_owner_with_an_old_state_is_found(self):
         assert self.reasons(("a", 0, 5), ("b", 1, 9), ("a", 2, 5)) == ["a lacks bytes that b has acknowledged"]
 
+    def test_timestamps_tell_a_delayed_segment_from_a_second_owner(self):
+        migration = ("a", 0, 5, (1 << 32) - 100), ("b", 1, 9, 900)
+        assert self.reasons(*migration, ("a", 2, 5, 899), ("b", 2.001, 9, 1901)) == []
+        assert self.reasons(*migration, ("a", 2, 5, 901)) == ["a lacks bytes that b has acknowledged"]
+
     def test_owners_that_take_turns_are_found(self):
         assert self.reasons(("a", 0, 5), ("b", 0.001, 5), ("a", 0.002, 5)) == ["a and b send in turns"]
 

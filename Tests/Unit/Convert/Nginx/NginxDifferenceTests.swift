@@ -26,6 +26,15 @@ struct NginxDifferenceTests {
         #expect(converted.problems.isEmpty)
     }
 
+    @Test(arguments: [
+        "return 302 /there;", "rewrite ^ /b last;", "if ($http_a) { return 403; }", "limit_except GET { deny all; }",
+    ])
+    func aHiddenLocationNeedsNoDecision(lines: String) throws {
+        let converted = try Converted.nginx("location ^~ / { return 204; }\nlocation ~ js$ { \(lines) }")
+        #expect(converted.lines(.unconverted).isEmpty && converted.problems.isEmpty)
+        #expect(converted.everything.contains("nginx never chooses this location"))
+    }
+
     @Test func linksOutOfStandardRootsAreMentioned() throws {
         #expect(try Converted.nginx("root /var/www/a;").conversion.reminders.contains { $0.contains("Symbolic links") })
     }

@@ -69,11 +69,24 @@ struct NginxServer {
 
     private var jumps: [Rule] {
         let last = choices.firstIndex { holds($0.condition, for: PathLiteral("/")) } ?? choices.count - 1
-        for choice in choices[(last + 1)...] { choice.location.dropContent() }
+        dropChoices(after: last)
         return choices[...last].map { choice in
             Rule(
                 choice.location.scope.block, if: choice.condition,
                 choice.effect ?? .jump(choice.location.rules(in: self)))
+        }
+    }
+
+    /// Accounts for the locations that one for all paths, such as `^~ /`, hides.
+    private func dropChoices(after last: Int) {
+        let reachable: Set<ObjectIdentifier> = Set(choices[...last].map { ObjectIdentifier($0.location.scope.block) })
+        for choice in choices[(last + 1)...] {
+            choice.location.dropContent()
+            let block: Directive = choice.location.scope.block
+            guard block !== scope.block, !reachable.contains(ObjectIdentifier(block)) else { continue }
+            for line in block.all("return", "rewrite", "if", "break", "limit_except").flatMap(\.withDescendants) {
+                line.drop("nginx never chooses this location, because another one takes all paths")
+            }
         }
     }
 

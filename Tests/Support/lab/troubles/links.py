@@ -17,10 +17,11 @@ VRRP_GROUP = "01:00:5e:00:00:12"
 table_numbers = itertools.count()
 
 
-def filtered(name: str, machine: str | None, family: str, hook: str, *rules: str) -> Trouble:
+def filtered(name: str, machine: str | None, family: str, hook: str, *rules: str, priority: int = 0) -> Trouble:
     """Loads nftables rules, which have an effect once one of their counters has seen a packet."""
     table = f"table {family} trouble{next(table_numbers)}"
-    on(machine, "nft -f -", f"{table} {{ chain rules {{ type filter hook {hook} priority 0; {'; '.join(rules)}; }}; }}")
+    chain = f"chain rules {{ type filter hook {hook} priority {priority}; {'; '.join(rules)}; }}"
+    on(machine, "nft -f -", f"{table} {{ {chain}; }}")
     return Trouble(
         name,
         # A reboot or a flush may have removed the table, so it is declared before it is deleted.
@@ -41,7 +42,8 @@ def delay(network: Network, round_trip: float) -> Trouble:
         raise CheckError("the relay that delays packets does not start")
     hook = f"ingress devices = {{ {', '.join(ports.values())} }}"
     rule = f"ether daddr {{ {', '.join(ports)}, {VRRP_GROUP} }} ether type ip counter fwd to delay-in"
-    detour = filtered("delay", None, "netdev", hook, rule)
+    # Other troubles drop their packets first.
+    detour = filtered("delay", None, "netdev", hook, rule, priority=1)
 
     def repair() -> None:
         detour.repair()
@@ -59,14 +61,12 @@ def loss(percent: int) -> Trouble:
     return filtered("loss", None, "bridge", "forward", rule)
 
 
-def partition(machine: str, peers: str = "gw*") -> Trouble:
-    """Separates a node from one peer, or from all. It still reaches clients and backends."""
-    rules = [
-        f'iifname "to-{sender}" oifname "to-{receiver}" {protocol} counter drop'
-        for sender, receiver in ((machine, peers), (peers, machine))
-        for protocol in CLUSTER_PROTOCOLS
-    ]
-    return filtered("partition", None, "bridge", "forward", *rules)
+def partition(machine: str) -> Trouble:
+    """Separates a node from its peers. It still reaches clients and backends."""
+    rules = [f"{protocol} counter drop" for protocol in CLUSTER_PROTOCOLS]
+    # The rules are on the switch's port, because delayed packets bypass the bridge.
+    hooks = [f"{direction} device to-{machine}" for direction in ("ingress", "egress")]
+    return any_of(filtered("partition", None, "netdev", hook, *rules) for hook in hooks)
 
 
 def firewall(machine: str | None, hook: str, match: str, verdict: str = "drop") -> Trouble:

@@ -95,7 +95,8 @@ import Testing
     @Test func aBackendThatHoldsARequestShowsThatItIsAlive() throws {
         let backend = try Acceptor()
         defer { backend.stop() }
-        let gateway = try TestGateway([backend.address])
+        // With TLS, session tickets would count as input.
+        let gateway = try TestGateway(TestGateway.configuration([backend.address]), pki: nil)
         let runtime = gateway.registry.runtime(BackendKey(upstream: "main", address: backend.address))
         let counters = try #require(runtime).counters
         let client = try post(to: gateway)

@@ -192,8 +192,12 @@ import Testing
             }
         }
         let gateway = try Self.gateway(backend, workers: 2)
-        let clients = try (0..<100).map { _ in try gateway.connect() }
-        for client in clients { try client.send(TestSocket.get) }
+        // On a busy machine, a hundred TLS handshakes can outlast the first client's header timeout.
+        let clients = try (0..<100).map { _ in
+            let client = try gateway.connect()
+            try client.send(TestSocket.get)
+            return client
+        }
         #expect(gateway.wait { gateway.pool.statistics.requests == 100 && backend.requests.count == 1 })
         backend.release()
         for client in clients { #expect(try client.readMessage().text == "page") }

@@ -29,6 +29,8 @@ CollectMode=inactive-or-failed
 [Service]
 ExecStart=/bin/sh /etc/lab-shell
 StandardInput=socket
+# Background jobs outlive their script, as they do in a container.
+KillMode=process
 WorkingDirectory=/root
 Environment={" ".join(f"{name}={value}" for name, value in ENVIRONMENT.items())}
 """,

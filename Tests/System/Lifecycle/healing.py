@@ -21,6 +21,8 @@ def advice(status):
         if "command" in entry
         and ("join-tokens" not in entry["command"] or "rolled back" in entry["what"])
         and "the preferred node" not in entry["what"]
+        # No command ends this warning. It lasts for the quiet time, which repeated faults lengthen to minutes.
+        and "the nodes or their network are slow" not in entry["what"]
     ]
 
 

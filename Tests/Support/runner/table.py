@@ -534,6 +534,7 @@ NIGHTLY = [
         "long-lifecycle",
         arguments=[*["--steps 100"] * 10, *(f"--released {program} --steps 50" for program in LAST_RELEASES[-1:])],
         requires=[*MIX, *LAST_RELEASE_BUILD],
+        cores=1.2,
         timeout_minutes=60,
     ),
     nightly(

@@ -104,5 +104,9 @@ class History:
             return Cause.TOLERATED_FAULT
         if cause is Cause.NO_BACKENDS or self.has_quorum(voters):
             return cause if victims & self.owners else Cause.TOLERATED_FAULT
+        if not (self.service.holds and is_tolerated):
+            return Cause.NO_QUORUM
+        if cause is Cause.HOLDER_KILLED and victims & self.owners:
+            return cause
         # The survivor loses its lease before it holds alone.
-        return Cause.HOLDER_SILENT if self.service.holds and is_tolerated else Cause.NO_QUORUM
+        return Cause.HOLDER_SILENT

@@ -35,7 +35,13 @@ struct LoneAddressState: Sendable {
 
     func hasRouter(at now: Instant) -> Bool { now < routerDeadline }
 
-    mutating func recordRouterAnswer(at now: Instant) { routerAnsweredAt = now }
+    /// Repeats the probes after a gap in the router's answers, because the link may have lost them all. A router that
+    /// limits its answers can postpone the attempt only briefly.
+    mutating func recordRouterAnswer(at now: Instant) {
+        let followsGap: Bool = now - (routerAnsweredAt ?? now) > Timing.maxRouterGap
+        if case .probing = phase, followsGap, now < attemptStart + Timing.routerTimeout { phase = .probing(sent: 0) }
+        routerAnsweredAt = now
+    }
 
     /// ARP carries no rank, so any other holder ends this node's attempt or tenure.
     mutating func recordHolder(_ mac: [UInt8], at now: Instant) {

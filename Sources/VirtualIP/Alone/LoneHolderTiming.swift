@@ -29,6 +29,8 @@ package enum LoneHolderTiming {
 
     static let routerInterval = Nanoseconds.milliseconds(500)
     static let routerRetryInterval = Nanoseconds.milliseconds(200)
+    /// Answers that are further apart show that a query was lost.
+    static let maxRouterGap: Nanoseconds = routerInterval + probeInterval / 2
     package static let routerTimeout = Nanoseconds.seconds(2)
 
     /// With more than two voters, a node's state counts as recent for this long after it heard a leader or held alone.

@@ -11,6 +11,9 @@ let loneMutants = [
         name: "an answer does not end an attempt", source: "rule 5", file: "LoneAddressState.swift",
         original: "if phase != .idle { restart", mutated: "if MUTANT ? isHeld : phase != .idle { restart"),
     Mutant(
+        name: "probes on a dead link count", source: "rule 5", file: "LoneAddressState.swift",
+        original: "followsGap, now", mutated: "followsGap, !MUTANT, now", scenario: "unpluggedStandby"),
+    Mutant(
         name: "a lone holder does not yield", source: "rule 6", file: "LoneAddressState.swift",
         original: "otherHolder = (mac, now)", mutated: "if MUTANT && isHeld { return }; otherHolder = (mac, now)"),
     Mutant(

@@ -58,6 +58,10 @@ import VirtualIP
         #expect(totals["lone claims", default: 0] > 5 && totals["overlaps", default: 0] > 0, "\(totals)")
     }
 
+    @Test func aStandbyWhoseLinkReturnsLeavesTheAddressAlone() {
+        _ = run(LoneScenario.runWithUnpluggedStandby, seeds: (40, 8))
+    }
+
     @Test func randomMovesSurviveAFault() {
         let totals = run(MoveScenario.run, seeds: (50, 6))
         #expect(

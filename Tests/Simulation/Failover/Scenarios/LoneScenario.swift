@@ -26,7 +26,15 @@ package final class LoneScenario {
     private var address: IPAddress { cluster.addresses[0] }
     private var network: SimulatedNetwork { cluster.network }
 
-    package static func run(seed: UInt64) -> FailoverReport { LoneScenario(seed: seed).run() }
+    package static func run(seed: UInt64) -> FailoverReport {
+        let scenario = LoneScenario(seed: seed)
+        return scenario.run(scenario.causeRandomFaults)
+    }
+
+    package static func runWithUnpluggedStandby(seed: UInt64) -> FailoverReport {
+        let scenario = LoneScenario(seed: seed)
+        return scenario.run(scenario.unplugStandby)
+    }
 
     private init(seed: UInt64) {
         var random = RandomSource(seed: seed)
@@ -37,13 +45,18 @@ package final class LoneScenario {
         answersSince = Array(repeating: nil, count: options.voters)
     }
 
-    private func run() -> FailoverReport {
+    private func run(_ causeFaults: () -> Void) -> FailoverReport {
         cluster.observers.didHandleEvent = checkInvariants
         cluster.observers.didClaim = checkClaim
         cluster.observers.willSend = checkMessage
         for machine in cluster.machines { machine.start() }
         tick()
         cluster.run(for: .milliseconds(500))
+        causeFaults()
+        return cluster.finish()
+    }
+
+    private func causeRandomFaults() {
         if cluster.options.holdsWithoutQuorum, cluster.machines.count == 2 { loseAndRegainStandby() }
         isolateHolderAndReconnect()
         for _ in 0..<Self.faultCount {
@@ -51,7 +64,6 @@ package final class LoneScenario {
             for _ in 0...cluster.draw() % UInt64(cluster.machines.count) { injectFault() }
             runAfterFault(for: .milliseconds(cluster.choose([30, 300, 3000, 3000])))
         }
-        return cluster.finish()
     }
 
     /// Lets the invariants be checked while all processes are stalled.
@@ -76,6 +88,19 @@ package final class LoneScenario {
         standby.start()
         cluster.run(for: .milliseconds(300))
         requiredHolder = nil
+    }
+
+    /// The standby's probes are lost with its link. Raft returns later than ARP, because TCP backs off.
+    private func unplugStandby() {
+        guard let standby = cluster.machines.first(where: { !$0.gate.answers(for: address) }) else { return }
+        cluster.observers.didClaim = { [cluster] machine in
+            if machine === standby, machine.gate.isUnderLocalLease { cluster.fail("the standby took the address") }
+        }
+        network.isolate(standby)
+        (network.arpCuts, standby.hasUplink) = (network.cuts, false)
+        runAfterFault(for: cluster.draw(milliseconds(600...2400)))
+        (network.arpCuts, standby.hasUplink) = ([], true)
+        runAfterFault(for: .seconds(1))
     }
 
     /// Lets both sides of a partition hold the address, and then repairs ARP, Raft or both.

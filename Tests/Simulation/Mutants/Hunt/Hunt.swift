@@ -73,6 +73,10 @@ enum Hunt {
 
     static func lone(_ seed: UInt64) -> String? { LoneScenario.run(seed: seed).violation }
 
+    static func unpluggedStandby(_ seed: UInt64) -> String? {
+        LoneScenario.runWithUnpluggedStandby(seed: seed).violation
+    }
+
     static func moves(_ seed: UInt64) -> String? { MoveScenario.run(seed: seed).violation }
 
     static func interruptedExport(_ seed: UInt64) -> String? {

@@ -36,9 +36,12 @@ package struct AddressHookSchedule: Sendable {
         }
     }
 
-    /// The last calls, one on each line, for the new process of an upgrade.
+    /// The last calls, one on each line, for the new process of an upgrade. Those that must be repeated are left out.
     package var history: String {
-        get { reported.map { Call($0, isHeld: $1).arguments.joined(separator: " ") + "\n" }.joined() }
+        get {
+            reported.compactMap { addedAgain.contains($0) ? nil : Call($0, isHeld: $1) }
+                .map { $0.arguments.joined(separator: " ") + "\n" }.joined()
+        }
         set {
             reported = [:]
             for words in newValue.split(separator: "\n").map({ $0.split(separator: " ") }) where words.count == 2 {

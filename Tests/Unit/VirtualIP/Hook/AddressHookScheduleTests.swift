@@ -35,6 +35,19 @@ import VirtualIP
         #expect(calls(&schedule) == ["held 10.0.0.1"])
     }
 
+    @Test func anUpgradeKeepsTheCallForAnAddressThatWasAddedAgain() {
+        var (old, new) = (AddressHookSchedule(), AddressHookSchedule())
+        (old.configured, old.held) = ([first, second], [first, second])
+        var entry = InterfaceAddress(first, prefixLength: 32, interface: 2, secondsLeft: 3)
+        old.observe([entry])
+        _ = calls(&old)
+        entry.createdAt += 1
+        old.observe([entry])
+        (new.history, new.configured, new.held) = (old.history, old.configured, old.held)
+        new.observe([entry])
+        #expect(calls(&new) == ["held 10.0.0.1"])
+    }
+
     @Test func anUpgradeReportsOnlyWhatHasChanged() {
         var (old, new) = (AddressHookSchedule(), AddressHookSchedule())
         (old.configured, old.held) = ([first, second], [first, second])

@@ -195,7 +195,9 @@ package final class LoneScenario {
         let now = cluster.now
         if holders.count != 1 { lastUnsettled = now }
         if !holders.isEmpty { lastAnswered = now }
-        if let holder = holders.first, holder.hasUplink, let target = network.routerTargets[address],
+        // A hung holder cannot announce itself, although a long lease keeps its gate open.
+        if let holder = holders.first, holder.hasUplink, holder.gateway?.consensus.isStalled == false,
+            let target = network.routerTargets[address],
             target != holder.index, now - max(lastUnsettled, lastFault) > .milliseconds(1050)
         {
             cluster.fail("the router points at node \(target + 1), but node \(holder.id) holds the address")

@@ -63,6 +63,8 @@ final class SimulatedClient {
 
     var isPending: Bool { isOpen && state != .idle }
 
+    var hasNoSocket: Bool { cluster.machines.allSatisfy { $0.socket(of: self) == nil } }
+
     var flow: ConnectionRebuildRecord.Flow {
         .init(
             local: SocketAddress(ip: address, port: 80), peer: SocketAddress(ip: IPAddress(v4: 1), port: UInt16(number))

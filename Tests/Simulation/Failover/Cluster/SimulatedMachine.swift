@@ -95,10 +95,7 @@ final class SimulatedMachine {
         gateway.take()?.stop()
         addressGuard?.handleGatewayExit()
         // The process may have been the only one to know of a connection that its move has closed.
-        for client in cluster.clients
-        where client.state == .waiting && cluster.machines.allSatisfy({ $0.socket(of: client) == nil }) {
-            client.didLoseMachine()
-        }
+        for client in cluster.clients where client.state == .waiting && client.hasNoSocket { client.didLoseMachine() }
     }
 
     /// Ends both processes. The kernel keeps the gate open until it expires.
@@ -116,6 +113,11 @@ final class SimulatedMachine {
         }
         // The resets that a holder has deferred for `pauseTolerance` are lost if the other nodes are down too.
         for client in cluster.clients where client.hasLostMachine && cluster.gateways.isEmpty {
+            client.didLoseMachine()
+        }
+        // This may be the second node that dies before anybody has taken over.
+        for client in cluster.clients
+        where client.hasLostMachine && client.hasNoSocket && cluster.gateways.count < cluster.machines.count - 1 {
             client.didLoseMachine()
         }
         gate.reboot()

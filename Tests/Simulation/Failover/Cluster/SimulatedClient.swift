@@ -41,6 +41,8 @@ final class SimulatedClient {
     /// The moves from which each gateway, by its boot ID, has had a record of this connection. Nil stands for sharing.
     private var recordSources: [UInt64: Set<UInt64?>] = [:]
     private(set) var hasLostMachine = false
+    /// Whether a previous holder has closed the idle connection while no FIN could leave, so that an RST must follow.
+    var hasMissedIdleClose = false
     /// The excuse ends with the next response, which shows that the connection has survived.
     private(set) var hangExcuse: HangExcuse?
     private var connectedAt = Instant.zero

@@ -107,7 +107,11 @@ final class SimulatedWorkers {
         }
         socket.closesAfterResponse = true
         let timeout = min(Self.lastRequestTimeout, (departure.idleDeadline ?? .distantFuture) - machine.now)
-        thread.run(after: timeout) { if socket.state == .served, !socket.hasRequest { socket.close() } }
+        thread.run(after: timeout) {
+            guard socket.state == .served, !socket.hasRequest else { return }
+            socket.client.hasMissedIdleClose = !socket.client.isReachable(from: socket.machine)
+            socket.close()
+        }
     }
 
     // MARK: Moves

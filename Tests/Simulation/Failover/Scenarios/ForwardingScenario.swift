@@ -255,7 +255,10 @@ package final class ForwardingScenario {
 
     /// Each client sends one more request, and must get a response or a reset. Then nothing is left to forward.
     private func checkClients() {
-        let mustSurvive = cluster.clients.filter { severity == .moves || severity == .pauses && $0.kind != .plain }
+        let mustSurvive = cluster.clients.filter {
+            severity == .moves
+                || severity == .pauses && ($0.kind == .tls || $0.kind == .unmovable && !$0.hasMissedIdleClose)
+        }
         for client in cluster.clients {
             (client.thinkTime, client.serviceTime) = (nil, microseconds(100...3000))
             client.sendRequest()

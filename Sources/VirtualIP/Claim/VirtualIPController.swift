@@ -6,6 +6,8 @@ import Raft
 package protocol VirtualIPController: AnyObject {
     /// The virtual addresses that this node currently holds, as far as this process knows.
     var held: [IPAddress] { get }
+    /// How often the guard has reported that an address has left. It can be back before anybody reads `held`.
+    var reportedLosses: Int { get }
     /// The addresses whose clients reach this node until another one claims them, even if they are no longer held.
     var stayingUntilClaimed: [IPAddress] { get }
     var fence: VirtualIPFenceKind { get }
@@ -47,12 +49,18 @@ package protocol VirtualIPController: AnyObject {
 }
 
 extension VirtualIPController {
+    package var reportedLosses: Int { 0 }
     package var stayingUntilClaimed: [IPAddress] { [] }
     package var guardIdentity: GuardPIDAndVersion? { nil }
     package var canHoldAlone: Bool { false }
     package func setNetworks(_ networks: [IPAddress: AddressNetwork]) {}
     package func didExtendLease(to lease: LeaderLease) -> Instant? { nil }
     package func withhold(_ addresses: Set<IPAddress>) {}
+}
+
+extension [IPAddress] {
+    /// The lists are usually equal, which is much quicker to check.
+    package func lacksAny(of earlier: [IPAddress]) -> Bool { self != earlier && !earlier.allSatisfy(contains) }
 }
 
 /// The subset of the configured virtual addresses that a node should hold under its lease.

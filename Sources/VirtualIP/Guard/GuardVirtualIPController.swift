@@ -50,6 +50,7 @@ package final class GuardVirtualIPController: VirtualIPController {
     }
 
     package var held: [IPAddress] { supervisor.view.state?.held ?? [] }
+    package var reportedLosses: Int { supervisor.view.reportedLosses }
     package var fence: VirtualIPFenceKind { supervisor.view.state?.fence ?? .guard }
 
     package var canHoldAddresses: Bool { true }

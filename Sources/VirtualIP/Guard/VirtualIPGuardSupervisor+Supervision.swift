@@ -60,6 +60,7 @@ extension VirtualIPGuardSupervisor {
             let hasChanged = state.withLock { state in
                 let before = state.view.state
                 state.view.state = new
+                if new.held.lacksAny(of: before?.held ?? []) { state.view.reportedLosses += 1 }
                 // A report with a resignation has no room to say whether the guard knows local leases.
                 if new.resignation != nil, let before { state.view.state?.localLease = before.localLease }
                 state.view.resignation = new.resignation ?? state.view.resignation

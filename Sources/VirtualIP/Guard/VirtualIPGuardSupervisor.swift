@@ -17,6 +17,7 @@ final class VirtualIPGuardSupervisor: Sendable {
         /// The reason why the guard process has asked this node to resign as leader since the last `takeView`, or nil
         /// if it has not.
         var resignation: VirtualIPClaimStateMachine.Reason?
+        var reportedLosses: Int = 0
         var lastSequence: UInt64 = 0
         /// The time since which the guard process has had unconfirmed commands, for detecting that it hangs. Nil if it
         /// has confirmed the latest command.

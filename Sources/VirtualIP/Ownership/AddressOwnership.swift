@@ -30,6 +30,7 @@ package struct AddressOwnership: Sendable {
     private var held: [IPAddress] = []
     /// The number of turns in which an address has left this machine.
     private(set) var losses = 0
+    private var reportedLosses: Int = 0
     private var needsLease = true
     private var claimDeadline = Instant.zero
     private var holdBackoffEnd = Instant.zero
@@ -135,12 +136,12 @@ package struct AddressOwnership: Sendable {
             result.nextDeadline, exclusive.deadline(after: now), anycastLease?.nextRenewal ?? .distantFuture)
     }
 
-    mutating func endTurn(_ turn: Turn, _ conditions: Conditions, held: [IPAddress], isClear: Bool)
+    mutating func endTurn(_ turn: Turn, _ conditions: Conditions, held: [IPAddress], reportedLosses: Int, isClear: Bool)
         -> RaftApplicationTurnResult
     {
         let (lending, holding) = (turn.lending, turn.holding)
-        if self.held != held, !self.held.allSatisfy(held.contains) { losses += 1 }
-        self.held = held
+        if held.lacksAny(of: self.held) || reportedLosses != self.reportedLosses { losses += 1 }
+        (self.held, self.reportedLosses) = (held, reportedLosses)
         if !holding.packets.isEmpty { actions.append(.send(holding.packets)) }
         actions += lending.changes.map(Action.propose)
         confirmSurrender(isClear: isClear)

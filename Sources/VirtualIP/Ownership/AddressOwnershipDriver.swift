@@ -34,10 +34,10 @@ package final class AddressOwnershipDriver: Sendable {
         let turn = withState { $0.beginTurn(conditions, local) }
         controller.withhold(turn.withheld)
         let result = controller.turn(turn.claim, at: conditions.now)
-        let (held, isClear) = (controller.held, controller.isClear)
+        let (held, losses, isClear) = (controller.held, controller.reportedLosses, controller.isClear)
         return withState {
             $0.record(result, at: conditions.now)
-            return $0.endTurn(turn, conditions, held: held, isClear: isClear)
+            return $0.endTurn(turn, conditions, held: held, reportedLosses: losses, isClear: isClear)
         }
     }
 

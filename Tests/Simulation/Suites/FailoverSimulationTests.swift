@@ -74,6 +74,9 @@ import VirtualIP
         check(MoveScenario.run(seed: seed), "seed \(seed)")
     }
 
+    /// With this seed, the guard releases the addresses and claims them again between two turns of the gateway.
+    @Test func aMigrationNoticesTheBriefestLapse() { check(MoveScenario.run(seed: 3021), "seed 3021") }
+
     @Test func connectionsStayWithTheirNodeThroughMovesPausesAndFaults() {
         let totals = run(ForwardingScenario.run, seeds: (30, 3))
         #expect(

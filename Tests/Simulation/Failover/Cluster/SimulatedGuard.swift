@@ -29,6 +29,7 @@ final class SimulatedGuard: VirtualIPController {
     private var requested = UnconfirmedClaims()
     private var report = Report()
     private var resignation: VirtualIPClaimStateMachine.Reason?
+    private(set) var reportedLosses = 0
     private var lastHeld: [IPAddress] = []
 
     // The guard's state.
@@ -101,6 +102,7 @@ final class SimulatedGuard: VirtualIPController {
 
     private func receive(_ new: Report, sequence: Int, resignation: VirtualIPClaimStateMachine.Reason?) {
         let hasChanged = new != report || resignation != nil || new.occupied.isEmpty && command.lease == nil
+        if new.held.lacksAny(of: report.held) { reportedLosses += 1 }
         (report, confirmed) = (new, sequence)
         self.resignation = resignation ?? self.resignation
         if hasChanged { machine.gateway?.wake() }

@@ -15,6 +15,8 @@ extension Raft {
         switch message {
         case .heartbeat(let heartbeat): needsDatagramCopy(ofRound: heartbeat.stamp.round)
         case .heartbeatReply(let reply): needsDatagramCopy(ofRound: reply.stamp.round)
+        // This grant must not overtake the deposed leader's own request, to which the candidate yields.
+        case .preVoteReply(let reply) where reply.granted && deposedLeadership != nil: false
         default: message.mayBeDatagram && (suspectsStall || isSlowOrBound)
         }
     }

@@ -53,6 +53,11 @@ import VirtualIP
         check(LongLeaseScenario.run(script, seed: 1), "\(script)")
     }
 
+    /// With these seeds, a datagram with the leader's grant would overtake its request.
+    @Test(arguments: [263, 483] as [UInt64]) func aDeposedLeaderContinuesDespiteReorderedDatagrams(seed: UInt64) {
+        check(LongLeaseScenario.run(.linksReturnWhileDisksHang, seed: seed), "seed \(seed)")
+    }
+
     @Test func holdersWithoutAQuorumKeepThePromise() {
         let totals = run(LoneScenario.run, seeds: (20, 6))
         #expect(totals["lone claims", default: 0] > 5 && totals["overlaps", default: 0] > 0, "\(totals)")

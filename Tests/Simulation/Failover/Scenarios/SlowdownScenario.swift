@@ -74,7 +74,9 @@ package final class SlowdownScenario {
         }
         let mostMoves = moves.values.max() ?? 0
         cluster.count("troubles with \(mostMoves) moves")
-        if mostMoves > 2 { cluster.fail("an address has changed nodes \(mostMoves) times") }
+        // A borrower and then its leader can pause before either has shown that it is alive. The loan follows later.
+        let limit = if case .pauses = trouble, cluster.options.isSpread { 3 } else { 2 }
+        if mostMoves > limit { cluster.fail("an address has changed nodes \(mostMoves) times") }
     }
 
     private func checkReturnOfLoan() {

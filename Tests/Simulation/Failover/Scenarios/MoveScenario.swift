@@ -289,6 +289,8 @@ package final class MoveScenario {
 
     /// Each client sends one more request, and must get a response or a reset.
     private func checkClients() {
+        // The second attempt of a loan must not add clients that never stop.
+        hasMoveEnded = true
         for client in cluster.clients {
             client.thinkTime = nil
             client.sendRequest()

@@ -117,7 +117,7 @@ final class SimulatedMachine {
         }
         // This may be the second node that dies before anybody has taken over.
         for client in cluster.clients
-        where client.hasLostMachine && client.hasNoSocket && cluster.gateways.count < cluster.machines.count - 1 {
+        where client.state == .waiting && client.hasNoSocket && cluster.gateways.count < cluster.machines.count - 1 {
             client.didLoseMachine()
         }
         gate.reboot()

@@ -82,6 +82,11 @@ import VirtualIP
     /// With this seed, the guard releases the addresses and claims them again between two turns of the gateway.
     @Test func aMigrationNoticesTheBriefestLapse() { check(MoveScenario.run(seed: 3021), "seed 3021") }
 
+    /// With this seed, a holder pauses while it announces its connections, and the next one rebuilds some of them.
+    @Test func aNodeThatPausedInAMoveDropsRebuiltConnections() {
+        check(MoveScenario.runWithForwarding(seed: 1802), "seed 1802")
+    }
+
     @Test func connectionsStayWithTheirNodeThroughMovesPausesAndFaults() {
         let totals = run(ForwardingScenario.run, seeds: (30, 3))
         #expect(

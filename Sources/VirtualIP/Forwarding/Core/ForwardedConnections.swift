@@ -49,6 +49,10 @@ struct ForwardedConnections {
             nextSequence = isInOrder ? report.sequence &+ 1 : nil
             guard isInOrder, !isRevoked else { return isInOrder }
             if report.sequence == 0 { (unconfirmed, refused) = (flows, []) }
+            // A node that has paused in a move first calls itself an owner, and may then list refused connections again.
+            if report.role == .suspended, isHeld, isForwarded, role != .suspended || report.sequence == 0 {
+                (isForwarded, isAwaited) = (false, true)
+            }
             role = report.role
             unconfirmed.subtract(report.added)
             refused.subtract(report.removed)

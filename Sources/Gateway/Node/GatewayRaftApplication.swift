@@ -148,6 +148,7 @@ final class GatewayRaftApplication: RaftApplication {
         updateServedState(turn.raft, at: turn.now)
         updateCredentialRefusal(turn.raft, at: turn.now)
         updateStaleness(turn)
+        forgetChallengeMarks(besides: turn.connected)
         loneHolder.recordObservations()
         var result = ownership.turn(conditions(turn), virtualIP)
         result.deadline = min(result.deadline, catchUp.deadline)
@@ -228,6 +229,14 @@ final class GatewayRaftApplication: RaftApplication {
 
     private func servedThrough(_ raft: RaftCoreStatus) -> LogIndex {
         served.lastChange == lastDurableChange && !raft.isReplaying ? raft.applied : served.lastChange
+    }
+
+    /// A peer that restarts connects before its listeners are open, so the mark of its last process must not count.
+    private func forgetChallengeMarks(besides connected: [NodeID]) {
+        for (peer, report) in reportExtensions where report.acmeChallengeMark != 0 && !connected.contains(peer) {
+            reportExtensions[peer]?.acmeChallengeMark = 0
+            lastReports[peer]?.reportExtension.acmeChallengeMark = 0
+        }
     }
 
     private func updateCredentialRefusal(_ raft: RaftCoreStatus, at now: Instant) {

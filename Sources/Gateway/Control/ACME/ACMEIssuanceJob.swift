@@ -111,6 +111,7 @@ struct ACMEChallengeReadiness {
     mutating func isReady(_ inputs: ACMEInputs) -> Bool {
         marks.insert(inputs.state.challengeMark)
         for case (let node, let mark?) in inputs.challengeMarks where marks.contains(mark) { confirmed.insert(node) }
+        for case (let node, nil) in inputs.challengeMarks { confirmed.remove(node) }
         return inputs.now >= deadline || inputs.challengeMarks.keys.allSatisfy(confirmed.contains)
     }
 }

@@ -148,13 +148,14 @@ package final class DataPlaneController {
         collectChanges(view, served)
         publishIfOutdated(view, served)
         if hasNewChallenges { challengeRoutes.noteRebuilt(at: .now()) }
-        if challengeRoutes.isComplete {
-            dataPlane.reportExtension.update { $0.acmeChallengeMark = served.certificates.challengeMark }
-        }
 
         // Listeners open last, because their first client needs the routing table and the certificates.
         if let newConfiguration { listen(for: newConfiguration) }
         listeners.retryListeners()
+        // The CA may connect as soon as the leader has this mark.
+        if challengeRoutes.isComplete {
+            dataPlane.reportExtension.update { $0.acmeChallengeMark = served.certificates.challengeMark }
+        }
         purge(view.state.cachePurges)
         if loader.nextDeadline == .distantFuture { inForceThrough = view.servedThrough }
         monitors.update()

@@ -2,6 +2,7 @@ import Control
 import HTTP
 import Model
 import Posix
+import Raft
 import State
 import Testing
 
@@ -33,6 +34,19 @@ import Testing
         #expect(cluster.certificates.entries["good.test"] != nil && cluster.server.failedValidations == 0)
         #expect(cluster.certificates.failures["error.test"]?.reason.hasSuffix("unreachable") == true)
         #expect(cluster.server.orders.count == 3 && cluster.server.accountCount == 1)
+    }
+
+    @Test func validationWaitsForEachNodeOfARollingRestart() throws {
+        let cluster = cluster(.third, "a.test")
+        cluster.server.isPublished = { [unowned cluster] _, _ in cluster.unreachableNode == nil }
+        for node in [NodeID(1), NodeID(2)] {
+            cluster.unreachableNode = node
+            try cluster.run(seconds: 2)
+            #expect(cluster.certificates.challenges["a.test"] != nil)
+        }
+        cluster.unreachableNode = nil
+        try cluster.run(seconds: 30)
+        #expect(cluster.certificates.entries["a.test"] != nil && cluster.server.failedValidations == 0)
     }
 
     @Test func orderThatEndsInvalidIsAFailureWithAPause() throws {

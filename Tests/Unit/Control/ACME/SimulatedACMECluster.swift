@@ -23,6 +23,7 @@ final class SimulatedACMECluster {
     private(set) var unrecordedFailures: [String: Instant] = [:]
     /// The error of the nodes' wall clocks.
     var clockErrorSeconds: Int64 = 0
+    var unreachableNode: NodeID?
     var losesProposal: () -> Bool = { false }
     var dnsFailure: (ACMETask.DNSOperation) -> String? = { _ in nil }
     private let key = SealingKey.random()
@@ -47,9 +48,10 @@ final class SimulatedACMECluster {
     private var trueTime: WallTime { Self.epoch + (now - Instant.zero) }
 
     private var inputs: ACMEInputs {
-        ACMEInputs(
-            state, term: Term(UInt64(leaderChanges.count)), challengeMarks: [NodeID(1): certificates.challengeMark],
-            now: now,
+        var marks: [NodeID: UInt64?] = [NodeID(1): certificates.challengeMark, NodeID(2): certificates.challengeMark]
+        if let unreachableNode { marks.updateValue(nil, forKey: unreachableNode) }
+        return ACMEInputs(
+            state, term: Term(UInt64(leaderChanges.count)), challengeMarks: marks, now: now,
             wallTime: WallTime(millisecondsSince1970: trueTime.millisecondsSince1970 + clockErrorSeconds * 1000))
     }
 

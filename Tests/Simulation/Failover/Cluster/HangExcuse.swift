@@ -4,6 +4,7 @@ package enum HangExcuse: String, CaseIterable {
     case missedRecord = "a running node had missed the record"
     case twoNodesDown = "two nodes were down"
     case cancelledMove = "a cancelled move had the only record"
+    case missedCancellation = "a running node had missed the cancellation of a move"
     case staleCopy = "the next holder adopted a stale copy"
 
     static let checkedClients = "clients checked"
@@ -15,6 +16,7 @@ package enum HangExcuse: String, CaseIterable {
         switch self {
         case .youngConnection, .twoNodesDown: 60
         case .missedRecord, .cancelledMove, .staleCopy: 20
+        case .missedCancellation: 2
         }
     }
 

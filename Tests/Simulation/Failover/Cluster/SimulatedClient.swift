@@ -205,6 +205,8 @@ final class SimulatedClient {
         if hasLostMachine, !isKnown(to: gateway) { excuse(.cancelledMove) }
     }
 
+    func didMissCancellation() { excuse(.missedCancellation) }
+
     private func isKnown(to gateway: SimulatedGateway) -> Bool { recordSources[gateway.boot]?.isEmpty == false }
 
     func didLoseMachine() {

@@ -106,6 +106,7 @@ final class SimulatedMachine {
 
     func powerOff() {
         trace("loses power")
+        for socket in sockets where isTakenForAnOwner(without: socket.client) { socket.client.didMissCancellation() }
         stopThreads()
         for socket in sockets {
             socket.state = .closed
@@ -122,6 +123,17 @@ final class SimulatedMachine {
         }
         gate.reboot()
         forwardingTable = SimulatedForwardingTable()
+    }
+
+    /// Whether this node holds the client's address, but cannot tell a peer that its list of connections is obsolete.
+    private func isTakenForAnOwner(without client: SimulatedClient) -> Bool {
+        guard gateway?.held.contains(client.address) == true else { return false }
+        return cluster.gateways.contains { peer in
+            guard cluster.network.moveCuts.contains(.init(from: index, to: peer.machine.index)),
+                let plan = peer.forwarder?.takeoverPlans[client.address]
+            else { return false }
+            return plan.accountedFor.contains(id) && !plan.served.contains { $0.contains(client.flow) }
+        }
     }
 
     func stopThreads() {

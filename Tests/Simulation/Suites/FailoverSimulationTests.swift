@@ -87,6 +87,14 @@ import VirtualIP
         check(MoveScenario.runWithForwarding(seed: 1802), "seed 1802")
     }
 
+    /// With these seeds, a borrower grants old reports after its pause, and the real holder then dies.
+    @Test(arguments: [1212, 1396]) func aLateGrantKeepsTheHoldersRecordsValid(seed: UInt64) {
+        check(MoveScenario.runWithForwarding(seed: seed), "seed \(seed)")
+    }
+
+    /// With this seed, the holder pauses just after a commit, while the batch is still on its owner's list.
+    @Test func aBatchSurvivesTheReplacementOfItsHolder() { check(ForwardingScenario.run(seed: 1011), "seed 1011") }
+
     @Test func connectionsStayWithTheirNodeThroughMovesPausesAndFaults() {
         let totals = run(ForwardingScenario.run, seeds: (30, 3))
         #expect(

@@ -281,7 +281,7 @@ package struct ConnectionForwarding {
         case .reply(let reply):
             guard let index = index(of: reply.address) else { return }
             macs[reply.address, default: [:]][node] = reply.mac
-            if case .granted = reply.verdict { forwarded[index].didSeeHolder(node, at: now) }
+            if case .granted = reply.verdict { forwarded[index].handleGrant(reply, from: node, at: now) }
             let previous = owned[index].holder?.node
             owned[index].handle(reply, from: node, conditions, &actions)
             if owned[index].holder?.node != previous { batches.resetFailures() }

@@ -183,7 +183,11 @@ struct ForwardedConnections {
 
     // MARK: Reports
 
-    mutating func didSeeHolder(_ node: NodeID, at now: Instant) { lastHolder = (node, now) }
+    /// A node that returns from a pause grants old reports before it notices that it has lost the address.
+    mutating func handleGrant(_ reply: ConnectionReportReply, from node: NodeID, at now: Instant) {
+        let isReplaced: Bool = holderTenures[node] != nil && lastHolder?.node != node
+        if !isReplaced || now - reply.sentAt < grantDuration { lastHolder = (node, now) }
+    }
 
     mutating func handle(
         _ report: ConnectionReport, from node: NodeID, _ conditions: Conditions, _ actions: inout [Action]
@@ -193,7 +197,7 @@ struct ForwardedConnections {
         if report.role == .holder,
             holderTenures.updateValue(report.tenure, forKey: node) != report.tenure || lastHolder?.node == node
         {
-            didSeeHolder(node, at: conditions.now)
+            lastHolder = (node, conditions.now)
         }
         let verdict = store(report, from: node, conditions, &actions)
         let refused = isHeld || report.role == .holder ? peers[node]?.refused ?? [] : []
@@ -244,12 +248,21 @@ struct ForwardedConnections {
             }
         case .suspended, .owner:
             guard isHeld ? pendingRebuilds == 0 : role == .owner else { return }
+            if role == .suspended, awaitsOtherLists(than: node, at: conditions.now) { return }
             if isHeld, !peers[node]!.isForwarded || isAfterRestart {
                 refuseServed(of: node, conditions, &actions)
             }
             if !peers[node]!.isForwarded { suppressesResetsUntil = conditions.now + Self.listingDelay }
             (peers[node]!.isForwarded, peers[node]!.isAwaited, peers[node]!.isAccountedFor) = (true, false, true)
         }
+    }
+
+    /// The previous holder may have adopted a batch that stays on its owner's list until that node's next report.
+    private func awaitsOtherLists(than node: NodeID, at now: Instant) -> Bool {
+        guard let heldSince, now < heldSince + grantDuration, let peer = peers[node], !peer.isForwarded else {
+            return false
+        }
+        return served.contains { !$0.isDisjoint(with: peer.flows) }
     }
 
     /// A rebuild is final, and so is a connection that this node or another owner serves. A half-open socket here stems

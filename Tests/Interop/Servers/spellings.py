@@ -5,6 +5,7 @@ from random import Random
 from clients import Request
 
 SEPARATORS = ("//", "%2F", "%2f", "%5C", "\\", "/%2F", "%2F/", "%252F", "/./", "/%2e/", "/;/", "/;x/", ";x/", ";x%2F")
+ENCODED_DOTS = ("/.%2F", "%2F./", "%2F%2e%2F", "/.%5C", "/.%2F;x/")
 DETOURS = ("/x/../", "/x/%2e%2e/", "/x/..;/", "/x%2F..%2F", "/x//../", "/x;/../", "/x/.%2e%3B/", "/x%5C..%5C", "/../")
 SEGMENT_ENDS = (";", ";x=1", "%3Bx", ";x%2Fy", ".", "%20", "%09", "%0A", "%00", "%23", "%3F", "#")
 HOST_FORMS = (
@@ -33,7 +34,7 @@ def respell(text: str, random: Random, *, encodes: bool = True) -> str:
 def path(random: Random) -> Request:
     prefix = random.choice(("", "", "/app"))
     for segment in ("admin", "users")[: random.choice((1, 2, 2))]:
-        separator = random.choice(random.choice((("/",), ("/",), SEPARATORS, SEPARATORS, DETOURS)))
+        separator = random.choice(random.choice((("/",), ("/",), SEPARATORS, SEPARATORS, DETOURS, ENCODED_DOTS)))
         prefix += separator + respell(segment, random) + (random.choice(SEGMENT_ENDS) if random.random() < 0.2 else "")
     return Request(path=prefix if prefix.startswith("/") else f"/{prefix}")
 

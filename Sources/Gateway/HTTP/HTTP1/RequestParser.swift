@@ -207,7 +207,7 @@ private struct RequestParserState {
             guard !target.hasNonASCIIBytes || ByteScanner.isUTF8(window, target.path) else {
                 throw .invalid(.invalidTarget)
             }
-            (head.path, head.normalizedPathLength) = try PathNormalizer.normalize(
+            (head.path, head.normalizedPathLength, head.hasEncodedDotSegment) = try PathNormalizer.normalize(
                 window, target.path, into: fields.normalizedPath)
         } else {
             head.path = target.path

@@ -14,6 +14,8 @@ public struct RequestHead: Sendable {
     /// The query as the client sent it, without the question mark.
     public var query = HeadByteRange.empty
     public var hasQuery = false
+    /// True if decoding the path's slashes or backslashes would reveal a `.` segment, as in `/files/.%2Freport.pdf`.
+    public var hasEncodedDotSegment: Bool = false
     /// True for `OPTIONS *`, and for OPTIONS with an absolute-form target that has no path or query (RFC 9112 section
     /// 3.2.4).
     public var isAsterisk = false

@@ -8,17 +8,18 @@
 /// - repeated slashes are merged.
 ///
 /// An encoded slash or backslash stays encoded because it is data (RFC 3986 section 2.2), which registries and forges
-/// rely on. A `.` or `..` next to one, or before a semicolon, is rejected: a backend that decodes first or strips path
-/// parameters would escape from the path that was checked. An encoded NUL is rejected too.
+/// rely on. A `..` next to one, and a `.` or `..` before a semicolon, is rejected: a backend that decodes first or strips
+/// path parameters would escape from the path that was checked. An encoded NUL is rejected too.
 public enum PathNormalizer {
     /// The factor by which percent-encoding can make the normalized path longer than the original.
     public static let maxExpansion = 3
 
     /// Removes the dot segments from `buffer[slice]`, which must start with a slash, and writes the normalized path to
-    /// the start of `normalized`. Returns the shortened path and the length of the normalized path.
+    /// the start of `normalized`. Returns the shortened path, the length of the normalized path, and the value of
+    /// `RequestHead.hasEncodedDotSegment`.
     static func normalize(
         _ buffer: UnsafeMutableRawBufferPointer, _ slice: HeadByteRange, into normalized: UnsafeMutableRawBufferPointer
-    ) throws(HeadParseError) -> (path: HeadByteRange, normalizedLength: Int) {
+    ) throws(HeadParseError) -> (path: HeadByteRange, normalizedLength: Int, hasEncodedDotSegment: Bool) {
         var output = NormalizedPathWriter(path: buffer, start: slice.start, normalized: normalized)
         var read = slice.start + 1
         while read < slice.end {
@@ -44,7 +45,7 @@ public enum PathNormalizer {
         }
         try output.endSubsegment(encodedSeparator: false)
         output.endSegment(withSlash: false)
-        return (HeadByteRange(from: slice.start, to: output.end), output.normalizedEnd)
+        return (HeadByteRange(from: slice.start, to: output.end), output.normalizedEnd, output.hasEncodedDotSegment)
     }
 
     /// Normalizes a configured path, so that it can be compared with normalized request paths.
@@ -76,6 +77,7 @@ public enum PathNormalizer {
         /// already in place.
         private(set) var end: Int
         private(set) var normalizedEnd = 1
+        private(set) var hasEncodedDotSegment: Bool = false
         private var segmentStart: Int
         private var normalizedSegmentStart = 1
         private var subsegmentStart = 1
@@ -121,8 +123,12 @@ public enum PathNormalizer {
         }
 
         mutating func endSubsegment(encodedSeparator: Bool) throws(HeadParseError) {
-            if encodedSeparator || followsEncodedSeparator, dotSegment(from: subsegmentStart) != .none {
-                throw .invalid(.invalidPath)
+            if encodedSeparator || followsEncodedSeparator {
+                switch dotSegment(from: subsegmentStart) {
+                case .none: break
+                case .one: hasEncodedDotSegment = true
+                case .two: throw .invalid(.invalidPath)
+                }
             }
             followsEncodedSeparator = encodedSeparator
         }

@@ -28,6 +28,12 @@ import Testing
         return (try TestGateway(configuration), backend, authServer)
     }
 
+    @Test func anEncodedDotSegmentReachesNoAuthServer() throws {
+        let (gateway, backend, authServer) = try gateway("200 OK")
+        #expect(try gateway.connect().get("/.%2Fadmin").status == 400)
+        #expect(backend.requests.isEmpty && authServer.requests.isEmpty)
+    }
+
     @Test func forwardsIdentityOfAllowedRequestToBackend() throws {
         let (gateway, backend, authServer) = try gateway("202 Accepted\r\nX-User: anna\r\nX-Other: 1\r\nx-mail: a@b")
         let client = try gateway.connect()

@@ -14,12 +14,12 @@ import Testing
     private struct ModelBackend {
         var decodesSlashes = false, decodesBackslashes = false
         var stripsBeforeDecoding = false, stripsAfterDecoding = false
-        var ignoresCase = false
+        var ignoresCase = false, keepsRevealedDots = false
 
-        static let all = (0..<32).map { bits in
+        static let all = (0..<64).map { bits in
             ModelBackend(
                 decodesSlashes: bits & 1 != 0, decodesBackslashes: bits & 2 != 0, stripsBeforeDecoding: bits & 4 != 0,
-                stripsAfterDecoding: bits & 8 != 0, ignoresCase: bits & 16 != 0)
+                stripsAfterDecoding: bits & 8 != 0, ignoresCase: bits & 16 != 0, keepsRevealedDots: bits & 32 != 0)
         }
 
         func isCovered(_ interpretations: [PathInterpretationKind]) -> Bool {
@@ -41,7 +41,8 @@ import Testing
                 }.map(Array.init)
             }
             if stripsAfterDecoding { parts = parts.map { Array($0.prefix { $0 != ";" }) } }
-            let texts = Self.resolved(parts).map { ignoresCase ? $0.joined().lowercased() : $0.joined() }
+            if !keepsRevealedDots { parts = Self.resolved(parts) }
+            let texts = parts.map { ignoresCase ? $0.joined().lowercased() : $0.joined() }
             return texts.dropLast().filter { !$0.isEmpty } + texts.suffix(1)
         }
 

@@ -28,6 +28,7 @@ import Testing
         "/admin%2Fusers", "/%2Fadmin/users", "/admin%2f", "/admin%5Cusers", "/admin;x/users", "/;/admin/users",
         "/admin%3Bx", "/Admin/users", "/%41dmin", "/;x%2Fy/admin", "/;x%2Fadmin", "/%2F;x/%5CADMIN;y",
         "/;a-long-parameter/admin", "/admin%0A", "/Admin%0a", "/Admin;x", "/index.php/Admin", "/%2Findex.php%2Fadmin",
+        "/.%2Fadmin", "/%2e%2f%2E%5Cadmin", "/%2F./admin", "/admin%2F.", "/index.php%2F.%2Fadmin", "/.%2F;x/ADMIN",
     ])
     func rejectsOtherSpellingsOfProtectedPath(target: String) throws {
         #expect(try isRejected(target, by: Self.admin))
@@ -35,10 +36,15 @@ import Testing
 
     @Test(arguments: [
         "/bucket/photos%2F2026%2FIMG_1.JPG", "/api/v4/projects/group%2Fadmin/issues", "/cart;jsessionid=1A", "/Admins",
-        "/admin/Users%2F1;x", "/admin%252Fusers", "/x;/admin", "/?/Admin",
+        "/admin/Users%2F1;x", "/admin%252Fusers", "/x;/admin", "/?/Admin", "/files/.%2Fadmin", "/.a%2Fadmin",
     ])
     func spellingsThatStayOnTheirRoutePass(target: String) throws {
         #expect(try !isRejected(target, by: Self.admin))
+    }
+
+    @Test func aRevealedDotCanAlsoBeAParameter() throws {
+        let routes = "{ path: '/', upstream: 'a' }, { path: '/users/{id}/keys', upstream: 'a', auth: ['key'] }"
+        #expect(try isRejected("/users%2F.%2Fkeys", by: routes))
     }
 
     @Test(arguments: [

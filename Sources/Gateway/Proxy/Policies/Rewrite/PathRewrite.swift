@@ -18,6 +18,8 @@ struct PathRewrite {
     private let segmentCount: Int
     let reverse: ReverseRewrite
     let needsVariables: Bool
+    /// Whether a placeholder shares its segment with other text, as in `{name}.{type}`.
+    let joinsSegments: Bool
 
     init(_ route: Route, path: PathPattern, in arena: MemoryArena) {
         let rewrite = route.behavior.rewrite
@@ -37,6 +39,7 @@ struct PathRewrite {
         segmentCount = path.prefixSegments.count
         reverse = ReverseRewrite(rewrite, publicPrefix: publicPrefix, backendPrefix: rewrite.backendPrefix, in: arena)
         needsVariables = rewrite.path != nil || !path.parameters.isEmpty
+        joinsSegments = (rewrite.path ?? rewrite.prefix)?.joinsSegments ?? false
     }
 
     /// Records the rewritten host and path in `edits`. The path is written to `output`, and `buffer` is its storage.
@@ -102,4 +105,17 @@ extension Template {
     }
 
     fileprivate var hasQuery: Bool { texts.contains { $0.contains("?") } }
+
+    fileprivate var joinsSegments: Bool {
+        for (part, next) in zip(parts, parts.dropFirst()) {
+            switch (part, next) {
+            case (.text(let text), _) where text.contains("?"): return false
+            case (.text(let text), _) where text.hasSuffix("/"): continue
+            case (_, .text(let text)) where text.hasPrefix("/") || text.hasPrefix("?"): continue
+            case (_, .variable(.rest)), (_, .variable(.path)): continue
+            default: return true
+            }
+        }
+        return false
+    }
 }

@@ -4,7 +4,7 @@ import Model
 /// A set of transformations by which a backend may interpret a request differently from the gateway. The empty set is
 /// the gateway's own interpretation.
 struct BackendPathInterpretation: OptionSet {
-    let rawValue: UInt8
+    let rawValue: UInt16
 
     /// The backend treats `%2F` as a path separator, as nginx and WSGI servers do.
     static let slashes = BackendPathInterpretation(rawValue: 1 << 0)
@@ -25,13 +25,15 @@ struct BackendPathInterpretation: OptionSet {
     static let finalNewline = BackendPathInterpretation(rawValue: 1 << 6)
     /// The backend ignores the name of its front controller; see `FrontControllerNames`.
     static let script = BackendPathInterpretation(rawValue: 1 << 7)
+    /// The backend removes a `.` segment that decoding has revealed, as nginx does. WSGI servers keep it.
+    static let dotSegments: BackendPathInterpretation = BackendPathInterpretation(rawValue: 1 << 8)
 
     /// All non-empty subsets of these transformations. Each subset comes after all of its own subsets.
     var combinations: Combinations { Combinations(mask: rawValue) }
 
     struct Combinations: Sequence, IteratorProtocol {
-        fileprivate let mask: UInt8
-        fileprivate var current: UInt8 = 0
+        fileprivate let mask: UInt16
+        fileprivate var current: UInt16 = 0
 
         mutating func next() -> BackendPathInterpretation? {
             guard current != mask else { return nil }
@@ -44,7 +46,7 @@ struct BackendPathInterpretation: OptionSet {
 extension BackendPathInterpretation {
     init(_ kind: PathInterpretationKind) {
         switch kind {
-        case .slashes: self = [.slashes, .backslashes]
+        case .slashes: self = [.slashes, .backslashes, .dotSegments]
         case .parameters: self = [.rawParameters, .decodedParameters]
         case .letterCase: self = [.pathCase, .methodCase]
         case .newline: self = .finalNewline
@@ -64,6 +66,10 @@ extension BackendPathInterpretation {
                 if digits == (UInt8(ascii: "2"), UInt8(ascii: "F")) { insert(.slashes) }
                 if digits == (UInt8(ascii: "5"), UInt8(ascii: "C")) { insert(.backslashes) }
                 if digits == (UInt8(ascii: "0"), UInt8(ascii: "A")) { insert(.finalNewline) }
+                let isBesideDot: Bool =
+                    index > 0 && ByteScanner.byte(path, index - 1) == .period
+                    || index + 3 < path.byteCount && ByteScanner.byte(path, index + 3) == .period
+                if isBesideDot, !isDisjoint(with: [.slashes, .backslashes]) { insert(.dotSegments) }
                 index += 2
             } else if byte == .semicolon {
                 formUnion([.rawParameters, .decodedParameters])
@@ -86,16 +92,19 @@ extension BackendPathInterpretation {
 
     /// Writes the normalized form of `path` under this interpretation, and returns its length.
     ///
-    /// No dot segment can arise here, because `PathNormalizer` rejects dots next to an encoded separator or before a
+    /// No `..` segment can arise here, because `PathNormalizer` rejects one next to an encoded separator or before a
     /// semicolon.
     ///
     /// - Parameters:
     ///   - path: The path as backends receive it. The normalized form would not distinguish `;` from `%3B`.
-    ///   - output: A buffer that is `PathNormalizer.growth` times as long as the path.
+    ///   - output: A buffer that is `PathNormalizer.maxExpansion` times as long as the path.
     func write(_ path: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer) -> Int {
         output[0] = .slash
         var (index, end) = (1, 1)
         var isInParameter = false
+        func endSegment() {
+            if contains(.dotSegments), output[end - 1] == .period, output[end - 2] == .slash { end -= 1 }
+        }
         while index < path.count {
             var byte = path[index]
             index += 1
@@ -113,6 +122,7 @@ extension BackendPathInterpretation {
                 isSeparator = byte == .slash && contains(.slashes) || byte == .backslash && contains(.backslashes)
             }
             isInParameter = !isSeparator && (isInParameter || byte == .semicolon && contains(.decodedParameters))
+            if isSeparator { endSegment() }
             if isInParameter || isSeparator && output[end - 1] == .slash { continue }
             if isSeparator || ASCIICharacterSet.normalizedPath.contains(byte) {
                 output[end] = isSeparator ? .slash : contains(.pathCase) ? byte.lowercased : byte
@@ -124,6 +134,7 @@ extension BackendPathInterpretation {
                 end += 3
             }
         }
+        endSegment()
         return end
     }
 

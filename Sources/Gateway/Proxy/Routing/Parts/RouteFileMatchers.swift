@@ -14,7 +14,7 @@ final class RouteFileMatchers {
     private(set) lazy var prefixes = PartIndex.prefixes(of: routes)
     private(set) lazy var interpretations = RouteFileInterpretations(routes, access, in: arena)
     private(set) lazy var challenges: ChallengePaths = ChallengePaths(routes, in: arena)
-    private var matchers: [UInt8: RouteMatcher] = [:]
+    private var matchers: [BackendPathInterpretation.RawValue: RouteMatcher] = [:]
     private let providers: [AuthProvider]
     private let arena = MemoryArena()
 

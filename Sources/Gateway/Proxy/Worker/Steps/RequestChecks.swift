@@ -9,8 +9,8 @@ struct ListenerRedirect {
     var isCacheable: Bool = true
 }
 
-/// The rules that hold on every route: the body limit, the hosts that a connection may serve, the listener's redirect
-/// to HTTPS, and Max-Forwards.
+/// The rules that hold on every route: the body limit, the hosts that a connection may serve, encoded dot segments, the
+/// listener's redirect to HTTPS, and Max-Forwards.
 struct RequestChecks {
     private let plan: UnsafePointer<RoutePlan>?
     private let gatewayBodyLimit: UInt64
@@ -29,10 +29,18 @@ struct RequestChecks {
             return .respond(.invalidRequest(.bodyTooLarge))
         }
         if isMisdirected { return .respond(.invalidRequest(.misdirected)) }
+        if parsed.head.hasEncodedDotSegment, !allowsEncodedDotSegments {
+            return .respond(.invalidRequest(.invalidPath))
+        }
         if redirect.port != 0, plan?.pointee.features.contains(.bypassesListenerRedirect) != true {
             return redirectToHTTPS(parsed, lines())
         }
         return parsed.head.maxForwards == 0 ? .respond(with: .maxForwardsReached) : .next
+    }
+
+    /// A rewrite could complete the dot to `..`, and an auth server could decide on another path than the backend reads.
+    private var allowsEncodedDotSegments: Bool {
+        plan?.pointee.rewrite?.pointee.joinsSegments != true && plan?.pointee.features.contains(.forwardAuth) != true
     }
 
     @inline(never)

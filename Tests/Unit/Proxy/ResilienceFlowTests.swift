@@ -210,11 +210,48 @@ import Testing
         #expect(response.status == 202 && response["Connection"] == "close")
     }
 
-    @Test func anUploadThatIsAcceptedEarlyArrivesWhole() throws {
+    /// The backend sends the second part once the first has reached the client, so they cannot arrive together.
+    @Test(arguments: [
+        ("Content-Length: 2\r\n\r\n", "ok"), ("Connection: close\r\nContent-Length: 2\r\n\r\no", "k"),
+        ("Transfer-Encoding: chunked\r\n\r\n2\r\nok\r\n", "0\r\n\r\n"),
+        ("Transfer-Encoding: chunked\r\n\r\n", "2\r\nok\r\n0\r\nX-Sum: 1\r\n\r\n"),
+    ])
+    func anUploadOutlastsASuccessInPieces(first: String, second: String) throws {
         let size = 20 << 20
         let backend = try TestBackend { socket, backend in
             _ = try socket.readBytes(through: "\r\n\r\n")
-            try socket.send("HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\nok")
+            try socket.send("HTTP/1.1 202 Accepted\r\n\(first)")
+            _ = try socket.readBytes(count: 1)
+            try socket.send(second)
+            let body = try socket.readBytes(count: size - 1)
+            backend.record(TestSocket.Message(startLine: "", fields: [], body: body, rawBody: []))
+        }
+        let gateway = try TestGateway([backend.address])
+        let client = try gateway.connect()
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: \(size)\r\n\r\n")
+        #expect(try client.readBytes(through: "\r\n\r\n").starts(with: "HTTP/1.1 202".utf8))
+        try client.send([UInt8](repeating: 0x61, count: size))
+        #expect(String(decoding: try client.readToEnd(), as: UTF8.self).contains("ok"))
+        #expect(backend.waitForRequests(1))
+    }
+
+    @Test func anEarlySuccessSurvivesItsBackendsClose() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readBytes(through: "half")
+            try socket.send("HTTP/1.1 202 Accepted\r\nConnection: close\r\nContent-Length: 2\r\n\r\nok")
+        }
+        let gateway = try TestGateway([backend.address])
+        let client = try gateway.connect()
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 9\r\n\r\nhalf")
+        let response = try client.readMessage()
+        #expect(response.status == 202 && response.text == "ok")
+    }
+
+    @Test(arguments: ["", "Connection: close\r\n"]) func anUploadThatIsAcceptedEarlyArrivesWhole(field: String) throws {
+        let size = 20 << 20
+        let backend = try TestBackend { socket, backend in
+            _ = try socket.readBytes(through: "\r\n\r\n")
+            try socket.send("HTTP/1.1 202 Accepted\r\n\(field)Content-Length: 2\r\n\r\nok")
             let body = try socket.readBytes(count: size)
             backend.record(TestSocket.Message(startLine: "", fields: [], body: body, rawBody: []))
         }

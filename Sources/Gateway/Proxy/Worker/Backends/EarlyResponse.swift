@@ -1,4 +1,5 @@
 import HTTP
+import Model
 import Posix
 
 extension Request {
@@ -7,17 +8,30 @@ extension Request {
         guard status / 100 == 2 else { return isNTLMChallenge(status: status) }
         return !exchange.request.framing.isEmpty && !isSubrequest && buffer == .received
     }
+
+    @inline(__always)
+    var mayEndBeforeUpload: Bool { !exchange.request.framing.isEmpty && response.status / 100 == 2 }
 }
 
 extension BackendConnection {
     /// How long an early success waits for an upload that makes no progress. A challenge is useless without the upload.
     var uploadStallTimeout: Nanoseconds? { isResponseDeferred && owner == .none ? .seconds(3) : nil }
 
-    /// Only a success that has arrived whole may wait, because a streamed one may be what the client's upload waits for.
-    func canDefer(_ head: ResponseHead, _ bytes: UnsafeRawBufferPointer) -> Bool {
-        guard head.traits.status / 100 == 2 else { return owner != .none }
+    /// Whether `bytes` can wait for the upload. Of a success, only the end can, because the earlier parts may be what the
+    /// client waits for.
+    ///
+    /// - Parameters:
+    ///   - head: The head at the start of `bytes`, or nil if they continue the body of a success.
+    ///   - scratch: Space for a copy of `bytes`, because chunks are decoded in place.
+    func canDefer(_ head: ResponseHead?, _ bytes: UnsafeRawBufferPointer, scratch: UnsafeMutableRawBufferPointer)
+        -> Bool
+    {
+        guard !isSendBroken, bytes.count <= min(ReceiveBufferLayout.unreadCapacity, scratch.count) else { return false }
+        if let head, head.traits.status / 100 != 2 { return owner != .none && head.traits.isPersistent }
         if isStream || wire == .fastCGI { return false }
-        if case .length(let length) = head.traits.framing { return length == UInt64(bytes.count - head.byteCount) }
-        return head.traits.framing.isEmpty || bytes.suffix(7).elementsEqual("\r\n0\r\n\r\n".utf8)
+        scratch.copyMemory(from: bytes)
+        var decoder: BodyDecoder = head.map { head in BodyDecoder(head.traits.framing, from: .backend) } ?? body
+        let bodyRange: Range<Int> = (head?.byteCount ?? 0)..<bytes.count
+        return (try? decoder.decode(UnsafeMutableRawBufferPointer(rebasing: scratch[bodyRange])))?.isComplete == true
     }
 }

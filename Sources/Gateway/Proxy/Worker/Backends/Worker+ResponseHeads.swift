@@ -26,6 +26,8 @@ extension Worker where E: ~Copyable {
             } else if request.pointee.isSubrequest {
                 readSubrequestBody(slot, connection, bytes)
             } else {
+                let mayWait: Bool = request.pointee.mayEndBeforeUpload
+                if mayWait, deferEarlyResponse(nil, UnsafeRawBufferPointer(bytes), request) { return }
                 forwardResponseBody(slot, connection, head: nil, bytes)
             }
         case .quarantined where connection.pointee.wire == .fastCGI: discardFastCGIRecords(slot, bytes)

@@ -19,14 +19,16 @@ struct OpenedDataDirectory: ~Copyable, Sendable {
         let earlierStarts = try NodeStartHistory.load(from: path, disk)
         var stored = StoredRaftState()
         do throws(StorageError) {
-            let storage = try NodeStorage.open(path, disk: disk, owner: owner, into: &stored)
+            var syncs: PendingSyncs<PosixFileSystem> = PendingSyncs()
+            let storage = try NodeStorage.open(path, disk: disk, owner: owner, into: &stored, deferring: &syncs)
             if let end = stored.tornAt {
                 Log.warning(
                     "raft: \(path): discarded a torn write at byte \(end) of the newest log segment; "
                         + "it had never been acknowledged")
             }
             let starts = try NodeStartHistory.recordStart(
-                .random(in: 1...UInt64.max), isUpgrade: options.inherited != nil, in: path, disk)
+                .random(in: 1...UInt64.max), isUpgrade: options.inherited != nil, in: path, disk, sharing: &syncs)
+            try syncs.complete(on: disk)
             let directory = storage.location
             return OpenedDataDirectory(
                 directory: directory, stored: stored, starts: starts, storage: consume storage, failure: nil)

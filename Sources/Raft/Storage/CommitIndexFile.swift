@@ -15,23 +15,27 @@ struct CommitIndexFile<D: RaftFileSystem>: Sendable {
     private let file: D.File
     private var contents: [UInt8] = Array(repeating: 0, count: byteCount)
 
-    /// Opens or creates the file, and returns it with the stored commit position, which is guaranteed to be durable.
-    static func open(in directory: String, _ disk: D) throws(StorageError) -> (CommitIndexFile, LogPosition?) {
+    /// Opens or creates the file, and returns it with the stored commit position, which is durable once `syncs` is
+    /// complete.
+    static func open(
+        in directory: String, _ disk: D, deferring syncs: inout PendingSyncs<D>
+    ) throws(StorageError) -> (CommitIndexFile, LogPosition?) {
         let path = "\(directory)/\(name)"
-        var opened: CommitIndexFile
-        let position: LogPosition?
         do throws(SystemError) {
             guard try disk.names(in: directory).contains(name) else {
                 let file = try disk.create(path, reserving: byteCount)
                 try disk.syncDirectory(directory)
                 return (CommitIndexFile(disk: disk, file: file), nil)
             }
-            position = decode(try disk.contents(of: path))
-            opened = CommitIndexFile(disk: disk, file: try disk.open(path))
+            let stored: [UInt8] = try disk.contents(of: path, in: 0..<byteCount)
+            var opened: CommitIndexFile = CommitIndexFile(disk: disk, file: try disk.open(path))
+            guard let position = decode(stored) else { return (opened, nil) }
+            // Write the commit index again, because the previous process may have exited between writing and syncing it.
+            opened.contents = stored
+            try disk.write(stored, to: opened.file, at: 0)
+            syncs.add(.file(opened.file))
+            return (opened, position)
         } catch { throw .system(error) }
-        // Write the commit index again, because the previous process may have exited between writing and syncing it.
-        if let position { try opened.save(position) }
-        return (opened, position)
     }
 
     mutating func save(_ position: LogPosition) throws(StorageError) {

@@ -69,7 +69,9 @@ package struct DataDirectory<D: RaftFileSystem>: Sendable {
 
     private func catchUp(with state: RaftDiskWrite) throws(StorageError) -> NodeStorage<D> {
         var stored = StoredRaftState()
-        var storage = try NodeStorage.open(self, into: &stored)
+        var syncs: PendingSyncs<D> = PendingSyncs()
+        var storage = try NodeStorage.open(self, into: &stored, deferring: &syncs)
+        try syncs.complete(on: disk)
         guard stored.hardState.term <= state.hardState?.term ?? .zero else {
             throw .mismatch(directory: path, problem: "another process has written to it; restart this node")
         }

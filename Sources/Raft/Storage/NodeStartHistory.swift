@@ -50,14 +50,16 @@ package struct NodeStartHistory: Equatable, Sendable {
 
     /// Durably adds this process start, identified by the random `mark`, to the node's start history and returns that
     /// history. An in-place upgrade does not count as a start.
+    ///
+    /// - Parameter syncs: These run together with the sync of the new history, if there is one.
     package static func recordStart<D: RaftFileSystem>(
-        _ mark: UInt64, isUpgrade: Bool, in directory: String, _ disk: D
+        _ mark: UInt64, isUpgrade: Bool, in directory: String, _ disk: D, sharing syncs: inout PendingSyncs<D>
     ) throws(StorageError) -> NodeStartHistory {
         var history = try load(from: directory, disk)
         if isUpgrade, !history.marks.isEmpty { return history }
         history.add(mark)
         do throws(SystemError) {
-            try disk.replace(fileName, in: directory, with: history.encoded())
+            try disk.replace(fileName, in: directory, with: history.encoded(), syncing: syncs.take())
         } catch { throw .system(error) }
         return history
     }

@@ -62,15 +62,25 @@ package struct NodeStorage<D: RaftFileSystem>: ~Copyable, Sendable {
         _ directory: String, disk: D, owner: Owner, options: WriteAheadLog<D>.Options = .init(),
         into recovered: inout Recovered
     ) throws(StorageError) -> NodeStorage {
+        var syncs: PendingSyncs<D> = PendingSyncs()
+        let storage: NodeStorage = try open(
+            directory, disk: disk, owner: owner, options: options, into: &recovered, deferring: &syncs)
+        try syncs.complete(on: disk)
+        return storage
+    }
+
+    /// The caller must complete `syncs` before it writes to the storage or relies on `recovered`.
+    static func open(
+        _ directory: String, disk: D, owner: Owner, options: WriteAheadLog<D>.Options = .init(),
+        into recovered: inout Recovered, deferring syncs: inout PendingSyncs<D>
+    ) throws(StorageError) -> NodeStorage {
         var identity = try loadOrCreateIdentity(directory, disk, owner)
-        do throws(SystemError) {
-            // Sync the directory, because an earlier process may have written the identity file and exited before it
-            // was durable.
-            try disk.syncDirectory(directory)
-        } catch { throw .system(error) }
+        // An earlier process may have written the identity file and exited before it was durable.
+        syncs.add(.directory(directory))
         guard identity.isComplete else {
+            try syncs.complete(on: disk)
             let log = try makeLog(directory, disk, identity, options)
-            var (commitFile, _) = try CommitIndexFile.open(in: "\(directory)/\(logName)", disk)
+            var (commitFile, _) = try CommitIndexFile.open(in: "\(directory)/\(logName)", disk, deferring: &syncs)
             try commitFile.save(.zero)
             recovered.commit = .zero
             identity.isComplete = true
@@ -79,25 +89,27 @@ package struct NodeStorage<D: RaftFileSystem>: ~Copyable, Sendable {
             return NodeStorage(location, log: log, commitFile: commitFile)
         }
         var storage = try open(
-            DataDirectory(path: directory, disk: disk, identity: identity, options: options), into: &recovered)
+            DataDirectory(path: directory, disk: disk, identity: identity, options: options), into: &recovered,
+            deferring: &syncs)
         recovered.peers = try peers(directory, disk)
         try storage.checkMetadataFiles()
         return storage
     }
 
     /// Opens the log and the snapshot of a directory that has been initialized.
-    static func open(_ location: DataDirectory<D>, into recovered: inout Recovered) throws(StorageError) -> NodeStorage
-    {
+    static func open(
+        _ location: DataDirectory<D>, into recovered: inout Recovered, deferring syncs: inout PendingSyncs<D>
+    ) throws(StorageError) -> NodeStorage {
         var replay = WALReplay()
         let log = try WriteAheadLog.recover(
             location.logPath, disk: location.disk, incarnation: location.identity.incarnation,
-            options: location.options, into: &replay)
-        let (commitFile, commit) = try CommitIndexFile.open(in: location.logPath, location.disk)
+            options: location.options, into: &replay, deferring: &syncs)
+        let (commitFile, commit) = try CommitIndexFile.open(in: location.logPath, location.disk, deferring: &syncs)
         var storage = NodeStorage(location, log: log, commitFile: commitFile)
         recovered.commit = commit
         recovered.hardState = replay.hardState
-        recovered.snapshot = try storage.snapshots.load()
-        recovered.entries = try storage.reconcile(replay, with: recovered.snapshot)
+        recovered.snapshot = try storage.snapshots.load(deferring: &syncs)
+        recovered.entries = try storage.reconcile(replay, with: recovered.snapshot, &syncs)
         storage.snapshotIndex = recovered.snapshot?.index
         recovered.tornAt = storage.log.tornAt
         return storage
@@ -220,13 +232,14 @@ package struct NodeStorage<D: RaftFileSystem>: ~Copyable, Sendable {
 
     /// Returns the valid entries after `snapshot`. If a crash occurred between saving a leader's snapshot and resetting
     /// the log, the reset is written now.
-    private mutating func reconcile(_ replay: WALReplay, with snapshot: RaftSnapshot?) throws(StorageError)
-        -> [LogEntry]
-    {
+    private mutating func reconcile(
+        _ replay: WALReplay, with snapshot: RaftSnapshot?, _ syncs: inout PendingSyncs<D>
+    ) throws(StorageError) -> [LogEntry] {
         switch replay.tail(after: snapshot) {
         case .entries(let entries):
             return entries
         case .reset:
+            try syncs.complete(on: disk)
             if let snapshot { try log.append([.reset(LogPosition(term: snapshot.term, index: snapshot.index))]) }
             return []
         case .missing(let index):

@@ -181,6 +181,25 @@ package final class PosixFileSystem: RaftFileSystem {
         guard fsync(directory.descriptor.raw) == 0 else { throw SystemError("fsync", path) }
     }
 
+    package func sync(concurrently targets: [SyncTarget<File>]) throws(SystemError) {
+        guard let first = targets.first else { return }
+        let failure: Lock<SystemError?> = Lock(nil)
+        @Sendable func syncOrRecord(_ target: SyncTarget<File>) {
+            do throws(SystemError) { try sync(target: target) } catch { failure.withLock { $0 = $0 ?? error } }
+        }
+        var threads: [Posix.Thread] = []
+        for target in targets.dropFirst() {
+            do throws(SystemError) {
+                threads.append(try Posix.Thread(name: "sync") { syncOrRecord(target) })
+            } catch {
+                syncOrRecord(target)
+            }
+        }
+        syncOrRecord(first)
+        for thread in threads { thread.join() }
+        if let error = failure.withLock({ $0 }) { throw error }
+    }
+
     private static func openFile(_ path: String, _ flags: Int32) throws(SystemError) -> File {
         let raw = retryingOnInterrupt { Glibc.open(path, flags | O_CLOEXEC, Self.fileMode) }
         guard raw >= 0 else { throw SystemError("open", path) }

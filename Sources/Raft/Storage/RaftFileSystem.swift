@@ -28,6 +28,8 @@ package protocol RaftFileSystem: Sendable {
     func remove(_ path: String) throws(SystemError)
     /// Makes all creations, renames and removals in a directory durable.
     func syncDirectory(_ path: String) throws(SystemError)
+    /// Makes all targets durable, in no particular order.
+    func sync(concurrently targets: [SyncTarget<File>]) throws(SystemError)
     /// Returns the space that is available for new files, or nil if it is unlimited or unknown.
     func freeBytes(in directory: String) -> Int?
     /// Returns whether the file that `prepare` started is ready.
@@ -53,17 +55,34 @@ extension RaftFileSystem {
         Array(try contents(of: path).prefix(range.upperBound).dropFirst(range.lowerBound))
     }
 
+    package func sync(concurrently targets: [SyncTarget<File>]) throws(SystemError) {
+        for target in targets { try sync(target: target) }
+    }
+
+    package func sync(target: SyncTarget<File>) throws(SystemError) {
+        switch target {
+        case .file(let file): try sync(file)
+        case .directory(let path): try syncDirectory(path)
+        }
+    }
+
     /// Replaces a file atomically, so that a crash never leaves it partly written. It writes and syncs a temporary
     /// file, renames it and syncs the directory.
-    package func replace(_ name: String, in directory: String, with bytes: [UInt8]) throws(SystemError) {
+    ///
+    /// - Parameter others: Further targets, which are durable before the file is renamed.
+    package func replace(
+        _ name: String, in directory: String, with bytes: [UInt8], syncing others: [SyncTarget<File>] = []
+    ) throws(SystemError) {
+        var others: [SyncTarget<File>] = others
         let temporary = "\(directory)/\(name)\(temporarySuffix)"
         let file = try create(temporary, reserving: 0)
         // Write and sync in chunks, so that the sync of another file never waits for the whole of a large one.
         for start in stride(from: 0, to: bytes.count, by: replaceChunkBytes) {
             let chunk = bytes[start..<min(start + replaceChunkBytes, bytes.count)]
             try write(Array(chunk), to: file, at: start)
-            try sync(file)
+            try sync(concurrently: exchange(&others, with: []) + [.file(file)])
         }
+        try sync(concurrently: others)
         try rename(temporary, to: "\(directory)/\(name)")
         try syncDirectory(directory)
     }

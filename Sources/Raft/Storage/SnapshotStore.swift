@@ -15,14 +15,14 @@ package struct SnapshotStore<D: RaftFileSystem>: Sendable {
 
     /// Loads the newest snapshot, or returns nil if there is none. It never falls back to an older one, because the log
     /// between the two has been compacted.
-    package func load() throws(StorageError) -> RaftSnapshot? {
+    package func load(deferring syncs: inout PendingSyncs<D>) throws(StorageError) -> RaftSnapshot? {
         let newest: LogIndex?
         do throws(SystemError) {
             let names = try disk.names(in: directory)
             try disk.removeTemporaries(in: directory, names: names)
             // Sync the directory, because a snapshot that the previous process renamed into place may not be durable
             // yet.
-            try disk.syncDirectory(directory)
+            syncs.add(.directory(directory))
             newest = names.compactMap(SnapshotFile.index(ofFile:)).max()
         } catch { throw .system(error) }
         guard let newest else { return nil }

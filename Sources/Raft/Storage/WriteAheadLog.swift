@@ -55,11 +55,11 @@ package struct WriteAheadLog<D: RaftFileSystem>: ~Copyable, Sendable {
         return log
     }
 
-    /// Reads an existing log and prepares it for appending. Everything that was read is durable on return, including
-    /// data that a process crash left unsynced and data that a failed sync left only in the page cache.
+    /// Reads an existing log and prepares it for appending. Once `syncs` is complete, everything that was read is
+    /// durable, including data that a process crash left unsynced and data that a failed sync left only in the page cache.
     package static func recover(
         _ directory: String, disk: D, incarnation: UInt64, options: Options = Options(),
-        into replayed: inout WALReplay
+        into replayed: inout WALReplay, deferring syncs: inout PendingSyncs<D>
     ) throws(StorageError) -> WriteAheadLog {
         let numbers: [UInt64]
         do throws(SystemError) {
@@ -80,14 +80,15 @@ package struct WriteAheadLog<D: RaftFileSystem>: ~Copyable, Sendable {
             // Rewrite the log's last batch before syncing it. If an earlier sync failed, the kernel may have marked its
             // unwritten pages as clean, and another sync alone would skip them.
             try disk.write(Array(recovery.lastBatch.bytes), to: file, at: recovery.lastBatch.start)
-            try disk.sync(file)
-            try disk.syncDirectory(directory)
         } catch { throw .system(error) }
+        syncs.add(.file(file))
+        syncs.add(.directory(directory))
         var log = WriteAheadLog(
             disk: disk, directory: directory, incarnation: incarnation, options: options,
             segments: recovery.segments, file: file, end: recovery.end, capacity: recovery.capacity,
             nextSequence: recovery.nextSequence, hardState: recovery.replay.hardState)
         replayed = recovery.replay
+        if newest.number < last || recovery.isTorn { try syncs.complete(on: disk) }
         if newest.number < last { try NewestWALSegmentMarker(number: last).save(in: directory, disk) }
         if recovery.isTorn {
             log.tornAt = recovery.end

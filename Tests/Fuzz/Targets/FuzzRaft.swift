@@ -22,7 +22,8 @@ func fuzzLog(_ input: [UInt8]) {
         "/wal/00000000000000000001.wal": input, "/wal/newest": newest + checksumLine,
     ])
     var replay = WALReplay()
-    _ = try? WriteAheadLog.recover("/wal", disk: disk, incarnation: 1, into: &replay)
+    var syncs = PendingSyncs<ReadOnlyMemoryDisk>()
+    _ = try? WriteAheadLog.recover("/wal", disk: disk, incarnation: 1, into: &replay, deferring: &syncs)
     var reader = BinaryReader(input)
     while let record = try? reader.readLogRecord() {
         if (try? replay.add(record)) == nil { return }
@@ -34,7 +35,8 @@ func fuzzSnapshot(_ input: [UInt8]) {
     let path = "/snapshots/00000000000000000001.snapshot"
     let store = SnapshotStore(
         disk: ReadOnlyMemoryDisk(files: [path: input]), directory: "/snapshots", incarnation: 1)
-    _ = try? store.load()
+    var syncs = PendingSyncs<ReadOnlyMemoryDisk>()
+    _ = try? store.load(deferring: &syncs)
     var reader = BinaryReader(input)
     _ = try? reader.readMembership()
 }

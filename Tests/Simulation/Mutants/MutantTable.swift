@@ -234,8 +234,7 @@ private let storageMutants = [
         name: "a file takes its name before its bytes are durable",
         source: "Pillai et al. 2014, application-level crash consistency",
         file: "RaftFileSystem.swift",
-        original: "try write(Array(chunk), to: file, at: start)\n            try sync(file)",
-        mutated: "try write(Array(chunk), to: file, at: start)\n            if !MUTANT { try sync(file) }"),
+        original: "+ [.file(file)])", mutated: "+ (MUTANT ? [] : [.file(file)]))"),
     Mutant(
         name: "a segment's name is not made durable", source: "Pillai et al. 2014", file: "WriteAheadLog.swift",
         original: "try disk.rename(path + temporarySuffix, to: path)\n            try disk.syncDirectory(directory)",
@@ -254,8 +253,8 @@ private let storageMutants = [
         mutated: "[.hardState(MUTANT ? HardState() : hardState)], sequence: firstSequence"),
     Mutant(
         name: "a name that a former process saw counts as durable", source: "found here", file: "NodeStorage.swift",
-        original: "            try disk.syncDirectory(directory)\n",
-        mutated: "            if !MUTANT { try disk.syncDirectory(directory) }\n", firstSeed: 2464),
+        original: "syncs.add(.directory(directory))", mutated: "if !MUTANT { syncs.add(.directory(directory)) }",
+        firstSeed: 2464),
 ]
 
 private let replayMutants = [

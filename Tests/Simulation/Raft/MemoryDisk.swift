@@ -83,6 +83,9 @@ package final class MemoryDisk: RaftFileSystem {
     /// The number of mutating operations so far.
     package var operationCount: Int { state.withLock { $0.operationCount } }
 
+    /// How often a caller has waited for syncs. Concurrent ones count once.
+    package var syncWaits: Int { state.withLock { $0.syncWaits } }
+
     /// The length in bytes of the longest write that is the last unsynced one of its file.
     package var longestUnsyncedWrite: Int {
         state.withLock { state in state.inodes.compactMap { $0.unsynced.last?.count }.max() ?? 0 }
@@ -150,7 +153,14 @@ package final class MemoryDisk: RaftFileSystem {
         }
     }
 
+    package func sync(concurrently targets: [SyncTarget<File>]) throws(SystemError) {
+        let waits = syncWaits + min(1, targets.count)
+        defer { state.withLock { $0.syncWaits = waits } }
+        for target in targets { try sync(target: target) }
+    }
+
     package func sync(_ file: File) throws(SystemError) {
+        state.withLock { $0.syncWaits += 1 }
         do throws(SystemError) {
             try perform("fdatasync", "") { $0.inodes[file.inode].sync() }
         } catch {
@@ -170,6 +180,7 @@ package final class MemoryDisk: RaftFileSystem {
     }
 
     package func syncDirectory(_ path: String) throws(SystemError) {
+        state.withLock { $0.syncWaits += 1 }
         try perform("fsync", path) { $0.syncDirectory(path) }
     }
 
@@ -240,6 +251,7 @@ private struct DiskState {
     var directories: Set<String> = ["/data"]
     var newestWrite: (inode: Int, range: Range<Int>)?
     var operationCount = 0
+    var syncWaits = 0
     var stopsAt = Int.max
     var failsAt = Int.max
     var failureCode: Int32 = 0

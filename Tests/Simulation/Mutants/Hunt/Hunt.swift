@@ -57,8 +57,9 @@ enum Hunt {
             disk.stop(after: Int(seed % 32))
             while (try? log.append([.hardState(HardState())])) != nil {}
             disk.losePower(.random(RandomSource(seed: seed)))
-            var replay = WALReplay()
-            _ = try WriteAheadLog.recover("/wal", disk: disk.copy(), incarnation: 1, options: options, into: &replay)
+            var (replay, syncs) = (WALReplay(), PendingSyncs<MemoryDisk>())
+            _ = try WriteAheadLog.recover(
+                "/wal", disk: disk.copy(), incarnation: 1, options: options, into: &replay, deferring: &syncs)
             return nil
         } catch { return "\(error)" }
     }

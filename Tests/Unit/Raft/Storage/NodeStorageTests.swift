@@ -30,6 +30,22 @@ struct NodeStorageTests {
         return storage
     }
 
+    @Test func openingWaitsForTheDiskOnce() throws {
+        let disk = MemoryDisk()
+        #expect(runScript(on: disk).error == nil)
+        var content = StorageScript.Content()
+        let before = disk.syncWaits
+        _ = try open(disk, into: &content)
+        #expect(disk.syncWaits == before + 1)
+    }
+
+    @Test(arguments: 0..<3) func anyOfSeveralConcurrentSyncsCanFail(position: Int) throws {
+        var targets: [SyncTarget<PosixFileSystem.File>] = Array(repeating: .directory("/"), count: 3)
+        targets[position] = .directory("/dev/null/missing")
+        let error = #expect(throws: SystemError.self) { try PosixFileSystem().sync(concurrently: targets) }
+        #expect(error?.code == ENOTDIR)
+    }
+
     private func runScript(on disk: MemoryDisk) -> ScriptRun {
         var run = ScriptRun()
         var content = StorageScript.Content()

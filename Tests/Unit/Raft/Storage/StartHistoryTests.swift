@@ -6,7 +6,8 @@ import Testing
 
 @Suite struct StartHistoryTests {
     private func recordStart(_ mark: UInt64, on disk: MemoryDisk, isUpgrade: Bool = false) throws -> NodeStartHistory {
-        try NodeStartHistory.recordStart(mark, isUpgrade: isUpgrade, in: "/data", disk)
+        var syncs = PendingSyncs<MemoryDisk>()
+        return try NodeStartHistory.recordStart(mark, isUpgrade: isUpgrade, in: "/data", disk, sharing: &syncs)
     }
 
     @Test func everyStartIsPersistedAndRecognized() throws {

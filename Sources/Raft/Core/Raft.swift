@@ -118,7 +118,8 @@ package struct Raft: Hashable, Sendable {
         contact = LeaderContact(leader: nil, term: nil, at: now)
         electionDeadline = now
         if hardState.promisedTerm > .zero {
-            promise = LongLeasePromise(term: hardState.promisedTerm, until: now + settings.timing.longLeaseWaitTime)
+            let lastPromise: Instant = recovered.writerEndedBy ?? now
+            promise = LongLeasePromise(term: hardState.promisedTerm, until: lastPromise + timing.longLeaseWaitTime)
         } else if settings.previousLeaseWaitTime > timing.leaseWaitTime {
             promise = LongLeasePromise(term: hardState.term, until: now + settings.previousLeaseWaitTime)
         }

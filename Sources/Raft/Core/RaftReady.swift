@@ -137,11 +137,15 @@ package struct RecoveredRaftState: Sendable {
     package var initialMembership: Membership
     /// False if the disk could only be read, so that the newest writes may exist only in the page cache.
     package var isDurable: Bool
+    /// A time by which the process that stored this state had ended, if one is known. Loading can take seconds.
+    package var writerEndedBy: Instant?
 
     package init(
         hardState: HardState = HardState(), snapshot: RaftSnapshot? = nil, entries: [LogEntry] = [],
-        commit: LogPosition? = .zero, initialMembership: Membership, isDurable: Bool = true
+        commit: LogPosition? = .zero, initialMembership: Membership, isDurable: Bool = true,
+        writerEndedBy: Instant? = nil
     ) {
+        self.writerEndedBy = writerEndedBy
         self.isDurable = isDurable
         self.commit = commit
         self.hardState = hardState

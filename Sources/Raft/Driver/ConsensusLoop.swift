@@ -83,8 +83,9 @@ final class ConsensusLoop<Host: RaftApplication> {
                 skippedTerms: options.inherited == nil ? .random(in: 0 ... .max) : 0),
             recovered: RecoveredRaftState(
                 hardState: recovered.hardState, snapshot: recovered.snapshot, entries: recovered.entries,
-                commit: recovered.commit, initialMembership: options.initialMembership, isDurable: storageFailure == nil
-            ),
+                commit: recovered.commit, initialMembership: options.initialMembership,
+                isDurable: storageFailure == nil,
+                writerEndedBy: resources.lockedAt),
             resuming: options.inherited?.resumeState, at: now)
         raft.setVotePolicy(options.votePolicy)
         if raft.isCommitUnknown { host.assumeCommitted(raft.unappliedEntries) }

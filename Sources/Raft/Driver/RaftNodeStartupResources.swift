@@ -10,6 +10,8 @@ struct RaftNodeStartupResources: ~Copyable, Sendable {
     /// uses it.
     nonisolated(unsafe) let certificate: NodeCertificate?
     let lock: DirectoryLock
+    /// Nil in an upgrade, which inherits the lock from a process that is still alive.
+    let lockedAt: Instant?
     let data: OpenedDataDirectory
     let peerStarts: PeerStartHistoryFile
     let listener: FileDescriptor
@@ -33,6 +35,7 @@ struct RaftNodeStartupResources: ~Copyable, Sendable {
             guard let inherited = options.inherited else { return try DirectoryLock(directory: options.dataDirectory) }
             return DirectoryLock(inheriting: inherited.lock, directory: options.dataDirectory)
         }
+        let lockedAt: Instant? = options.inherited == nil ? .now() : nil
         let data = try mappingError(RaftNodeError.storage) { () throws(StorageError) in
             try OpenedDataDirectory.open(options, disk)
         }
@@ -45,7 +48,8 @@ struct RaftNodeStartupResources: ~Copyable, Sendable {
         }
         guard let address = Socket.localAddress(of: listener.raw) else { throw .system(SystemError("getsockname")) }
         return RaftNodeStartupResources(
-            options: options, certificate: certificate, lock: lock, data: data, peerStarts: peerStarts,
+            options: options, certificate: certificate, lock: lock, lockedAt: lockedAt, data: data,
+            peerStarts: peerStarts,
             listener: listener, listenAddress: address)
     }
 

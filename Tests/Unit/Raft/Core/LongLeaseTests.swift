@@ -56,6 +56,19 @@ import Testing
         #expect(lease.claimableFrom > end)
     }
 
+    @Test func timeSpentLoadingCountsTowardsAStoredPromise() throws {
+        var cluster = try clusterWithLongLease()
+        let promised = try #require(cluster[3].status.promisedUntil)
+        var diskState = recovered(cluster[3])
+        diskState.hardState = cluster[3].hardState
+        diskState.writerEndedBy = cluster.now
+        let expected = cluster.now + RaftTiming.lan.longLeaseWaitTime
+        cluster.nodes[NodeID(3)]!.isStopped = true
+        cluster.run(.seconds(1))
+        cluster.add(NodeID(3), recovered: diskState)
+        #expect(cluster[3].status.promisedUntil == expected && expected >= promised)
+    }
+
     @Test func releasingEndsALongLease() throws {
         var cluster = try clusterWithLongLease()
         try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)

@@ -11,8 +11,9 @@ final class StorageDriver {
     private let disk: Writer
     private let starts: NodeStartHistory
     private var writes: DiskStallDetector
-    /// The start has just tested the disk, and on a slow one, checks would delay the votes of the first election.
-    private var firstCheck: Instant = .now() + .seconds(15)
+    /// On a slow disk, other writes would delay the votes of the first election. The start has just tested the disk.
+    private var reservedForVotesUntil: Instant? = .now() + .seconds(15)
+    private var postponedPeerStarts: PeerStartHistoryFile?
     private var nextCheck: Instant = .zero
     private var isTestingForElection: Bool = false
     var snapshots: SnapshotSchedule
@@ -32,7 +33,10 @@ final class StorageDriver {
     func start() throws(SystemError) { try disk.start() }
 
     /// Waits for all submitted jobs.
-    func stop() { disk.stop() }
+    func stop() {
+        endReservation()
+        disk.stop()
+    }
 
     var nextDeadline: Instant { failure == nil ? writes.nextDeadline : .distantFuture }
 
@@ -48,11 +52,23 @@ final class StorageDriver {
         submit(.write(ticket))
     }
 
-    func submit(_ job: Writer.Job) { if failure == nil { disk.submit(job) } }
+    func submit(_ job: Writer.Job) {
+        if case .peerStarts(let peerStarts) = job, reservedForVotesUntil != nil {
+            postponedPeerStarts = peerStarts
+        } else if failure == nil {
+            disk.submit(job)
+        }
+    }
 
     func checkIfDue(hasLeader: Bool, at now: Instant) {
-        if hasLeader || failure != nil { firstCheck = .zero }
-        if now >= max(nextCheck, firstCheck) { check(at: now) }
+        if let end = reservedForVotesUntil, now < end, !hasLeader, failure == nil { return }
+        endReservation()
+        if now >= nextCheck { check(at: now) }
+    }
+
+    private func endReservation() {
+        reservedForVotesUntil = nil
+        if let peerStarts = postponedPeerStarts.take() { submit(.peerStarts(peerStarts)) }
     }
 
     private func check(at now: Instant) {

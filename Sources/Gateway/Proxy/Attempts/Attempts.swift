@@ -147,6 +147,13 @@ struct Attempts {
         guard let upstream, let target = routingTable.target(matching: upstream.pointee, of: upstreamName) else {
             return false
         }
+        return move(to: target, in: newTable)
+    }
+
+    /// Returns false if the request was not prepared for the kind of upstream that `target` is.
+    mutating func move(to target: Int32, in newTable: UnsafeMutablePointer<WorkerRoutingTable>) -> Bool {
+        guard let upstream else { return false }
+        let routingTable = newTable.pointee.table.takeUnretainedValue()
         // The request's script, and the PROXY header of a subrequest, were prepared for the old settings.
         let new = routingTable.targets[Int(target)]
         guard (new.fastCGI == nil) == (upstream.pointee.fastCGI == nil),

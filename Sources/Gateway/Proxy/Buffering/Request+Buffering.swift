@@ -28,6 +28,22 @@ extension Request {
         return storage.hasOptionalMemory(for: Int(count)) ? .memory : nil
     }
 
+    /// Follows a blue-green switch that happened during the upload. A buffered request has no backend, so a drain does not
+    /// wait for it, and its upstream may have been stopped. Call this once it has moved to the current routing table.
+    mutating func followSplit() {
+        guard planTable != nil, let table, let plan, let previous = plan.pointee.split else { return }
+        let current: UnsafePointer<RoutePlan>? = table.pointee.plans.first { candidate in
+            candidate.pointee.areaHash == plan.pointee.areaHash
+                && candidate.pointee.label.equalsExactly(plan.pointee.label)
+        }
+        guard
+            let target = current?.pointee.split?.pointee.replacement(
+                for: attempts.upstreamName, assignedBy: previous.pointee,
+                clientID: WeightedSplit.clientID(of: clientAddress))
+        else { return }
+        _ = attempts.move(to: target, in: table)
+    }
+
     /// This is the largest body that nginx accepts by default.
     private static var maxAutomaticBodyBytes: UInt64 { 1 << 20 }
 

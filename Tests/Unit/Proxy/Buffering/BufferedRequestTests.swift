@@ -46,6 +46,34 @@ import Testing
         #expect(rmdir(harness.directory) == 0, "no file keeps its name")
     }
 
+    /// The last case has an upstream that the request's own route did not name.
+    @Test(arguments: [(0, "green", "green"), (1, "green", "main"), (0, "other", "main")])
+    func anUploadFollowsABlueGreenSwitch(weightLeft: Int, successor: String, expected: String) throws {
+        let backends = try ["main", "green", "other"].map { name in (name, try TestBackend(named: name)) }
+        func split(_ weight: Int, _ second: String, _ secondWeight: Int) -> [Route] {
+            let shares = [
+                WeightedUpstream(upstream: "main", weight: weight),
+                WeightedUpstream(upstream: second, weight: secondWeight),
+            ]
+            return [Route(paths: ["/"], action: .split(shares), behavior: RouteBehavior(buffering: BufferingPolicy()))]
+        }
+        let harness = try Harness([backends[0].1]) { configuration in
+            configuration.upstreams += backends.dropFirst().map { name, backend in
+                Upstream(name: name, backends: [Backend(address: backend.address)], health: nil)
+            }
+            configuration.routes = split(100, "green", 0)
+        }
+        let client = try harness.start("Content-Length: 2\r\nExpect: 100-continue")
+        #expect(try client.readMessage().status == 100)
+        var configuration = harness.configuration
+        configuration.routes = split(weightLeft, successor, 1000)
+        harness.gateway.publish(configuration)
+        let other = try harness.gateway.connect()
+        try harness.gateway.poll { try other.get().text == successor }
+        try client.send("hi")
+        #expect(try client.readMessage().text == expected)
+    }
+
     @Test func gatewayAnswersExpectItself() throws {
         let backend = try TestBackend(named: "one")
         let harness = try Harness([backend])

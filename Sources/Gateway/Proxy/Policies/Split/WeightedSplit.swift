@@ -25,7 +25,7 @@ struct WeightedSplit {
     init(_ shares: [WeightedUpstream], targets: [Int32], cookie: String?, in arena: MemoryArena) {
         self.cookie = arena.copy(cookie ?? "")
         self.shares = arena.copy(
-            zip(shares, targets).filter { $0.0.weight > 0 }.map { share, target in
+            zip(shares, targets).map { share, target in
                 Share(seed: StableHash.hash(share.upstream), weight: Double(share.weight), target: target)
             })
     }
@@ -37,9 +37,13 @@ struct WeightedSplit {
         _ client: IPAddress, _ head: RequestHead, of source: UnsafeRawBufferPointer,
         _ fields: borrowing HeaderFieldTable
     ) -> UInt64? {
-        // Only the /64 prefix of an IPv6 address counts, because a host can change the rest at will.
-        guard usesCookie else { return client.isIPv4 ? StableHash.hash(client) : mix(client.high) }
+        guard usesCookie else { return Self.clientID(of: client) }
         return head.cookie(cookie, in: source, fields).map { StickyToken($0)?.number ?? StableHash.hash($0) }
+    }
+
+    /// Only the /64 prefix of an IPv6 address counts, because a host can change the rest at will.
+    static func clientID(of address: IPAddress) -> UInt64 {
+        address.isIPv4 ? StableHash.hash(address) : mix(address.high)
     }
 
     /// Returns an ID whose last 40 bits are a checksum, which tells it from an application's session of the same name.
@@ -60,11 +64,21 @@ struct WeightedSplit {
 
     func target(for clientID: UInt64) -> Int32 {
         var best = (target: Int32(-1), time: Double.infinity)
-        for share in shares {
+        for share in shares where share.weight > 0 {
             let draw = (Double(mix(clientID ^ share.seed) >> 11) + 0.5) * 0x1p-53
             let time = -log(draw) / share.weight
             if time < best.time { best = (share.target, time) }
         }
         return best.target
+    }
+
+    /// Returns where a request goes that `previous` has assigned to `upstream`, if that has no weight any more.
+    /// The request was written under the previous route's policies, so only an upstream of that route may get it.
+    func replacement(for upstream: String, assignedBy previous: WeightedSplit, clientID: UInt64) -> Int32? {
+        let assigned: UInt64 = StableHash.hash(upstream)
+        if shares.contains(where: { share in share.seed == assigned && share.weight > 0 }) { return nil }
+        let chosen: Int32 = target(for: clientID)
+        let seed: UInt64? = shares.first { share in share.target == chosen }?.seed
+        return previous.shares.contains { share in share.seed == seed } ? chosen : nil
     }
 }

@@ -99,6 +99,7 @@ extension Worker where E: ~Copyable {
         handleEvent(.requestEnd, request)
         // Backends may have failed, come or gone during the upload.
         moveToCurrentTable(request)
+        request.pointee.followSplit()
         if request.pointee.plan?.pointee.mirror != nil, !request.pointee.exchange.request.wantsUpgrade {
             startMirror(request)
         }

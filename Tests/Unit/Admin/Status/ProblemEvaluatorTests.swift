@@ -250,6 +250,17 @@ import VirtualIP
         #expect(problem.effect.contains("force-new-cluster") == hasLasted)
     }
 
+    @Test func aLearnerWithoutVotersIsNotToldToHold() throws {
+        var status = Self.healthy.document()
+        status.quorum = false
+        status.nodes[0].member = .learner
+        for index in status.nodes.indices.dropFirst() { status.nodes[index].alive = false }
+        for index in status.virtualAddresses.indices { status.virtualAddresses[index].holder = nil }
+        let problem = try #require(
+            ClusterProblemEvaluator.problems(of: status, at: .now()).first { $0.subject == "quorum" })
+        #expect(!problem.effect.contains("address hold"))
+    }
+
     @Test func problemKeepsItsStartTime() {
         let startTimes = ProblemStartTimeTracker()
         func reportedStart(_ subjects: String..., at milliseconds: Int64) -> WallTime? {

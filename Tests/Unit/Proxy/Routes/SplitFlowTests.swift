@@ -88,6 +88,20 @@ import Testing
         #expect(silent.connectionCount <= 64)
     }
 
+    @Test func aMirrorThatHangsDoesNotStopAnother() throws {
+        let silent = try TestBackend { socket, _ in _ = try socket.readToEnd() }
+        let working = try TestBackend(named: "working")
+        let routes = ["silent", "working"].map { name in
+            let behavior = RouteBehavior(mirror: RouteMirror(upstream: name))
+            return Route(paths: ["/\(name)"], action: .upstream("main"), behavior: behavior)
+        }
+        let harness = try RouteHarness(routes, others: [("silent", silent), ("working", working)])
+        for _ in 0..<100 { _ = try harness.request("/silent") }
+        #expect(harness.gateway.wait { silent.connectionCount >= 64 })
+        _ = try harness.request("/working")
+        #expect(working.waitForRequests(1))
+    }
+
     @Test func recordsStatsPerRoute() throws {
         let routes = [
             Route(name: "named", paths: ["/a"], action: .upstream("main")),

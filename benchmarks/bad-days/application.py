@@ -59,8 +59,13 @@ class Application:
             case ["legacy"]:
                 connection.sendall(b"HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\napp\r\n0\r\n\r\n")
                 raise ConnectionAbortedError
-            case ["inbox", name]:
-                connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+            case ["inbox" | "streaming-inbox" as inbox, name]:
+                if inbox == "inbox":
+                    connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+                else:
+                    connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n")
+                    time.sleep(0.005)
+                    connection.sendall(b"ok")
                 Path(f"{self.name}-{name}").write_bytes(read_body(reader, fields))
                 return
             case ["crash"]:

@@ -694,6 +694,12 @@ def upload_is_acknowledged_early(day: Day) -> None:
     day.cause(day.crowd(crowds.repeating(errands.upload_and_read_back)))
 
 
+@scenario("applications", Setup(backends=1), seconds=5)
+def upload_is_acknowledged_in_pieces(day: Day) -> None:
+    """The same backend writes the response's head and body separately, as Python's http.server does."""
+    day.cause(day.crowd(crowds.repeating(lambda: errands.upload_and_read_back("streaming-inbox"))))
+
+
 @scenario("applications", seconds=3)
 def http10_response_is_chunked(day: Day) -> None:
     """A handler of Python's http.server sends this if it streams without setting its protocol version."""

@@ -41,10 +41,10 @@ async def load_page_and_script() -> None:
     await fetch(f"/static/{release}-{random.randrange(SCRIPTS)}.js")
 
 
-async def upload_and_read_back() -> None:
+async def upload_and_read_back(inbox: str = "inbox") -> None:
     name, piece, count = uuid.uuid4().hex, "x" * 500, 4
     with contextlib.closing(await connect()) as connection:
-        head = f"POST /inbox/{name} HTTP/1.1\r\nHost: {HOST}\r\nTransfer-Encoding: chunked\r\n\r\n"
+        head = f"POST /{inbox}/{name} HTTP/1.1\r\nHost: {HOST}\r\nTransfer-Encoding: chunked\r\n\r\n"
         for part in (head, *[f"{len(piece):x}\r\n{piece}\r\n"] * count, "0\r\n\r\n"):
             connection.writer.write(part.encode())
             await asyncio.sleep(0.01)

@@ -8,8 +8,9 @@
 /// - repeated slashes are merged.
 ///
 /// An encoded slash or backslash stays encoded because it is data (RFC 3986 section 2.2), which registries and forges
-/// rely on. A `..` next to one, and a `.` or `..` before a semicolon, is rejected: a backend that decodes first or strips
-/// path parameters would escape from the path that was checked. An encoded NUL is rejected too.
+/// rely on. A `..` next to one is rejected, as is a `.` that ends its segment after one, and either before a semicolon: a
+/// backend that decodes first or strips path parameters would escape from the path that was checked. An encoded NUL is
+/// rejected too.
 public enum PathNormalizer {
     /// The factor by which percent-encoding can make the normalized path longer than the original.
     public static let maxExpansion = 3
@@ -126,8 +127,9 @@ public enum PathNormalizer {
             if encodedSeparator || followsEncodedSeparator {
                 switch dotSegment(from: subsegmentStart) {
                 case .none: break
-                case .one: hasEncodedDotSegment = true
-                case .two: throw .invalid(.invalidPath)
+                case .one where encodedSeparator: hasEncodedDotSegment = true
+                // Backends disagree on whether `/a%2F.` is `/a/` or `/a`.
+                case .one, .two: throw .invalid(.invalidPath)
                 }
             }
             followsEncodedSeparator = encodedSeparator

@@ -51,13 +51,13 @@ import Testing
     }
 
     @Test(arguments: [
-        ("/public/{a}/{b}", "/public/x%2F./.%2Fy"), ("/public/{a}?b={b}", "/public/x%2F.?b=.%2Fy"),
-        ("/public/{a}{b}", nil), ("/public/{a}./{b}", nil), ("/public/x%2F.{b}", nil),
+        ("/public/{a}/{b}", "/public/x%2F/.%2Fy"), ("/public/{a}?b={b}", "/public/x%2F?b=.%2Fy"),
+        ("/public/{a}.{b}", nil), ("/public/x%2F.{b}", nil),
     ])
     func aRewriteCompletesNoEncodedDotSegment(template: String, forwarded: String?) throws {
         let rewrite = RouteRewrite(path: try Template(parsing: template, parameters: ["a", "b"]))
         let harness = try RouteHarness(path: "/v1/{a}/{b}", RouteBehavior(rewrite: rewrite))
-        #expect(try harness.request("/v1/x%2F./.%2Fy").status == (forwarded == nil ? 400 : 200))
+        #expect(try harness.request("/v1/x%2F/.%2Fy").status == (forwarded == nil ? 400 : 200))
         #expect(harness.lastBackendRequest?.startLine == forwarded.map { "GET \($0) HTTP/1.1" })
     }
 

@@ -28,7 +28,7 @@ import Testing
         "/admin%2Fusers", "/%2Fadmin/users", "/admin%2f", "/admin%5Cusers", "/admin;x/users", "/;/admin/users",
         "/admin%3Bx", "/Admin/users", "/%41dmin", "/;x%2Fy/admin", "/;x%2Fadmin", "/%2F;x/%5CADMIN;y",
         "/;a-long-parameter/admin", "/admin%0A", "/Admin%0a", "/Admin;x", "/index.php/Admin", "/%2Findex.php%2Fadmin",
-        "/.%2Fadmin", "/%2e%2f%2E%5Cadmin", "/%2F./admin", "/admin%2F.", "/index.php%2F.%2Fadmin", "/.%2F;x/ADMIN",
+        "/.%2Fadmin", "/%2e%2f%2E%5Cadmin", "/%2F.%2Fadmin", "/index.php%2F.%2Fadmin", "/.%2F;x/ADMIN",
     ])
     func rejectsOtherSpellingsOfProtectedPath(target: String) throws {
         #expect(try isRejected(target, by: Self.admin))
@@ -107,6 +107,7 @@ import Testing
 
     @Test(arguments: [
         "/x/..;/admin", "/x%2F..%2Fadmin", "/x/%2e%2e%3B/admin", "/x%5C..%5Cadmin", "/x\\..\\admin", "/.;/admin",
+        "/dump.sql%2F.", "/dump.sql%2f%2e", "/dump.sql/.%2F.",
     ])
     func parserRejectsDisguisedDotSegments(target: String) {
         #expect(throws: RequestToExplainError.self) {

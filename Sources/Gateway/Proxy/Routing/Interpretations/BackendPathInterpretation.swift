@@ -66,10 +66,8 @@ extension BackendPathInterpretation {
                 if digits == (UInt8(ascii: "2"), UInt8(ascii: "F")) { insert(.slashes) }
                 if digits == (UInt8(ascii: "5"), UInt8(ascii: "C")) { insert(.backslashes) }
                 if digits == (UInt8(ascii: "0"), UInt8(ascii: "A")) { insert(.finalNewline) }
-                let isBesideDot: Bool =
-                    index > 0 && ByteScanner.byte(path, index - 1) == .period
-                    || index + 3 < path.byteCount && ByteScanner.byte(path, index + 3) == .period
-                if isBesideDot, !isDisjoint(with: [.slashes, .backslashes]) { insert(.dotSegments) }
+                let followsDot: Bool = index > 0 && ByteScanner.byte(path, index - 1) == .period
+                if followsDot, !isDisjoint(with: [.slashes, .backslashes]) { insert(.dotSegments) }
                 index += 2
             } else if byte == .semicolon {
                 formUnion([.rawParameters, .decodedParameters])
@@ -102,9 +100,6 @@ extension BackendPathInterpretation {
         output[0] = .slash
         var (index, end) = (1, 1)
         var isInParameter = false
-        func endSegment() {
-            if contains(.dotSegments), output[end - 1] == .period, output[end - 2] == .slash { end -= 1 }
-        }
         while index < path.count {
             var byte = path[index]
             index += 1
@@ -122,7 +117,7 @@ extension BackendPathInterpretation {
                 isSeparator = byte == .slash && contains(.slashes) || byte == .backslash && contains(.backslashes)
             }
             isInParameter = !isSeparator && (isInParameter || byte == .semicolon && contains(.decodedParameters))
-            if isSeparator { endSegment() }
+            if isSeparator, contains(.dotSegments), output[end - 1] == .period, output[end - 2] == .slash { end -= 1 }
             if isInParameter || isSeparator && output[end - 1] == .slash { continue }
             if isSeparator || ASCIICharacterSet.normalizedPath.contains(byte) {
                 output[end] = isSeparator ? .slash : contains(.pathCase) ? byte.lowercased : byte
@@ -134,7 +129,6 @@ extension BackendPathInterpretation {
                 end += 3
             }
         }
-        endSegment()
         return end
     }
 

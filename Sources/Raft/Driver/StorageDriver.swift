@@ -50,6 +50,8 @@ final class StorageDriver {
     func write(_ ticket: RaftDiskWrite, at now: Instant) {
         writes.add(ticket.id, bytes: ticket.bytes, at: now)
         submit(.write(ticket))
+        // Entries come from a leader, so the election is over.
+        if !ticket.entries.isEmpty { endReservation() }
     }
 
     func submit(_ job: Writer.Job) {

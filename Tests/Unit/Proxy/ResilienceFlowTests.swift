@@ -208,6 +208,7 @@ import Testing
         try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 9\r\n\r\nhalf")
         let response = try client.readMessage()
         #expect(response.status == 202 && response["Connection"] == "close")
+        #expect(try client.readToEnd().isEmpty)
     }
 
     /// The backend sends the second part once the first has reached the client, so they cannot arrive together.
@@ -233,6 +234,23 @@ import Testing
         try client.send([UInt8](repeating: 0x61, count: size))
         #expect(String(decoding: try client.readToEnd(), as: UTF8.self).contains("ok"))
         #expect(backend.waitForRequests(1))
+    }
+
+    /// The client sends its body only once it has the whole response. The largest one is spliced.
+    @Test(arguments: [2, 40_000, 400_000]) func anEarlySuccessArrivesBeforeTheUploadEnds(responseBytes: Int) throws {
+        let backend = try TestBackend { socket, backend in
+            _ = try socket.readBytes(through: "\r\n\r\n")
+            try socket.send("HTTP/1.1 202 Accepted\r\nContent-Length: \(responseBytes)\r\n\r\n")
+            try socket.send([UInt8](repeating: 0x61, count: responseBytes))
+            let body = try socket.readBytes(count: 4)
+            backend.record(TestSocket.Message(startLine: "", fields: [], body: body, rawBody: []))
+        }
+        let gateway = try TestGateway([backend.address])
+        let client = try gateway.connect()
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 4\r\n\r\n")
+        #expect(try client.readMessage().body.count == responseBytes)
+        try client.send("body")
+        #expect(backend.waitForRequests(1) && backend.requests.first?.text == "body")
     }
 
     @Test func anEarlySuccessSurvivesItsBackendsClose() throws {

@@ -44,6 +44,8 @@ public struct Exchange: Sendable {
     public private(set) var interimResponses: UInt8 = 0
     private var isBackendPersistent = false
     private var responseFraming = BodyFraming.none
+    /// True once the client has been sent the whole response, and only the request's body is still being forwarded.
+    public private(set) var isFinishingUpload: Bool = false
     /// True once the client has half-closed its connection and will send nothing more.
     public private(set) var clientEnded = false
     /// True once the backend has sent a FIN. It is tracked only for tunnels.
@@ -79,6 +81,7 @@ public struct Exchange: Sendable {
     /// Whether the exchange has succeeded with a backend that closes the connection after it.
     public var isBackendClosing: Bool {
         (isFinished || phase == .flushing) && failure == nil && tunnelEnd == nil && requestEnded && !isBackendPersistent
+            && !isFinishingUpload
     }
 
     /// True if a retry is still possible: the request is replayable, the resend limit is not reached, and the client
@@ -250,6 +253,9 @@ public struct Exchange: Sendable {
             requestEnded = true
             return .forwardRequestBody
         case .clientEOF: return requestEnded ? [] : truncate(.incompleteRequest)
+        case .clientLost where isFinishingUpload:
+            phase = .finished
+            return [.discardBackend, .endResponse, .abandon]
         case .clientLost: return abandon(.clientGone)
         case .timeout(.clientWrite): return abandon(.clientTooSlow)
         case .replayBufferDropped:
@@ -374,8 +380,16 @@ public struct Exchange: Sendable {
         return [backendAction, .endResponse, .end]
     }
 
+    /// Keeps forwarding the request's body after a complete response, until `responseEnd` is reported. Nothing that
+    /// happens to the body can fail the response any more.
+    public mutating func finishUploadFirst() {
+        precondition(phase == .responding, "only a forwarded response can be complete")
+        isFinishingUpload = true
+    }
+
     /// Ends the exchange when a response that has already started cannot be completed.
     private mutating func truncate(_ failure: LocalResponse) -> ExchangeActions {
+        if isFinishingUpload { return complete(backendIsClean: false) }
         self.failure = failure
         phase = .finished
         return [.discardBackend, .truncate]

@@ -65,9 +65,11 @@ package enum HTTP2StreamTermination {
             stream.pointee.flags.insert(.closedPending)
         } else if !stream.pointee.flags.contains(.outputEnded) || stream.pointee.outputCount > 0 {
             stream.pointee.flags.insert(.lost)
-        } else if stream.pointee.traits.isTunnel, !stream.pointee.flags.contains(.inputEnded) {
-            // The worker is still waiting for the client to end its half of the tunnel, which cannot happen on a closed
-            // stream, so report the stream as lost.
+        } else if stream.pointee.traits.isTunnel || stream.pointee.flags.contains(.wantsReceive),
+            !stream.pointee.flags.contains(.inputEnded)
+        {
+            // The worker is still waiting for the client to end its half of a tunnel or its upload, which cannot happen
+            // on a closed stream, so report the stream as lost.
             stream.pointee.flags.insert(.lost)
         } else {
             return

@@ -24,7 +24,7 @@ struct BackendConnection {
 
     /// The kind of timeout that is currently armed on a backend connection.
     enum Timer {
-        case none, connect, delivery, perTry, responseHead, stalledUpload, responseBody, splice, quarantine, idle, ping
+        case none, connect, delivery, perTry, responseHead, uploadEnd, responseBody, splice, quarantine, idle, ping
     }
 
     /// How the attempt on this connection talks to its backend.
@@ -52,7 +52,7 @@ struct BackendConnection {
     var isFromVirtualAddress = false
     /// Whether the backend may have authenticated the connection as one client's. It is then never pooled.
     var isPrivate = false
-    /// Whether an early response has been put back until the request is sent completely.
+    /// Whether an NTLM challenge has been put back until the request is sent completely.
     var isResponseDeferred = false
     /// The client connection to which this private connection belongs, and the next one in that client's list.
     var owner = ConnectionSlot.none

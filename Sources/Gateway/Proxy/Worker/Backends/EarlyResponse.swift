@@ -3,35 +3,40 @@ import Model
 import Posix
 
 extension Request {
+    /// How long an upload may make no progress once its response is complete.
+    private static var uploadStallTimeout: Nanoseconds { .seconds(3) }
+
     @inline(__always)
-    func mayWaitForUpload(status: UInt16, in buffer: ResponseHeadBuffer) -> Bool {
-        guard status / 100 == 2 else { return isNTLMChallenge(status: status) }
-        return !exchange.request.framing.isEmpty && !isSubrequest && buffer == .received
+    var hasSuccessForBody: Bool { !exchange.request.framing.isEmpty && response.status / 100 == 2 }
+
+    /// Whether the backend lacks a part of the body that it can still get.
+    ///
+    /// - Parameter unsentBytes: The number of bytes that the engine holds for `connection`.
+    private func isUploading(to connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int) -> Bool {
+        let hasBufferedRest: Bool = body.buffer.map { buffer in buffer.pointee.position < buffer.pointee.end } ?? false
+        return (!body.isRead || unsentBytes > 0 || hasBufferedRest) && !awaitsContinue
+            && !connection.pointee.isSendBroken
     }
 
-    @inline(__always)
-    var mayEndBeforeUpload: Bool { !exchange.request.framing.isEmpty && response.status / 100 == 2 }
-}
+    /// Whether an NTLM challenge waits for the upload. Forwarding it first would close both connections.
+    func canDefer(
+        _ challenge: UnsafeRawBufferPointer, on connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int
+    ) -> Bool {
+        connection.pointee.owner != .none && challenge.count <= ReceiveBufferLayout.unreadCapacity
+            && isUploading(to: connection, unsentBytes: unsentBytes)
+    }
 
-extension BackendConnection {
-    /// How long an early success waits for an upload that makes no progress. A challenge is useless without the upload.
-    var uploadStallTimeout: Nanoseconds? { isResponseDeferred && owner == .none ? .seconds(3) : nil }
+    mutating func finishUploadFirst() {
+        exchange.finishUploadFirst()
+        // Nothing is left to buffer for a slow client.
+        if timer == .slowClient { timer = .none }
+    }
 
-    /// Whether `bytes` can wait for the upload. Of a success, only the end can, because the earlier parts may be what the
-    /// client waits for.
-    ///
-    /// - Parameters:
-    ///   - head: The head at the start of `bytes`, or nil if they continue the body of a success.
-    ///   - scratch: Space for a copy of `bytes`, because chunks are decoded in place.
-    func canDefer(_ head: ResponseHead?, _ bytes: UnsafeRawBufferPointer, scratch: UnsafeMutableRawBufferPointer)
-        -> Bool
-    {
-        guard !isSendBroken, bytes.count <= min(ReceiveBufferLayout.unreadCapacity, scratch.count) else { return false }
-        if let head, head.traits.status / 100 != 2 { return owner != .none && head.traits.isPersistent }
-        if isStream || wire == .fastCGI { return false }
-        scratch.copyMemory(from: bytes)
-        var decoder: BodyDecoder = head.map { head in BodyDecoder(head.traits.framing, from: .backend) } ?? body
-        let bodyRange: Range<Int> = (head?.byteCount ?? 0)..<bytes.count
-        return (try? decoder.decode(UnsafeMutableRawBufferPointer(rebasing: scratch[bodyRange])))?.isComplete == true
+    /// Returns how long an exchange whose response is complete waits for the upload to progress. A backend may confirm a
+    /// request before it reads the body, and would otherwise get only a part of it.
+    func uploadWait(on connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int) -> Nanoseconds {
+        let isHTTP1: Bool = !connection.pointee.isStream && connection.pointee.wire != .fastCGI
+        let waits: Bool = isHTTP1 && response.buffer == nil && isUploading(to: connection, unsentBytes: unsentBytes)
+        return waits ? Self.uploadStallTimeout : .zero
     }
 }

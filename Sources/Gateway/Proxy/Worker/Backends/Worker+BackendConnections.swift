@@ -133,13 +133,10 @@ extension Worker where E: ~Copyable {
     /// Marks the connection as unable to send. The pending receive still delivers what the backend has sent, and then
     /// reports the error.
     mutating func handleBackendSendFailed(_ slot: ConnectionSlot) {
-        stopSending(to: slot)
-        handleBackendReset(slot)
-    }
-
-    mutating func stopSending(to slot: ConnectionSlot) {
         backendConnections[slot].pointee.isSendBroken = true
         if backendConnections[slot].pointee.isResponseDeferred { resumeDeferredResponse(slot) }
+        if backendConnections[slot].pointee.timer == .uploadEnd { setTimer(.uploadEnd, backend: slot, .zero) }
+        handleBackendReset(slot)
     }
 
     mutating func poolBackendConnection(of request: UnsafeMutablePointer<Request>) {

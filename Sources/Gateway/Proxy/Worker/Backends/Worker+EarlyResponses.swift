@@ -3,22 +3,30 @@ import Model
 import Posix
 
 extension Worker where E: ~Copyable {
-    /// Puts back an NTLM challenge or the end of a 2xx response that has overtaken the request's body, and returns whether
-    /// it did. Forwarding it now would close both connections, and cut the upload.
+    /// Handles a response whose last byte has been forwarded. A success that has overtaken the upload lets that finish.
+    @inline(__always)
+    mutating func handleResponseEnd(_ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, isClean: Bool) {
+        guard request.pointee.hasSuccessForBody, uploadWait(slot, request) > .zero else {
+            return handleEvent(.responseEnd(isClean: isClean), request)
+        }
+        request.pointee.finishUploadFirst()
+        updateResponseTimer(slot, backendConnections[slot], request)
+    }
+
     @inline(never)
-    mutating func deferEarlyResponse(
-        _ head: ResponseHead?, _ bytes: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
-    ) -> Bool {
+    mutating func uploadWait(_ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) -> Nanoseconds {
+        // The kernel may take only a part of a batched send.
+        if request.pointee.body.isRead { engine.flushSends(slot) }
+        return request.pointee.uploadWait(on: backendConnections[slot], unsentBytes: engine.unsentBytes(slot))
+    }
+
+    /// Puts back an NTLM challenge that has overtaken the request's body, and returns whether it did.
+    @inline(never)
+    mutating func deferChallenge(_ bytes: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>) -> Bool {
         let slot = request.pointee.backendConnection
         let connection = backendConnections[slot]
-        let isSending =
-            !request.pointee.body.isRead || engine.unsentBytes(slot) > 0
-            || request.pointee.body.buffer.map { $0.pointee.position < $0.pointee.end } == true
-        guard isSending, !request.pointee.awaitsContinue,
-            connection.pointee.canDefer(head, bytes, scratch: scratch.lines)
-        else { return false }
+        if !request.pointee.canDefer(bytes, on: connection, unsentBytes: engine.unsentBytes(slot)) { return false }
         connection.pointee.isResponseDeferred = true
-        if let limit = connection.pointee.uploadStallTimeout { setTimer(.stalledUpload, backend: slot, limit) }
         engine.unread(slot, bytes)
         return true
     }

@@ -311,7 +311,7 @@ extension Worker where E: ~Copyable {
         case .connect: handleHTTP2ConnectFailed(slot, ETIMEDOUT)
         case .idle: closeHTTP2Backend(slot, backendConnections[slot])
         case .ping: handlePingTimer(slot, backendConnections[slot])
-        case .none, .delivery, .perTry, .responseHead, .stalledUpload, .responseBody, .splice, .quarantine: break
+        case .none, .delivery, .perTry, .responseHead, .uploadEnd, .responseBody, .splice, .quarantine: break
         }
     }
 

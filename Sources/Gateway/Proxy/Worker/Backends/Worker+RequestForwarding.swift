@@ -236,9 +236,9 @@ extension Worker where E: ~Copyable {
         _ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>,
         _ request: UnsafeMutablePointer<Request>
     ) {
-        if connection.pointee.isResponseDeferred { resumeDeferredResponse(slot) }
-        if let limit = connection.pointee.uploadStallTimeout { return setTimer(.stalledUpload, backend: slot, limit) }
+        if request.pointee.exchange.isFinishingUpload { setTimer(.uploadEnd, backend: slot, uploadWait(slot, request)) }
         guard connection.pointee.awaitsHead, let upstream = request.pointee.upstream else { return }
+        if connection.pointee.isResponseDeferred { resumeDeferredResponse(slot) }
         if request.pointee.body.isRead || request.pointee.awaitsContinue || engine.unsentBytes(slot) > 0 {
             let limit =
                 request.pointee.attempts.count <= upstream.pointee.retries ? upstream.pointee.retry.tryTimeout : nil

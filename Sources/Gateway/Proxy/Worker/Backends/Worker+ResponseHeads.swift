@@ -26,8 +26,6 @@ extension Worker where E: ~Copyable {
             } else if request.pointee.isSubrequest {
                 readSubrequestBody(slot, connection, bytes)
             } else {
-                let mayWait: Bool = request.pointee.mayEndBeforeUpload
-                if mayWait, deferEarlyResponse(nil, UnsafeRawBufferPointer(bytes), request) { return }
                 forwardResponseBody(slot, connection, head: nil, bytes)
             }
         case .quarantined where connection.pointee.wire == .fastCGI: discardFastCGIRecords(slot, bytes)
@@ -59,8 +57,8 @@ extension Worker where E: ~Copyable {
                 connection.pointee.parseProgress = HeadParseProgress()
                 if buffer == .received, !buffer.canRewrite(head) { return readAsLongHead(slot, connection, source) }
                 connection.pointee.hasResponded = true
-                let mayWait: Bool = request.pointee.mayWaitForUpload(status: head.traits.status, in: buffer)
-                if mayWait, deferEarlyResponse(head, source, request) { return }
+                let isChallenge: Bool = request.pointee.isNTLMChallenge(status: head.traits.status)
+                if isChallenge, head.traits.isPersistent, deferChallenge(source, request) { return }
                 if !head.traits.isInterim || head.traits.status == 101 {
                     request.pointee.history.noteResponse(status: head.traits.status, at: now)
                 }

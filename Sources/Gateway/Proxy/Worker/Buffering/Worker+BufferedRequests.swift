@@ -110,16 +110,18 @@ extension Worker where E: ~Copyable {
     @inline(never)
     mutating func sendBufferedBody(_ request: UnsafeMutablePointer<Request>, _ buffer: UnsafeMutablePointer<BodyBuffer>)
     {
-        while isServing(request.pointee.backendConnection), canSendBody(to: request.pointee.backendConnection) {
+        let slot: ConnectionSlot = request.pointee.backendConnection
+        while isServing(slot), canSendBody(to: slot) {
             switch buffer.pointee.nextPart {
             case .bytes(let part):
-                if backendConnections[request.pointee.backendConnection].pointee.wire == .fastCGI {
+                if backendConnections[slot].pointee.wire == .fastCGI {
                     sendFastCGIInput(part, isLast: buffer.pointee.position + part.count == buffer.pointee.end, request)
                 } else {
                     send(part, toBackendOf: request)
                 }
                 bodyBuffers.advance(buffer, by: part.count)
-                if request.pointee.replayBuffer.isEmpty, releaseBufferedBodyIfSent(request) { return }
+                guard request.pointee.replayBuffer.isEmpty, releaseBufferedBodyIfSent(request) else { continue }
+                return updateResponseTimer(slot, backendConnections[slot], request)
             case .onDisk: return bodyBuffers.load(buffer)
             case .awaitingDisk, .end: return
             }

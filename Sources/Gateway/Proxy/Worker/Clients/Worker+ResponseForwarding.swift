@@ -147,7 +147,7 @@ extension Worker where E: ~Copyable {
         let outcome = message.isEmpty ? .done : send(message, to: request)
         if case .failed = outcome { return handleEvent(.clientLost, request) }
         if progress.isComplete {
-            return handleEvent(.responseEnd(isClean: isReusable(slot, after: progress, of: bytes)), request)
+            return handleResponseEnd(slot, request, isClean: isReusable(slot, after: progress, of: bytes))
         }
         // The trailer section is only decoded once it is complete, so put back a partial one.
         let isTrailerIncomplete = progress.consumed < bytes.count
@@ -206,8 +206,7 @@ extension Worker where E: ~Copyable {
         let request = requests[connection.pointee.request]
         endSplice(after: connection.pointee.spliceLength, connection)
         request.pointee.response.isEnded = true
-        let isClean = !connection.pointee.isSendBroken && engine.unsentBytes(slot) == 0
-        handleEvent(.responseEnd(isClean: isClean), request)
+        handleResponseEnd(slot, request, isClean: !connection.pointee.isSendBroken && engine.unsentBytes(slot) == 0)
     }
 
     mutating func endSplice(after count: UInt64, _ connection: UnsafeMutablePointer<BackendConnection>) {

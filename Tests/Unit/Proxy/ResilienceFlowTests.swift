@@ -207,8 +207,23 @@ import Testing
         let client = try gateway.connect()
         try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 9\r\n\r\nhalf")
         let response = try client.readMessage()
-        #expect(response.status == 202 && response["Connection"] == "close")
+        #expect(response.status == 202 && response["Connection"] == nil, "curl would give up its upload")
+        client.shutdownWrite()
         #expect(try client.readToEnd().isEmpty)
+    }
+
+    @Test func theRestOfAnUploadIsNeverTheNextRequest() throws {
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readBytes(through: "\r\n\r\n")
+            try socket.send("HTTP/1.1 200 OK\r\n\r\nok")
+        }
+        let gateway = try TestGateway([backend.address])
+        let client = try gateway.connect()
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 99\r\n\r\n")
+        #expect(try client.readMessage().text == "ok")
+        try client.send("GET /next HTTP/1.1\r\nHost: test\r\n\r\n")
+        #expect(try client.readToEnd().isEmpty)
+        #expect(backend.connectionCount == 1)
     }
 
     /// The backend sends the second part once the first has reached the client, so they cannot arrive together.
@@ -229,7 +244,7 @@ import Testing
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
-        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: \(size)\r\n\r\n")
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nConnection: close\r\nContent-Length: \(size)\r\n\r\n")
         #expect(try client.readBytes(through: "\r\n\r\n").starts(with: "HTTP/1.1 202".utf8))
         try client.send([UInt8](repeating: 0x61, count: size))
         #expect(String(decoding: try client.readToEnd(), as: UTF8.self).contains("ok"))
@@ -251,6 +266,8 @@ import Testing
         #expect(try client.readMessage().body.count == responseBytes)
         try client.send("body")
         #expect(backend.waitForRequests(1) && backend.requests.first?.text == "body")
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 4\r\n\r\n")
+        #expect(try client.readMessage().status == 202, "the connection takes another request")
     }
 
     @Test func anEarlySuccessSurvivesItsBackendsClose() throws {

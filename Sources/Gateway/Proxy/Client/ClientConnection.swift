@@ -166,15 +166,27 @@ extension ClientConnection {
     /// Lets the client's HTTP/1 session choose the response's framing and whether the connection stays open.
     @inline(__always)
     mutating func decideResponseFraming(
-        _ framing: BodyFraming, _ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>
+        _ framing: BodyFraming, _ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>,
+        _ backend: UnsafeMutablePointer<BackendConnection>
     ) -> HTTP1Session.ResponseFraming {
         if actions.contains(.startTunnel) { return session.startTunnel() }
         if request.pointee.isNTLMChallenge(status: request.pointee.response.status) {
             session.continueHandshake()
         }
+        let isRequestRead: Bool =
+            request.pointee.exchange.requestEnded || request.pointee.invitesRestOfBody(for: backend)
         let responseFraming = session.forward(
-            framing, to: request.pointee.exchange.request, isRequestRead: request.pointee.exchange.requestEnded)
+            framing, to: request.pointee.exchange.request, isRequestRead: isRequestRead)
         request.pointee.response.framing = responseFraming.framing
         return responseFraming
+    }
+
+    @inline(__always)
+    func disposition(
+        after actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>
+    ) -> HTTP1Session.ConnectionDisposition {
+        let next: HTTP1Session.ConnectionDisposition = session.disposition(
+            after: actions, request.pointee.response.framing)
+        return next == .keepAlive && request.pointee.leavesBodyUnread ? .close : next
     }
 }

@@ -45,7 +45,7 @@ extension Worker where E: ~Copyable {
     /// Ends the request, and then keeps the client connection alive, closes it or resets it.
     private mutating func finishExchange(_ request: UnsafeMutablePointer<Request>, with actions: ExchangeActions) {
         let (slot, client) = (request.pointee.client, clients[request.pointee.client])
-        let next = client.pointee.session.disposition(after: actions, request.pointee.response.framing)
+        let next = client.pointee.disposition(after: actions, request)
         if next != .keepAlive { countIfTruncated(request) }
         if actions.contains(.truncate), request.pointee.isGRPC { abortGRPCResponse(request) }
         if request.pointee.table != nil { counters.pointee.activeRequests.change(by: -1) }

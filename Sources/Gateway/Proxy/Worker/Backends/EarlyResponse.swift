@@ -3,11 +3,21 @@ import Model
 import Posix
 
 extension Request {
-    /// How long an upload may make no progress once its response is complete.
-    private static var uploadStallTimeout: Nanoseconds { .seconds(3) }
+    /// How long an HTTP/2 client that has its response may be silent. It may have given up, and wait for RST_STREAM.
+    private static var streamStallTimeout: Nanoseconds { .seconds(3) }
 
     @inline(__always)
     var hasSuccessForBody: Bool { !exchange.request.framing.isEmpty && response.status / 100 == 2 }
+
+    /// Whether the response's head leaves the connection open for the rest of the body. curl stops its upload as soon as
+    /// it has a response with `Connection: close`.
+    func invitesRestOfBody(for connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
+        hasSuccessForBody && !awaitsContinue && exchange.request.version == .http11 && connection.pointee.wire == .http1
+    }
+
+    /// Whether such a connection has to close after all, because the rest would be read as the next request.
+    @inline(__always)
+    var leavesBodyUnread: Bool { !exchange.requestEnded && !body.isRead && hasSuccessForBody }
 
     /// Whether the backend lacks a part of the body that it can still get.
     ///
@@ -35,8 +45,10 @@ extension Request {
     /// Returns how long an exchange whose response is complete waits for the upload to progress. A backend may confirm a
     /// request before it reads the body, and would otherwise get only a part of it.
     func uploadWait(on connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int) -> Nanoseconds {
-        let isHTTP1: Bool = !connection.pointee.isStream && connection.pointee.wire != .fastCGI
-        let waits: Bool = isHTTP1 && response.buffer == nil && isUploading(to: connection, unsentBytes: unsentBytes)
-        return waits ? Self.uploadStallTimeout : .zero
+        guard connection.pointee.wire == .http1, response.buffer == nil,
+            isUploading(to: connection, unsentBytes: unsentBytes), let upstream
+        else { return .zero }
+        let awaitsStream: Bool = exchange.request.version == .http2 && !body.isRead && unsentBytes == 0
+        return awaitsStream ? Self.streamStallTimeout : upstream.pointee.timeouts.idle
     }
 }

@@ -215,7 +215,8 @@ import Testing
     @Test func theRestOfAnUploadIsNeverTheNextRequest() throws {
         let backend = try TestBackend { socket, _ in
             _ = try socket.readBytes(through: "\r\n\r\n")
-            try socket.send("HTTP/1.1 200 OK\r\n\r\nok")
+            // The gateway accepts a body without its last empty line, and ends the exchange at the backend's close.
+            try socket.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n")
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -279,7 +280,24 @@ import Testing
         let client = try gateway.connect()
         try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 9\r\n\r\nhalf")
         let response = try client.readMessage()
-        #expect(response.status == 202 && response.text == "ok")
+        #expect(response.status == 202 && response.text == "ok" && response["Connection"] == "close")
+    }
+
+    @Test func anAcceptedUploadOutlivesItsClient() throws {
+        let size = 20 << 20
+        let backend = try TestBackend { socket, backend in
+            _ = try socket.readBytes(through: "\r\n\r\n")
+            try socket.send("HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\nok")
+            let body = try socket.readBytes(count: size)
+            backend.record(TestSocket.Message(startLine: "", fields: [], body: body, rawBody: []))
+        }
+        let gateway = try TestGateway([backend.address])
+        let client = try gateway.connect()
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: \(size)\r\n\r\n")
+        #expect(try client.readMessage().status == 202)
+        try client.send([UInt8](repeating: 0x61, count: size))
+        client.shutdownWrite()
+        #expect(backend.waitForRequests(1))
     }
 
     @Test(arguments: ["", "Connection: close\r\n"]) func anUploadThatIsAcceptedEarlyArrivesWhole(field: String) throws {

@@ -166,17 +166,19 @@ extension ClientConnection {
     /// Lets the client's HTTP/1 session choose the response's framing and whether the connection stays open.
     @inline(__always)
     mutating func decideResponseFraming(
-        _ framing: BodyFraming, _ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>,
+        _ response: ResponseTraits, _ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>,
         _ backend: UnsafeMutablePointer<BackendConnection>
     ) -> HTTP1Session.ResponseFraming {
         if actions.contains(.startTunnel) { return session.startTunnel() }
         if request.pointee.isNTLMChallenge(status: request.pointee.response.status) {
             session.continueHandshake()
         }
+        // A backend that closes has usually given up on the body, so the client must not count on another request.
         let isRequestRead: Bool =
-            request.pointee.exchange.requestEnded || request.pointee.invitesRestOfBody(for: backend)
+            request.pointee.exchange.requestEnded
+            || response.isPersistent && request.pointee.invitesRestOfBody(for: backend)
         let responseFraming = session.forward(
-            framing, to: request.pointee.exchange.request, isRequestRead: isRequestRead)
+            response.framing, to: request.pointee.exchange.request, isRequestRead: isRequestRead)
         request.pointee.response.framing = responseFraming.framing
         return responseFraming
     }

@@ -19,6 +19,10 @@ extension Request {
     @inline(__always)
     var leavesBodyUnread: Bool { !exchange.requestEnded && !body.isRead && hasSuccessForBody }
 
+    /// Whether the request goes on after the client's FIN. A client that has its response may close while the end of its
+    /// upload is still in the socket.
+    var outlivesClient: Bool { isStartingScript || exchange.isFinishingUpload }
+
     /// Whether the backend lacks a part of the body that it can still get.
     ///
     /// - Parameter unsentBytes: The number of bytes that the engine holds for `connection`.

@@ -37,7 +37,7 @@ extension Worker where E: ~Copyable {
             startBodyFilter(by: plan, &head, UnsafeRawBufferPointer(bytes), firstBodyPart, request)
         }
         let client = clients[request.pointee.client]
-        let responseFraming = client.pointee.decideResponseFraming(head.traits.framing, actions, request, connection)
+        let responseFraming = client.pointee.decideResponseFraming(head.traits, actions, request, connection)
         guard
             let written = writeResponseHead(
                 head, of: UnsafeRawBufferPointer(bytes), in: buffer, responseFraming, request)

@@ -165,7 +165,11 @@ import Testing
             _ = backend.waitForRelease()
         }
         defer { backend.release() }
-        let harness = try Harness([backend])
+        // The backend might still read the body, so that is kept until its idle timeout.
+        let timeouts = UpstreamTimeouts(connect: .seconds(20), response: .seconds(60), idle: .seconds(1))
+        let harness = try Harness([backend]) { configuration in
+            configuration.upstreams = TestGateway.configuration([backend.address], timeouts: timeouts).upstreams
+        }
         #expect(try harness.upload(Harness.body(20_000_000)).text == "1")
         #expect(try harness.gateway.connect().get().text == "2")
         #expect(harness.waitUntilAllIsReleased())

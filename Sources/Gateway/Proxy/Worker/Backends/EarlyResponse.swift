@@ -19,7 +19,7 @@ extension Request {
     @inline(__always)
     var leavesBodyUnread: Bool { !exchange.requestEnded && !body.isRead && hasSuccessForBody }
 
-    /// Whether the request goes on after the client's FIN. A client that has its response may close while the end of its
+    /// Whether the request survives the client's FIN. A client that has its response may close while the end of its
     /// upload is still in the socket.
     var outlivesClient: Bool { isStartingScript || exchange.isFinishingUpload }
 

@@ -54,6 +54,26 @@ def operators_learn_the_reason(cluster):
     check("one reason is set in the metrics", holds=len(re.findall(r"gwnode_raft_long_lease{.*} 1", metrics)) == 1)
 
 
+def wait_for_quiet_log(cluster):
+    node, indexes = holder(cluster), []
+
+    def has_stopped_growing():
+        indexes.append(re.findall(r"\ngwnode_raft_commit_index (\S+)", cluster.get(node, "/metrics").decode())[0])
+        return indexes[-20:] == indexes[-1:] * 20
+
+    wait_for("a quiet log", has_stopped_growing)
+    check("no proposal repeats itself", holds=not any("backing off" in "".join(log) for log in cluster.logs().values()))
+
+
+def a_second_claim_in_one_term_leaves_the_log_quiet(cluster):
+    holder(cluster)
+    cluster.write("without-address.json5", GATEWAY | {"virtualAddresses": []})
+    cluster.check_output("config", "apply", "--yes", str(cluster.folder / "without-address.json5"))
+    wait_for("the release", lambda: "virtual addresses released" in cluster.check_output("events"))
+    cluster.check_output("config", "rollback", "--yes")
+    wait_for_quiet_log(cluster)
+
+
 def a_dead_holder_is_replaced(cluster, network):
     network.cable(holder(cluster), "down").wait()
     with wait_for("a connection to the next holder", try_to_connect) as connection:
@@ -92,12 +112,14 @@ def main():
     network = Network(3)
     # With a faster timing, a busy machine would give the lease another reason.
     with started(network, "wan") as cluster:
+        a_second_claim_in_one_term_leaves_the_log_quiet(cluster)
         a_blocklist_lengthens_the_lease(cluster)
     for node in cluster.nodes:
         on(f"gw{node}", "nft delete table ip blocklist")
     with started(network, "lan") as cluster:
         delay = a_delay_lengthens_the_lease(cluster, network)
         operators_learn_the_reason(cluster)
+        wait_for_quiet_log(cluster)
         a_dead_holder_is_replaced(cluster, network)
         delay.repair()
 

@@ -35,6 +35,7 @@ final class AutomaticProposalController {
     private var reportSchedule = NodeReportScheduler()
     private var extensionSchedule: ReportExtensionSchedule = ReportExtensionSchedule()
     private var handover = DrainHandoverTimer()
+    private var addressHolder: AddressHolderRecorder
     private var ticketKeySchedule = TicketKeyRotationSchedule()
     private var absences = AbsentNodeTracker()
     private var leases = BackendRegistrationLeases()
@@ -54,6 +55,7 @@ final class AutomaticProposalController {
         self.kubernetes = kubernetes
         self.issuerKeys = issuerKeys
         reporter = HealthReporter(node: context.configuration.node.id, hasRestarted: !context.isUpgrade)
+        addressHolder = AddressHolderRecorder(node: context.configuration.node.id)
     }
 
     /// The time at which `update` must run again, to report a handover, health check results or changed backends.
@@ -76,6 +78,9 @@ final class AutomaticProposalController {
         let others = MemberDirectory(of: view, node).members.map(\.id).filter { $0 != node.node.id }
         absences.update(for: others, present: view.connected, now: .now())
         updateRegistrationLeases(view, at: .now())
+        addressHolder.update(
+            leadsWithQuorum: view.raft.role == .leader && view.raft.hasQuorum,
+            holdsAddresses: !view.heldAddresses.isEmpty, at: .now())
         reporter.canPropose = view.raft.hasQuorum && view.raft.leader != nil
         guard reporter.canPropose else { return }
         for kind in Kind.allCases where !pending.contains(kind) {
@@ -146,12 +151,11 @@ final class AutomaticProposalController {
     }
 
     private func addressHolderCommand(_ view: ClusterStateView) -> ClusterStateCommand? {
-        guard view.raft.role == .leader, !view.isAnycast else { return nil }
-        let holder = view.heldAddresses.isEmpty ? nil : node.node.id
-        let known = view.state.virtualAddressHolder
-        if holder == nil && known?.term != view.raft.term { return nil }
-        guard known?.holder != holder || known?.term != view.raft.term else { return nil }
-        return .virtualAddressesMoved(VirtualAddressHolderRecord(holder: holder, term: view.raft.term, at: .now()))
+        guard !view.isAnycast else { return nil }
+        return addressHolder.record(
+            after: view.state.virtualAddressHolder, in: view.raft.term, at: .now(), stamp: .now()
+        )
+        .map(ClusterStateCommand.virtualAddressesMoved)
     }
 
     private func isSeedDue(_ state: ClusterState) -> Bool {

@@ -83,7 +83,7 @@ final class AutomaticProposalController {
             holdsAddresses: !view.heldAddresses.isEmpty, at: .now())
         reporter.canPropose = view.raft.hasQuorum && view.raft.leader != nil
         guard reporter.canPropose else { return }
-        for kind in Kind.allCases where !pending.contains(kind) {
+        for kind in Kind.allCases where !pending.mustWait(for: kind) {
             if let command = command(kind, view) { pending.propose(command, for: kind) }
         }
         if view.raft.applied != applied { reporter.stateHasChanged = true }

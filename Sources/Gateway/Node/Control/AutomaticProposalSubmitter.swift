@@ -27,9 +27,16 @@ final class AutomaticProposalSubmitter: Sendable {
     }
 
     @Sendable func propose(_ command: ClusterStateCommand, timeout: Nanoseconds, done: @escaping @Sendable () -> Void) {
+        submit(command, timeout: timeout) { _ in done() }
+    }
+
+    /// Passes nil to `done` if the command is not known to be committed.
+    fileprivate func submit(
+        _ command: ClusterStateCommand, timeout: Nanoseconds, done: @escaping @Sendable (StateCommandOutcome?) -> Void
+    ) {
         raft.propose(command.encoded(), timeout: timeout) { [self] result in
             if case .failure(.beyondLimit(let error)) = result { report(error, in: command) }
-            done()
+            done(try? result.get())
         }
     }
 
@@ -58,16 +65,24 @@ final class AutomaticProposalSubmitter: Sendable {
 /// the thread that completes a proposal removes its key.
 final class InFlightProposals<Key: Hashable & Sendable>: Sendable {
     private let submitter: AutomaticProposalSubmitter
-    private let keys = Lock<Set<Key>>([])
+    private let state = Lock<(keys: Set<Key>, backoff: ProposalBackoff<Key>)>(([], ProposalBackoff()))
 
     init(_ submitter: AutomaticProposalSubmitter) { self.submitter = submitter }
 
-    func contains(_ key: Key) -> Bool { keys.withLock { $0.contains(key) } }
+    func mustWait(for key: Key) -> Bool {
+        state.withLock { state in state.keys.contains(key) || state.backoff.isDelaying(key, at: .now()) }
+    }
 
     func propose(_ command: ClusterStateCommand, for key: Key) {
-        keys.withLock { _ = $0.insert(key) }
-        submitter.propose(command, timeout: AutomaticProposalSubmitter.timeout) { [self] in
-            keys.withLock { _ = $0.remove(key) }
+        state.withLock { state in _ = state.keys.insert(key) }
+        submitter.submit(command, timeout: AutomaticProposalSubmitter.timeout) { [self] outcome in
+            let beginsBackoff: Bool = state.withLock { state in
+                state.keys.remove(key)
+                return outcome.map { outcome in state.backoff.record(outcome, for: key, at: .now()) } ?? false
+            }
+            guard beginsBackoff else { return }
+            let reason: String = if case .refused(let refusal) = outcome { "\(refusal)" } else { "it has no effect" }
+            Log.warning("raft: backing off from proposing \(command.subject) (\(key)): \(reason)")
         }
     }
 }

@@ -110,7 +110,7 @@ final class ScalingController {
     private func propose(
         _ desired: Int, for upstream: String, replacing previous: ScalingDecisionRecord?, _ view: ClusterStateView
     ) {
-        if pending.contains(upstream) { return }
+        if pending.mustWait(for: upstream) { return }
         Log.info(
             "scaling: upstream \(upstream) needs \(desired) backends",
             [.event("scaling-decided"), .upstream(upstream), .backends(desired)])
@@ -183,7 +183,7 @@ final class ScalingController {
             self.activeHook = nil
             return
         }
-        guard view.raft.hasQuorum, view.raft.leader != nil, !pending.contains(activeHook.upstream) else { return }
+        guard view.raft.hasQuorum, view.raft.leader != nil, !pending.mustWait(for: activeHook.upstream) else { return }
         pending.propose(.acknowledgeScaling(run), for: activeHook.upstream)
     }
 

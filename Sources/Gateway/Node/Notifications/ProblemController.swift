@@ -53,7 +53,7 @@ struct ProblemController {
         var failures = localSender.deliver(localFile.history, turn: awaitsEnd ? nil : 0)
         let (history, turn) = (view.state.problems, view.deliveryTurn)
         if view.isEstablishedLeader || turn != nil && replicatedSender.isAhead(of: history) {
-            if !proposals.contains(history.version),
+            if !proposals.mustWait(for: history.version),
                 let update = replicatedSender.update(
                     of: history, adding: view.isEstablishedLeader ? changes.replicated : [])
             {

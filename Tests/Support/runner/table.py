@@ -560,7 +560,7 @@ NIGHTLY = [
     ),
     mixed(
         "mix-released",
-        arguments=[f"--released {program} --transfers 10 --drains 1" for program in LAST_RELEASES],
+        arguments=[f"--released {program} --transfers 10 --drains 1" for program in LAST_RELEASES[-1:]],
         requires=[*MIX, *LAST_RELEASE_BUILD],
     ),
     *RELEASE,

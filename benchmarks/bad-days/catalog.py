@@ -475,8 +475,9 @@ def power_returns_to_backends_last(day: Day) -> None:
 
 @scenario("recovery")
 def power_returns_to_switch_last(day: Day) -> None:
+    losses = blackout(day)
     day.cause(links.silent_switch())
-    day.repair(*blackout(day))
+    day.repair(*losses)
 
 
 @scenario("recovery", seconds=6)

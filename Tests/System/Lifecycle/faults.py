@@ -1,6 +1,5 @@
 """What goes wrong with a machine. Each fault returns what removes its physical cause. The rest is left to `healing`."""
 
-import contextlib
 import shutil
 from pathlib import Path
 
@@ -8,7 +7,7 @@ import operations
 from healing import heal
 from lab import second_network
 from lab.mix.excuses import Cause
-from lab.network import CLIENT, addresses_of, on, pids
+from lab.network import CLIENT, on, pids
 from lab.process import run
 from lab.troubles import disks, links, processes
 from lab.waiting import WaitError, wait_for
@@ -162,21 +161,9 @@ def full_disk(service, machine):
     return nothing
 
 
-def reboot(service, machine):
-    """A real machine needs longer to boot than others need to take its addresses, if they have a quorum."""
-
-    def are_held_elsewhere():
-        held = [addresses_of(other.name) for other in service.members if other is not machine]
-        return set(service.mix.addresses) <= set().union(*held)
-
-    machine.power_off()
-    with contextlib.suppress(WaitError):
-        wait_for("the failover", are_held_elsewhere, FAILOVER_SECONDS)
-    machine.boot()
-
-
 def wrong_clock(service, machine):
-    reboot(service, machine)
+    machine.power_off()
+    machine.boot()
     library = service.mix.folder / f"fast-clock-{machine}.so"
     run("clang", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("fast_clock.c"))
     machine.environment = {"LD_PRELOAD": str(library)}
@@ -197,14 +184,16 @@ def rolled_back_disk(service, machine):
     copy = service.mix.folder / "snapshot"
     service.affected.clear()
     operations.add_key(service)
-    reboot(service, machine)
+    machine.power_off()
     shutil.copytree(machine.data, copy)
+    machine.boot()
     heal(service)
     operations.revoke_key(service)
-    reboot(service, machine)
+    machine.power_off()
     service.affected.add(machine)
     shutil.rmtree(machine.data)
     shutil.move(copy, machine.data)
+    machine.boot()
     machine.start()
     wait_for_report(service, "rolled back")
     return nothing

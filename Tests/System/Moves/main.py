@@ -131,6 +131,9 @@ class Run:
         quality = link.rough(self.dice)
         if self.secure and self.dice.random() < LOSSLESS_SHARE:
             quality["loss"] = 0
+        if self.secure and not quality["loss"]:
+            # The limit assumes the short lease. Events with packet loss still meet the previous event's long one.
+            self.cluster.wait_out_missing_voters_lease()
         self.lab.link.become(quality)
         began = time.monotonic()
         self.wait_until_known()

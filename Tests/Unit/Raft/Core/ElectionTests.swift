@@ -169,6 +169,18 @@ import Testing
         #expect(cluster[2].commit == cluster[2].last.index)
     }
 
+    /// On a slow disk, a vote can wait for another write before its own.
+    @Test func aSecondCampaignWaitsLongerForSlowVotes() throws {
+        var cluster = CoreCluster()
+        let longLease = RaftTiming.lan.longLeaseDuration
+        cluster.shouldHold = { sent in if case .voteReply = sent.message { true } else { false } }
+        for _ in 0..<10_000 where cluster[1].term < Term(2) { cluster.run(.milliseconds(1), ticking: [NodeID(1)]) }
+        try #require(cluster[1].term == Term(2))
+        cluster.run(longLease * 3 / 2, ticking: [NodeID(1)])
+        cluster.releaseHeld()
+        #expect(cluster[1].role == .leader && cluster[1].term == Term(2))
+    }
+
     @Test func outOfRangeTermsAndIndexesAreIgnored() {
         var cluster = CoreCluster()
         let huge = LogPosition(term: Term(.max), index: LogIndex(.max))

@@ -1,3 +1,4 @@
+import Glibc
 import Posix
 import Raft
 import Synchronization
@@ -283,6 +284,12 @@ struct RaftNodeTests {
         #expect("\(error!)".contains("in use by process"))
     }
 
+    @Test func aNodeThatHasLostItsAddressIsToldToRejoin() {
+        let error = RaftNodeError.system(SystemError("bind", "192.0.2.1:8101", code: EADDRNOTAVAIL))
+        #expect(error.description.contains("give the machine that address again"))
+        #expect(error.description.contains("--rejoin"))
+    }
+
     @Test func aDirectoryOfAnotherNodeIsRefused() throws {
         let cluster = TestCluster(1)
         try cluster.start()
@@ -290,6 +297,16 @@ struct RaftNodeTests {
         cluster.options = { $0.cluster = "other" }
         let error = #expect(throws: RaftNodeError.self) { try TestCluster.Node(cluster.makeOptions(NodeID(1))) }
         #expect("\(error!)".contains("holds the data of node 1 of cluster 'test'"))
+    }
+
+    /// Otherwise a rollback would go unnoticed if all nodes died right after their first change.
+    @Test func peerStartsAreOnDiskBeforeAChangeIsConfirmed() async throws {
+        let cluster = TestCluster(3)
+        try cluster.start()
+        let leader = try cluster.leader()
+        #expect(await cluster.propose(JournalHost.durableCommand, at: leader) == .success(0))
+        let file = try PeerStartHistoryFile.load(from: cluster.makeOptions(leader).dataDirectory, PosixFileSystem())
+        #expect(!file.nodes.isEmpty)
     }
 
     /// Copies a data directory, as a nightly backup of the machine would.

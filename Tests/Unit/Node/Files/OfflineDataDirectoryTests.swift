@@ -68,6 +68,7 @@ import Testing
         try node.apply(.member(.remove(NodeID(1))))
         try restore()
         #expect(refusal()?.contains("was removed from its cluster") == true)
+        #expect(refusal()?.contains("gwnode snapshot save --stale") == true, "it may be the only node that is left")
     }
 
     @Test func unreadableStateCannotStartACluster() throws {

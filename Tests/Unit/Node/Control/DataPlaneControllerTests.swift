@@ -1,4 +1,7 @@
+import Admin
+import Configuration
 import Control
+import Glibc
 import Model
 import Node
 import Posix
@@ -135,5 +138,39 @@ private final class RunningDataPlane {
     @Test func servedConfigurationIsSavedAsTheLastKnownOne() {
         _ = plane.update()
         #expect(LastKnownConfiguration(dataDirectory: node.directory).load() == node.state.configuration?.source)
+    }
+}
+
+@Suite struct NodeCertificateRetryTests {
+    /// A load can fail for lack of a thread or descriptor, which no change of the files reveals. A write to a mapped page
+    /// that is already dirty imitates that, because it leaves the file's times as they are.
+    @Test func aFailedLoadIsRetriedAlthoughNoFileHasChanged() throws {
+        let node = try TestNode()
+        let files = NodeCertificateFiles(
+            authority: "\(node.directory)/ca.crt", certificate: "\(node.directory)/gw1.crt",
+            key: "\(node.directory)/gw1.key")
+        let authority = try CertificateAuthority.generate(name: "ca", days: 99).authority
+        let (certificate, key) = try authority.issue(for: node.configuration.certificateName, hosts: [], days: 99)
+        try replaceFile(files.authority, with: authority.certificate.pem)
+        try replaceFile(files.certificate, with: certificate.pem)
+        try replaceFile(files.key, with: key.pem)
+        node.configuration.certificate = files
+        try node.apply(.configure(GatewayConfiguration.source()))
+
+        let descriptor = open(files.certificate, O_RDWR | O_CLOEXEC)
+        defer { close(descriptor) }
+        let page: UnsafeMutableRawPointer = mmap(nil, 1, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0)
+        try #require(Int(bitPattern: page) != -1)
+        defer { munmap(page, 1) }
+
+        page.storeBytes(of: UInt8(ascii: "x"), as: UInt8.self)
+        let plane = try RunningDataPlane(node)
+        let subject = "certificate of nodeCertificate: \(files.certificate)"
+        _ = plane.update()
+        try #require(node.problems.contains(subject))
+        page.storeBytes(of: UInt8(ascii: "-"), as: UInt8.self)
+        let deadline = Instant.now() + .seconds(20)
+        while node.problems.contains(subject), Instant.now() < deadline { _ = plane.update() }
+        #expect(!node.problems.contains(subject))
     }
 }

@@ -105,6 +105,13 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
         #expect(decision(of: gw2) == .stay)
     }
 
+    @Test func aDivergedNodeIsNoSpareVoter() throws {
+        #expect(try status().failover?.toleratedFailures == 1)
+        try impair(gw3, with: NodeImpairment(.divergedLog))
+        let failover = try #require(try status().failover)
+        #expect(failover.toleratedFailures == 0 && failover.summary == "gw3 has other data than the leader")
+    }
+
     @Test func aSiteThatFailsEverywhereLeavesTheFailoverIntact() throws {
         try impair(gw1, gw2, gw3, with: NodeImpairment(.missingFileRoot, subject: "files /srv/a"))
         #expect(try status().failover?.toleratedFailures == 1)

@@ -4,6 +4,7 @@ import HTTP
 import Model
 import Posix
 import Proxy
+import Synchronization
 import TLS
 import Testing
 
@@ -103,6 +104,28 @@ import Testing
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         #expect(try client.get().text == "ok")
         #expect(backend.resumedCount == 3)
+    }
+
+    /// A FIN would keep the gateway's port in TIME_WAIT.
+    @Test(arguments: EngineHarness.engines)
+    func aBackendWithoutKeepAliveGetsCloseNotifyAndThenAReset(engine: IOEngineKind) throws {
+        let pki = try TestPKI([Self.name])
+        let accepted = Lock<TestSocket?>(nil)
+        let backend = try TestBackend(tls: try pki.server()) { socket, backend in
+            let request = try socket.readMessage()
+            try socket.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
+            accepted.withLock { $0 = socket }
+            backend.record(request)
+        }
+        let gateway = try TLSSetup(pki).gateway([backend.address], engine)
+        #expect(try gateway.connect().get().text == "ok")
+        try #require(backend.waitForRequests(1))
+        let socket = accepted.withLock { $0.take() }
+        let server = try #require(socket)
+        #expect(try server.readToEnd().isEmpty && server.tls?.hasReceivedCloseNotify == true)
+        try #require(server.hasInput(withinMilliseconds: 20_000))
+        // After a FIN, the first write would still succeed.
+        #expect(throws: TestSocket.TransferError.reset) { try server.sendRaw([0]) }
     }
 
     @Test(arguments: EngineHarness.engines)

@@ -129,6 +129,20 @@ import VirtualIP
         #expect(try client.readBytes(count: 10) == Array("still here".utf8))
     }
 
+    @Test func aTCPTunnelContinuesOnAListenerWithAnotherPort() throws {
+        let backend = try TestBackend.echoing()
+        let loopback = try #require(IPAddress("127.0.0.1"))
+        var configuration = TCPGateway.configuration([backend.address])
+        configuration.virtualAddresses = [loopback]
+        configuration.upstreams[0].sourceAddress = .virtual
+        let (old, new) = try (TCPGateway(configuration), TCPGateway(configuration))
+        let client = try old.connect()
+        #expect(try client.exchange("before") == "before")
+        new.base.pool.adoptTunnels(try old.base.takeTunnel(at: loopback))
+        #expect(try client.exchange("after") == "after")
+        #expect(new.base.activeRequests(backend.address) == 1)
+    }
+
     @Test func aHalfClosedTLSTunnelMoves() throws {
         let backend = try TestBackend { socket, backend in
             backend.record(try socket.readMessage())

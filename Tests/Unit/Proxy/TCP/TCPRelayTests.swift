@@ -59,6 +59,20 @@ import Testing
         #expect(served.count >= 5)
     }
 
+    @Test func aBackendThatClientsLeaveAtOnceDoesNotAttractAllConnections() throws {
+        let (good, full) = try (TestBackend.echoing(after: "ready\n"), TestBackend.echoing(after: "421 busy\n"))
+        var configuration = TCPGateway.configuration([good.address, full.address])
+        configuration.upstreams[0].algorithm = .leastConnections
+        let gateway = try TCPGateway(configuration)
+        var served: [TestSocket] = []
+        for _ in 0..<20 {
+            let client = try gateway.connect()
+            if try client.readLine() == "ready" { served.append(client) } else { client.shutdownWrite() }
+            #expect(gateway.base.wait { gateway.base.activeRequests(full.address) == 0 })
+        }
+        #expect(served.count >= 5)
+    }
+
     @Test(arguments: EngineHarness.engines) func aBulkReplyFollowsTheClientsHalfClose(engine: IOEngineKind) throws {
         let backend = try TestBackend { socket, _ in try socket.send(try socket.readToEnd()) }
         let gateway = try TCPGateway(backend, engine: engine)

@@ -19,7 +19,9 @@ import Testing
         _ kind: Kind, to servers: [TestBackend], before backend: TestBackend, proxyProtocol: ProxyHeaderVersion? = nil
     ) throws -> TestGateway {
         var configuration = TestGateway.configuration([backend.address])
-        var upstream = Upstream(name: "side", backends: servers.map { Backend(address: $0.address) }, health: nil)
+        var upstream = Upstream(
+            name: "side", backends: servers.map { Backend(address: $0.address) }, health: nil,
+            timeouts: TestGateway.timeouts)
         upstream.proxyProtocol = proxyProtocol
         configuration.upstreams.append(upstream)
         var behavior =
@@ -47,6 +49,27 @@ import Testing
             #expect(gateway.wait { gateway.stats(upstream: "side").responses[1] == count })
         }
         #expect(server.requests.count == 3 && server.connectionCount == 1)
+    }
+
+    /// Giving up early helps only if another server can take over.
+    @Test func forwardAuthGivesUpEarlyOnOneOfSeveralServersButWaitsForTheOnlyOne() throws {
+        let backend = try TestBackend(named: "main")
+        let slow = try TestBackend { socket, server in
+            server.record(try socket.readMessage())
+            if server.waitForRelease() { try socket.send(Self.allowed) }
+        }
+        let hung = try (0..<2).map { _ in try TestBackend { socket, _ in _ = try socket.readToEnd() } }
+        let withOne = try gateway(.forwardAuth, to: [slow], before: backend)
+        let withTwo = try gateway(.forwardAuth, to: hung, before: backend)
+        let (earlier, later) = try (withOne.connect(), withTwo.connect())
+        try earlier.send(TestSocket.get)
+        try #require(slow.waitForRequests(1))
+        // The client leaves before the long timeout and before that of the upstream.
+        later.setTimeout(seconds: 30)
+        #expect(try later.get().status == 503)
+        slow.release()
+        #expect(try earlier.readMessage().status == 200)
+        withExtendedLifetime((withOne, withTwo)) {}
     }
 
     @Test(arguments: Kind.allCases) func isRetriedAtAnotherBackend(kind: Kind) throws {

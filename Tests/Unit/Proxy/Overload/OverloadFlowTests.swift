@@ -65,6 +65,15 @@ import Testing
         }
     }
 
+    /// The new process counts the pages of the program and its libraries already.
+    @Test func aReplacedProcessDoesNotCountItsSharedPages() throws {
+        let node = try Node(budget: 8_000_000_000)
+        node.fill(to: 50)
+        // A later time makes the manager take a new reading.
+        let remaining = node.gateway.pool.overload.windDown(at: .now() + .seconds(60))
+        #expect(0 < remaining && remaining < 4_000_000_000)
+    }
+
     @Test func refusesOnlyNewUploadsOfTheRouteThatHoldsTheMemory() throws {
         let node = try Node()
         let uploads = try node.startUploads(80)

@@ -14,6 +14,8 @@ private final class HookFixture {
     private(set) var controller: HookVirtualIPController!
     private let lease = LeaderLease(term: Term(4), validUntil: .now() + .seconds(600), claimableFrom: .zero)
     private(set) var resignation: VirtualIPClaimStateMachine.Reason?
+    /// The detail of the last failed claim that the controller has reported.
+    private(set) var claimFailure: String?
 
     /// `body` is shell code that gets the verb in `$1` and the temporary directory in `$DIR`.
     init(_ body: String, timeout: Nanoseconds = .seconds(20)) throws {
@@ -25,7 +27,10 @@ private final class HookFixture {
         try writeScript(script, to: path)
         controller = try HookVirtualIPController(
             VirtualIPHookSettings(command: path, limits: .init(timeout: timeout, statusInterval: .milliseconds(100))),
-            cluster: "web", node: NodeID(7), name: "gw7", onChange: {})
+            cluster: "web", node: NodeID(7), name: "gw7", onChange: {},
+            onProblemsChanged: { [weak self] problems in
+                if let problem = problems.first(where: { $0.kind == .refused }) { self?.claimFailure = problem.detail }
+            })
         controller.configure(addresses: [one], ports: [80])
     }
 
@@ -104,6 +109,22 @@ private final class HookFixture {
         // The init process may take a moment to reap the child.
         let child = try #require(pid_t(hook.contents("child").firstLine))
         #expect(hook.follow { !isRunning(child) })
+    }
+
+    @Test func aFailedClaimIsReportedWithItsLastOutput() throws {
+        let hook = try HookFixture("[ $1 != claim ] || { echo no such address >&2; exit 3; }")
+        #expect(hook.lead { hook.claimFailure != nil })
+        #expect(hook.claimFailure?.hasSuffix(": no such address") == true)
+    }
+
+    @Test func aClaimThatIsKilledNamesTheTimeout() throws {
+        // On a busy machine, a command can start so late that it is killed long before it has run for its timeout.
+        let namesTimeout = try (0..<10).contains { _ in
+            let hook = try HookFixture("[ $1 != claim ] || sleep 1000", timeout: .seconds(1))
+            try #require(hook.lead { hook.claimFailure != nil })
+            return hook.claimFailure?.contains("exceeded virtualAddress.timeout") == true
+        }
+        #expect(namesTimeout)
     }
 
     @Test func backgroundProcessesOfAHookAreKilled() throws {

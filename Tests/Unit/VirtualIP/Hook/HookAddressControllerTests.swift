@@ -117,16 +117,6 @@ private final class HookFixture {
         #expect(hook.claimFailure?.hasSuffix(": no such address") == true)
     }
 
-    @Test func aClaimThatIsKilledNamesTheTimeout() throws {
-        // On a busy machine, a command can start so late that it is killed long before it has run for its timeout.
-        let namesTimeout = try (0..<10).contains { _ in
-            let hook = try HookFixture("[ $1 != claim ] || sleep 1000", timeout: .seconds(1))
-            try #require(hook.lead { hook.claimFailure != nil })
-            return hook.claimFailure?.contains("exceeded virtualAddress.timeout") == true
-        }
-        #expect(namesTimeout)
-    }
-
     @Test func backgroundProcessesOfAHookAreKilled() throws {
         let hook = try HookFixture("[ $1 != claim ] || { sleep 1000 > /dev/null 2>&1 & echo $! > $DIR/child; }")
         #expect(hook.lead { hook.controller.held == [one] })

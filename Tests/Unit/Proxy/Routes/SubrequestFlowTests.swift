@@ -144,7 +144,8 @@ import Testing
             }
             _ = server.waitForRequests(2)
             try socket.send("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
-            _ = try socket.readToEnd()
+            // The gateway resets a connection that it cannot reuse.
+            _ = try? socket.readToEnd()
             server.record(request)
         }
         let gateway = try gateway(.forwardAuth, to: [server], before: backend)
@@ -156,6 +157,6 @@ import Testing
         }
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
         #expect(try gateway.connect().get().status == 403)
-        #expect(backend.requests.isEmpty)
+        #expect(server.requests.count == 3 && backend.requests.isEmpty)
     }
 }

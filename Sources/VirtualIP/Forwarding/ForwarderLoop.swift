@@ -280,6 +280,7 @@ final class ForwarderLoop {
         let remaining = Set(selection.addresses.flatMap(list))
         let dropped = before.filter { selection.includes($0, isRebuildable: !remaining.contains($0)) }
         if dropped.isEmpty { return }
+        UnresolvedNeighbour.discardQueuedPackets()
         Log.info("vip: dropped \(dropped.count) connections that another node has rebuilt, or that it does not forward")
         rebuilder.abandon(dropped)
     }

@@ -48,7 +48,7 @@ struct NetfilterSocket: ~Copyable {
                 case .dumpDone, .acknowledgement(_, 0): return found
                 case .acknowledgement(_, let code): return code == ENOENT ? 0 : nil
                 case .other: found += 1
-                case .address, .addressRemoved, .link, .route: break
+                case .address, .addressRemoved, .link, .route, .unresolvedNeighbour: break
                 }
             }
         }

@@ -42,7 +42,7 @@ package final class LinkMonitor: Sendable {
                 if address.isVirtual { return }
                 additions.add(1, ordering: .acquiringAndReleasing)
                 onChange()
-            case .addressRemoved, .acknowledgement, .dumpDone, .route, .other: break
+            case .addressRemoved, .acknowledgement, .dumpDone, .route, .unresolvedNeighbour, .other: break
             }
         }
 

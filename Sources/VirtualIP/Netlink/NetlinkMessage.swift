@@ -37,6 +37,14 @@ package enum NetlinkRequest {
         return message.finished()
     }
 
+    /// Encodes a request for the neighbours of all interfaces. The kernel responds with RTM_NEWNEIGH messages and
+    /// NLMSG_DONE.
+    static func dumpNeighbours(sequence: UInt32) -> [UInt8] {
+        var message = NetlinkMessageBuilder(type: Int32(RTM_GETNEIGH), flags: NLM_F_REQUEST | NLM_F_DUMP, sequence)
+        message.append(ndmsg())
+        return message.finished()
+    }
+
     /// Encodes RTM_GETROUTE for an IPv6 packet that arrives on `interface`. The kernel responds with RTM_NEWROUTE, or
     /// with an error if it has no route.
     package static func getRoute(to address: IPAddress, from interface: UInt32, sequence: UInt32) -> [UInt8] {
@@ -82,6 +90,7 @@ package enum NetlinkEvent: Equatable, Sendable {
     case link(interface: UInt32, isUp: Bool)
     /// A route, with its gateways if it is a default route. A local route delivers packets to this machine.
     case route([DefaultGateway], isLocal: Bool)
+    case unresolvedNeighbour(UnresolvedNeighbour)
     case other
 
     /// Parses all messages in one datagram, and stops at the first one whose length is invalid.
@@ -102,6 +111,8 @@ package enum NetlinkEvent: Equatable, Sendable {
             return parseAddress(body).map { .addressRemoved($0.address, interface: $0.interface) } ?? .other
         case Int32(RTM_NEWROUTE):
             return .route(DefaultGateway.parse(body), isLocal: body.read(rtmsg.self)?.rtm_type == UInt8(RTN_LOCAL))
+        case Int32(RTM_NEWNEIGH):
+            return UnresolvedNeighbour(body).map { .unresolvedNeighbour($0) } ?? .other
         case Int32(RTM_NEWLINK):
             guard let message = body.read(ifinfomsg.self) else { return .other }
             let lowerUp: UInt32 = 1 << 16

@@ -67,31 +67,33 @@ package struct NetlinkSocket: ~Copyable {
     }
 
     package mutating func addresses() throws(SystemError) -> [InterfaceAddress] {
-        try send(NetlinkRequest.dumpAddresses(sequence: nextSequence()), "list addresses")
-        var found: [InterfaceAddress] = []
-        while true {
-            for event in try receive("list addresses") {
-                switch event {
-                case .address(let address): found.append(address)
-                case .dumpDone(sequence): return found
-                case .acknowledgement(sequence, let code): throw SystemError("list addresses", code: code)
-                case .acknowledgement, .dumpDone, .addressRemoved, .link, .route, .other: break
-                }
-            }
+        try dump(NetlinkRequest.dumpAddresses, "list addresses") { event in
+            if case .address(let address) = event { [address] } else { [] }
         }
     }
 
     package mutating func defaultGateways() throws(SystemError) -> [DefaultGateway] {
-        try send(NetlinkRequest.dumpRoutes(sequence: nextSequence()), "list routes")
-        var found: [DefaultGateway] = []
+        try dump(NetlinkRequest.dumpRoutes, "list routes") { event in
+            if case .route(let gateways, _) = event { gateways } else { [] }
+        }
+    }
+
+    mutating func unresolvedNeighbours() throws(SystemError) -> [UnresolvedNeighbour] {
+        try dump(NetlinkRequest.dumpNeighbours, "list neighbours") { event in
+            if case .unresolvedNeighbour(let neighbour) = event { [neighbour] } else { [] }
+        }
+    }
+
+    private mutating func dump<Item>(
+        _ request: (_ sequence: UInt32) -> [UInt8], _ operation: String, selecting items: (NetlinkEvent) -> [Item]
+    ) throws(SystemError) -> [Item] {
+        try send(request(nextSequence()), operation)
+        var found: [Item] = []
         while true {
-            for event in try receive("list routes") {
-                switch event {
-                case .route(let gateways, _): found += gateways
-                case .dumpDone(sequence): return found
-                case .acknowledgement(sequence, let code): throw SystemError("list routes", code: code)
-                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .other: break
-                }
+            for event in try receive(operation) {
+                if case .dumpDone(sequence) = event { return found }
+                if case .acknowledgement(sequence, let code) = event { throw SystemError(operation, code: code) }
+                found += items(event)
             }
         }
     }
@@ -104,7 +106,7 @@ package struct NetlinkSocket: ~Copyable {
                 switch event {
                 case .route(_, let isLocal): return isLocal
                 case .acknowledgement(sequence, _): return false
-                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .other: break
+                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .unresolvedNeighbour, .other: break
                 }
             }
         }
@@ -118,7 +120,9 @@ package struct NetlinkSocket: ~Copyable {
                 switch event {
                 case .link(interface, let isUp): return isUp
                 case .acknowledgement(sequence, let code): throw SystemError("query the interface", code: code)
-                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .route, .other: break
+                case .acknowledgement, .dumpDone, .address, .addressRemoved, .link, .route, .unresolvedNeighbour,
+                    .other:
+                    break
                 }
             }
         }

@@ -163,6 +163,7 @@ package final class ConnectionRebuilder: Sendable {
             if !addresses.isDisjoint(with: ending) { host.abandon(addresses.intersection(ending)) }
             return addresses
         }
+        if flows.contains(where: { ending.contains($0.local.ip) }) { UnresolvedNeighbour.discardQueuedPackets() }
         host.reportAbandoned(flows.filter { addresses.contains($0.local.ip) })
         // The other holder may have lost the addresses already, and this node may be the next.
         state.resetAbsent(flows)

@@ -38,6 +38,16 @@ private func parse(_ bytes: [UInt8]) -> [NetlinkEvent] { bytes.withUnsafeBytes {
         #expect(parse(notPermitted) == [.acknowledgement(sequence: 5, code: 1)])
     }
 
+    /// The states are INCOMPLETE, REACHABLE, FAILED and PERMANENT.
+    @Test(arguments: [0x01, 0x02, 0x20, 0x80] as [UInt8], 16...36 as ClosedRange<UInt8>)
+    func onlyAWholeMessageWithStateIncompleteIsAnUnresolvedNeighbour(state: UInt8, length: UInt8) {
+        let header: [UInt8] = [length, 0, 0, 0, 28, 0, 2, 0, 1, 0, 0, 0, 0, 0, 0, 0]
+        let body: [UInt8] = [2, 0, 0, 0, 7, 0, 0, 0, state, 0, 0, 1, 8, 0, 1, 0, 10, 1, 2, 3]
+        let events = parse(Array((header + body).prefix(Int(length))))
+        let isUnresolved = if case .unresolvedNeighbour = events.first { true } else { false }
+        #expect(isUnresolved == (state == 0x01 && length == 36))
+    }
+
     @Test func truncatedMessagesAreIgnored() {
         let bytes = NetlinkRequest.add(ipv6, interface: 7, lifetimeSeconds: 3, sequence: 1)
         for length in 0..<bytes.count { #expect(parse(Array(bytes.prefix(length))).isEmpty) }

@@ -1,0 +1,153 @@
+"""A response that waits for ARP on a former holder is never sent once another node has taken over its connection."""
+
+import contextlib
+import select
+import socket
+import sys
+import tempfile
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import testbed
+from lab.checks import CheckError, check
+from lab.network import add_machine, enter_namespaces, inside, on, plug_in
+from lab.process import ending_descendants
+from lab.troubles import links
+from link import EVERY_PROTOCOL
+
+VISITOR = "visitor"
+VISITOR_MAC = "02:00:00:78:02:01"
+VISITOR_ADDRESSES = dict(zip(testbed.ADDRESSES, ["10.78.0.240", "fd78::240"], strict=True))
+STALE = b"from the former holder. "
+# The kernel must neither give up on a neighbour while the test runs, nor be slow to ask again.
+PATIENT_RESOLUTION = [
+    f"net.{family}.neigh.eth0.{setting}"
+    for family in ("ipv4", "ipv6")
+    for setting in ("mcast_solicit=10000", "retrans_time_ms=100")
+]
+
+
+class Backend(BaseHTTPRequestHandler):
+    """The first response for each path below /report is longer than later ones. /stream never ends."""
+
+    protocol_version = "HTTP/1.1"
+
+    def do_GET(self):
+        is_stale = self.path.startswith("/report") and self.path not in self.server.seen
+        self.server.seen.add(self.path)
+        body = STALE * 20 if is_stale else b"fresh"
+        length = len(body) + (self.path == "/stream")
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (length, body))
+
+    def log_message(self, *_):
+        pass
+
+
+def fetch(address, path):
+    """Returns the visitor's connection after a response."""
+    connection = inside(VISITOR, lambda: socket.create_connection((address, testbed.PORT), testbed.LIMIT_SECONDS))
+    send_request(connection, path)
+    receive_response(connection)
+    return connection
+
+
+def send_request(connection, path):
+    connection.sendall(f"GET {path} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+
+
+def receive_response(connection):
+    received = b""
+    while not received.endswith(b"fresh"):
+        if not (data := connection.recv(4096)):
+            raise CheckError(f"the connection closed after {received!r}")
+        received += data
+
+
+def send_queue(machine, connection):
+    """Returns how many bytes the machine has queued for the visitor's connection, or None if it has no such socket."""
+    words = on(machine, f"ss -Htn dport = :{connection.getsockname()[1]}").split()
+    return int(words[2]) if words else None
+
+
+def unresolvable(machine):
+    """Makes the machine forget the visitor's MAC address, and keeps it from learning it again."""
+    on(machine, f"sysctl -qw {' '.join(PATIENT_RESOLUTION)}")
+    rules = [f"ether saddr {VISITOR_MAC} {match} counter drop" for match in ("ether type arp", "ip6 nexthdr icmpv6")]
+    trouble = links.filtered("unresolvable", machine, "netdev", "ingress device eth0", *rules)
+    for address in VISITOR_ADDRESSES.values():
+        on(machine, f"ip neighbour flush to {address}")
+    return trouble
+
+
+def start_connecting(machine, listener):
+    """Stands for any other connection of the machine that waits for the same neighbour."""
+    connection = inside(machine, lambda: socket.socket(listener.family))
+    connection.setblocking(False)  # noqa: FBT003
+    connection.connect_ex(listener.getsockname())
+    return connection
+
+
+def captured(packets):
+    frames = []
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            frames.append(packets.recv(1 << 16, socket.MSG_DONTWAIT))
+    return frames
+
+
+def check_takeover(cluster, address, *, forwards):
+    former = cluster.holders()[address]
+    machine, others = f"gw{former}", [n for n in cluster.nodes if n != former]
+    case = f"{address} {'with' if forwards else 'without'} forwarding"
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    listener = inside(VISITOR, lambda: socket.create_server((VISITOR_ADDRESSES[address], 0), family=family))
+    packets = inside(VISITOR, lambda: socket.socket(socket.AF_PACKET, socket.SOCK_RAW))
+    packets.bind(("eth0", EVERY_PROTOCOL))
+    with listener, packets, fetch(address, "/stream"), fetch(address, "/") as connection:
+        cluster.wait_until("the records are shared", lambda: all(map(cluster.known, others)))
+        resolution = unresolvable(machine)
+        bystander = start_connecting(machine, listener)
+        send_request(connection, f"/report/{case.replace(' ', '-')}")
+        cluster.wait_until("the response is queued", lambda: send_queue(machine, connection))
+
+        partition = links.partition(machine)
+        cluster.wait_until("another holder", lambda: (cluster.holders() or {}).get(address) in others)
+        # The request is repeated or reset, depending on when the visitor retransmits it.
+        with contextlib.suppress(ConnectionResetError):
+            receive_response(connection)
+        partition.repair()
+        cluster.wait_until("the former holder drops its copy", lambda: not send_queue(machine, connection))
+        cluster.order(former, "leader", "transfer", "--to", machine)
+        cluster.wait_until("the address returns", lambda: (cluster.holders() or {}).get(address) == former)
+
+        resolution.repair()
+        fetch(address, "/").close()
+        check(f"{case}: no stale segment is sent", holds=not any(STALE in frame for frame in captured(packets)))
+        with bystander:
+            is_done = select.select([], [bystander], [], testbed.LIMIT_SECONDS)[1]
+            error = bystander.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        check(f"{case}: another program's connect succeeds", holds=bool(is_done) and not error)
+
+
+def main():
+    enter_namespaces(or_skip="stale segments")
+    binary, forwards = str(Path(sys.argv[1]).resolve()), "--no-forwarding" not in sys.argv[2:]
+    network = testbed.DualStackNetwork(3)
+    add_machine(VISITOR)
+    addresses = (f"{address}/{64 if ':' in address else 24}" for address in VISITOR_ADDRESSES.values())
+    plug_in(VISITOR, *addresses, options=f"address {VISITOR_MAC}")
+    backend = ThreadingHTTPServer(testbed.BACKEND, Backend)
+    backend.seen = set()
+    threading.Thread(target=backend.serve_forever, daemon=True).start()
+    with tempfile.TemporaryDirectory() as folder, ending_descendants():
+        gateway = testbed.gateway_file() | {"pauseTolerance": "10s"}
+        cluster = testbed.Nodes(network, folder, binary, gateway, forwardConnections=forwards)
+        for address in testbed.ADDRESSES:
+            cluster.wait_until_well()
+            cluster.wait_until("no records are left", lambda: not any(map(cluster.known, cluster.nodes)))
+            check_takeover(cluster, address, forwards=forwards)
+
+
+if __name__ == "__main__":
+    main()

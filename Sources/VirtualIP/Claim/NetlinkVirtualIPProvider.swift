@@ -204,6 +204,7 @@ package final class NetlinkVirtualIPProvider: VirtualIPProvider {
     }
 
     package func claim(all addresses: [IPAddress], until end: Instant) -> [IPAddress: VirtualIPError] {
+        UnresolvedNeighbour.discardQueuedPackets()
         // If the nftables gate does not open in time here, the `extend` call that follows opens it.
         do throws(SystemError) { _ = try openGate(addresses.filter { !hostAddresses.contains($0) }, until: end) } catch
         {

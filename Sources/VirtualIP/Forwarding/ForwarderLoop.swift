@@ -272,10 +272,7 @@ final class ForwarderLoop {
         refreshListing()
         let before = selection.addresses.flatMap(list)
         exporter.withDrainSuspended { host.drop(selection) }
-        if case .all(let addresses) = selection {
-            // The old process of an upgrade may have some, and the kernel those that are closing.
-            stats.addLost((try? SocketDiagnostics(ofGatewayWith: ports).destroyConnections(to: addresses)) ?? 0)
-        }
+        try? destroySockets(of: selection)
         refreshListing()
         let remaining = Set(selection.addresses.flatMap(list))
         let dropped = before.filter { selection.includes($0, isRebuildable: !remaining.contains($0)) }
@@ -283,6 +280,19 @@ final class ForwarderLoop {
         UnresolvedNeighbour.discardQueuedPackets()
         Log.info("vip: dropped \(dropped.count) connections that another node has rebuilt, or that it does not forward")
         rebuilder.abandon(dropped)
+    }
+
+    /// The old process of an upgrade may have some of the connections, and the kernel those that are closing. They would
+    /// retransmit their response while another node sends its own.
+    private func destroySockets(of selection: ConnectionSelection) throws(SystemError) {
+        switch selection {
+        case .all(let addresses):
+            stats.addLost(try SocketDiagnostics(ofGatewayWith: ports).destroyConnections(to: addresses))
+        case .flows(let address, let flows):
+            _ = try SocketDiagnostics().destroyConnections(to: [address], where: flows.contains)
+        case .rebuildable(let address, _):
+            try SocketDiagnostics(ofGatewayWith: host.plainHTTPPorts).destroyOrphans(of: [address])
+        }
     }
 
     private var kernelObstacle: String? { kernel.failure.map { "its kernel has refused a change: \($0)" } }

@@ -8,17 +8,21 @@ package struct UnresolvedNeighbour: Equatable, Sendable {
     let address: IPAddress
     let interface: UInt32
 
-    /// Parses the body of RTM_NEWNEIGH, and returns nil for a neighbour in any other state.
+    /// NDA_FLAGS_EXT, which older headers lack. It marks the entries that a program such as Cilium keeps resolved.
+    private static let extendedFlagsAttribute: UInt32 = 15
+
+    /// Parses the body of RTM_NEWNEIGH. Returns nil for a neighbour in any other state, or one that a program has added.
     init?(_ body: Slice<UnsafeRawBufferPointer>) {
+        let attributes: Slice<UnsafeRawBufferPointer> = body.dropFirst(MemoryLayout<ndmsg>.size)
         guard let message = body.read(ndmsg.self), Int32(message.ndm_state) == NUD_INCOMPLETE,
-            let value = body.dropFirst(MemoryLayout<ndmsg>.size).attribute(UInt32(NDA_DST)),
-            let address = IPAddress(networkBytes: value)
+            Int32(message.ndm_flags) & NTF_EXT_LEARNED == 0, attributes.attribute(Self.extendedFlagsAttribute) == nil,
+            let value = attributes.attribute(UInt32(NDA_DST)), let address = IPAddress(networkBytes: value)
         else { return nil }
         (self.address, interface) = (address, UInt32(bitPattern: message.ndm_ifindex))
     }
 
-    /// Call this after dropping connections that another node may continue. Their segments would otherwise pass the
-    /// gate once it reopens, and a client could mix them with the other node's response.
+    /// Call this before the gate reopens, once the connections that another node may continue are gone. A client could
+    /// otherwise mix their segments with the other node's response.
     static func discardQueuedPackets() {
         do throws(SystemError) {
             var socket = try NetlinkSocket()

@@ -195,7 +195,12 @@ SYSTEM = [
         cores=0.5,
     ),
     namespaced("admissions", python("System/Moves/admissions.py"), cores=0.3),
-    namespaced("stale-segments", python("System/Moves/stale.py"), arguments=["", "--no-forwarding"], cores=0.3),
+    namespaced(
+        "stale-segments",
+        python("System/Moves/stale.py"),
+        arguments=["", "--close --ipv6", "--kill", "--no-forwarding --ipv6", "--no-forwarding --close"],
+        cores=0.3,
+    ),
     namespaced("addresses", python("System/Addresses/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.5),
     namespaced("interfaces", python("System/Addresses/networks.py"), requires=NAMESPACE_TOOLS, cores=0.3),
     system("switching", python("System/Switching/main.py"), requires=[Requirement("curl", "setup-test")], cores=0.2),

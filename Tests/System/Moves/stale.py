@@ -1,9 +1,9 @@
-"""A response that waits for ARP on a former holder is never sent once another node has taken over its connection."""
+"""A former holder never sends a response that it has queued, once another node has taken over the connection."""
 
+import argparse
 import contextlib
 import select
 import socket
-import sys
 import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -29,12 +29,12 @@ PATIENT_RESOLUTION = [
 
 
 class Backend(BaseHTTPRequestHandler):
-    """The first response for each path below /report is longer than later ones. /stream never ends."""
+    """The first response for /report is longer than later ones. /stream never ends."""
 
     protocol_version = "HTTP/1.1"
 
     def do_GET(self):
-        is_stale = self.path.startswith("/report") and self.path not in self.server.seen
+        is_stale = self.path == "/report" and self.path not in self.server.seen
         self.server.seen.add(self.path)
         body = STALE * 20 if is_stale else b"fresh"
         length = len(body) + (self.path == "/stream")
@@ -52,8 +52,9 @@ def fetch(address, path):
     return connection
 
 
-def send_request(connection, path):
-    connection.sendall(f"GET {path} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+def send_request(connection, path, *, closes=False):
+    option = "close" if closes else "keep-alive"
+    connection.sendall(f"GET {path} HTTP/1.1\r\nHost: x\r\nConnection: {option}\r\n\r\n".encode())
 
 
 def receive_response(connection):
@@ -96,19 +97,20 @@ def captured(packets):
     return frames
 
 
-def check_takeover(cluster, address, *, forwards):
+def check_takeover(cluster, options):
+    address = testbed.ADDRESSES[options.ipv6]
     former = cluster.holders()[address]
     machine, others = f"gw{former}", [n for n in cluster.nodes if n != former]
-    case = f"{address} {'with' if forwards else 'without'} forwarding"
-    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    family = socket.AF_INET6 if options.ipv6 else socket.AF_INET
     listener = inside(VISITOR, lambda: socket.create_server((VISITOR_ADDRESSES[address], 0), family=family))
     packets = inside(VISITOR, lambda: socket.socket(socket.AF_PACKET, socket.SOCK_RAW))
     packets.bind(("eth0", EVERY_PROTOCOL))
-    with listener, packets, fetch(address, "/stream"), fetch(address, "/") as connection:
-        cluster.wait_until("the records are shared", lambda: all(map(cluster.known, others)))
+    # The stream stays with the former holder. The idle connection gives the next holder a record to share.
+    with listener, packets, fetch(address, "/stream"), fetch(address, "/"), fetch(address, "/") as connection:
+        cluster.wait_until("the records are shared", lambda: all(cluster.known(n) >= 2 for n in others))
         resolution = unresolvable(machine)
         bystander = start_connecting(machine, listener)
-        send_request(connection, f"/report/{case.replace(' ', '-')}")
+        send_request(connection, "/report", closes=options.close)
         cluster.wait_until("the response is queued", lambda: send_queue(machine, connection))
 
         partition = links.partition(machine)
@@ -116,6 +118,9 @@ def check_takeover(cluster, address, *, forwards):
         # The request is repeated or reset, depending on when the visitor retransmits it.
         with contextlib.suppress(ConnectionResetError):
             receive_response(connection)
+        if options.kill:
+            cluster.kill(former)
+            cluster.start(former)
         partition.repair()
         cluster.wait_until("the former holder drops its copy", lambda: not send_queue(machine, connection))
         cluster.order(former, "leader", "transfer", "--to", machine)
@@ -123,16 +128,22 @@ def check_takeover(cluster, address, *, forwards):
 
         resolution.repair()
         fetch(address, "/").close()
-        check(f"{case}: no stale segment is sent", holds=not any(STALE in frame for frame in captured(packets)))
+        check("no stale segment is sent", holds=not any(STALE in frame for frame in captured(packets)))
         with bystander:
             is_done = select.select([], [bystander], [], testbed.LIMIT_SECONDS)[1]
             error = bystander.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
-        check(f"{case}: another program's connect succeeds", holds=bool(is_done) and not error)
+        check("another program's connect succeeds", holds=bool(is_done) and not error)
 
 
 def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=Path)
+    parser.add_argument("--ipv6", action="store_true")
+    parser.add_argument("--no-forwarding", action="store_true")
+    parser.add_argument("--close", action="store_true", help="leave the response in a socket that no process has")
+    parser.add_argument("--kill", action="store_true", help="restart the former holder's gateway before it returns")
+    options = parser.parse_args()
     enter_namespaces(or_skip="stale segments")
-    binary, forwards = str(Path(sys.argv[1]).resolve()), "--no-forwarding" not in sys.argv[2:]
     network = testbed.DualStackNetwork(3)
     add_machine(VISITOR)
     addresses = (f"{address}/{64 if ':' in address else 24}" for address in VISITOR_ADDRESSES.values())
@@ -142,11 +153,10 @@ def main():
     threading.Thread(target=backend.serve_forever, daemon=True).start()
     with tempfile.TemporaryDirectory() as folder, ending_descendants():
         gateway = testbed.gateway_file() | {"pauseTolerance": "10s"}
-        cluster = testbed.Nodes(network, folder, binary, gateway, forwardConnections=forwards)
-        for address in testbed.ADDRESSES:
-            cluster.wait_until_well()
-            cluster.wait_until("no records are left", lambda: not any(map(cluster.known, cluster.nodes)))
-            check_takeover(cluster, address, forwards=forwards)
+        binary = str(options.binary.resolve())
+        cluster = testbed.Nodes(network, folder, binary, gateway, forwardConnections=not options.no_forwarding)
+        cluster.wait_until_well()
+        check_takeover(cluster, options)
 
 
 if __name__ == "__main__":

@@ -163,7 +163,8 @@ package final class ConnectionRebuilder: Sendable {
             if !addresses.isDisjoint(with: ending) { host.abandon(addresses.intersection(ending)) }
             return addresses
         }
-        if flows.contains(where: { ending.contains($0.local.ip) }) { UnresolvedNeighbour.discardQueuedPackets() }
+        // A socket that was closed before would retransmit its response when the address returns.
+        if !flows.isEmpty { try? SocketDiagnostics().destroyOrphans(of: addresses.intersection(ending)) }
         host.reportAbandoned(flows.filter { addresses.contains($0.local.ip) })
         // The other holder may have lost the addresses already, and this node may be the next.
         state.resetAbsent(flows)

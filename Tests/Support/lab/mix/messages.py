@@ -109,12 +109,20 @@ async def read_head(reader: asyncio.StreamReader) -> tuple[list[str], dict[str, 
 
 
 async def read_body(reader: asyncio.StreamReader, fields: dict[str, str]) -> AsyncIterator[bytes]:
-    if "transfer-encoding" in fields:
-        while size := int(await reader.readuntil(b"\r\n"), 16):
-            yield (await reader.readexactly(size + 2))[:-2]
-        await reader.readexactly(2)
+    """Yields bytes as they arrive, like a browser. Waiting for a whole chunk would turn a large one into a stall."""
+    if "transfer-encoding" not in fields:
+        async for data in read_bytes(reader, int(fields.get("content-length", 0))):
+            yield data
         return
-    remaining = int(fields.get("content-length", 0))
+    while size := int(await reader.readuntil(b"\r\n"), 16):
+        async for data in read_bytes(reader, size):
+            yield data
+        await reader.readexactly(2)
+    await reader.readexactly(2)
+
+
+async def read_bytes(reader: asyncio.StreamReader, count: int) -> AsyncIterator[bytes]:
+    remaining = count
     while remaining:
         if not (data := await reader.read(remaining)):
             raise EOFError(f"{remaining} bytes of the body are missing")

@@ -36,6 +36,9 @@ public enum Socket {
     }
 
     /// Starts a non-blocking connect. Once the socket is writable, `pendingError` returns the result.
+    ///
+    /// The SYN overtakes this machine's queued packets. On a full link, a new connection would otherwise cost another
+    /// pass through the queue, just when downloads have taken all pooled ones.
     public static func startConnecting(to address: SocketAddress, from source: IPAddress? = nil) throws(SystemError)
         -> FileDescriptor
     {
@@ -50,8 +53,11 @@ public enum Socket {
             // The connection may outlast the address on this machine. Only a privileged process can arrange that.
             try? setTransparent(socket.raw, isIPv4: source.isIPv4)
         }
+        try? set(socket.raw, SOL_SOCKET, SO_PRIORITY, highestUnprivilegedPriority)
         let result = address.withSockaddr { connect(socket.raw, $0, $1) }
         guard result == 0 || errno == EINPROGRESS else { throw SystemError("connect to", address.description) }
+        // Data must not keep the priority, or uploads would delay Raft's heartbeats.
+        try? set(socket.raw, SOL_SOCKET, SO_PRIORITY, 0)
         return socket
     }
 
@@ -154,11 +160,12 @@ public enum Socket {
         try? set(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, 128 << 10)
     }
 
+    private static var highestUnprivilegedPriority: Int32 { 6 }
+
     /// Lets the socket's packets overtake clients' data in queues that honour priorities: on this machine by SO_PRIORITY,
     /// and in the network by the DSCP class CS6, which RFC 4594 assigns to network control.
     public static func prioritize(_ descriptor: Int32) {
         let networkControl: Int32 = 0xC0
-        let highestUnprivilegedPriority: Int32 = 6
         // An IPv6 socket needs both options, because it may carry IPv4. IP_TOS resets the priority, so it comes first.
         try? set(descriptor, Int32(IPPROTO_IP), IP_TOS, networkControl)
         try? set(descriptor, Int32(IPPROTO_IPV6), IPV6_TCLASS, networkControl)

@@ -195,6 +195,25 @@ import Testing
         #expect(line.hasSuffix("\"reason\":\"response-cut-short\"}"))
     }
 
+    @Test(arguments: ["", "rest"], ["", "Connection: close\r\n"])
+    func anUploadThatIsCutAfterItsSuccessIsLogged(rest: String, field: String) throws {
+        let log = try TestLog(.json)
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readBytes(through: "half")
+            try socket.send("HTTP/1.1 202 Accepted\r\n\(field)Content-Length: 2\r\n\r\nok")
+            _ = try socket.readToEnd()
+        }
+        let gateway = try TestGateway([backend.address], options: log.options)
+        let client = try gateway.connect()
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: 8\r\n\r\nhalf")
+        #expect(try client.readMessage().status == 202)
+        try client.send(rest)
+        client.shutdownWrite()
+        let line = try #require(log.lines(1, gateway).first)
+        #expect(line.contains("\"status\":202"))
+        #expect(line.hasSuffix(rest.isEmpty ? "\"reason\":\"incomplete-request\"}" : "\"reason\":null}"))
+    }
+
     /// The log shows whether a 502 came from the backend or from the gateway, and why.
     @Test func localResponsesAreLoggedWithReason() throws {
         let log = try TestLog(.json)

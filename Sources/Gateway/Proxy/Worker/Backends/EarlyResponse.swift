@@ -19,6 +19,14 @@ extension Request {
     @inline(__always)
     var leavesBodyUnread: Bool { !exchange.requestEnded && !body.isRead && hasSuccessForBody }
 
+    /// The reason that logs give for the finished request. It includes an upload that its backend has confirmed without
+    /// getting all of it, which neither side may have noticed. A gRPC call has a status of its own for that.
+    @inline(__always)
+    var loggedFailure: LocalResponse? {
+        if let failure = exchange.failure { return failure }
+        return leavesBodyUnread && attempts.count > 0 && !awaitsContinue && !isGRPC ? .incompleteRequest : nil
+    }
+
     /// Whether the request survives the client's FIN. A client that has its response may close while the end of its
     /// upload is still in the socket.
     var outlivesClient: Bool { isStartingScript || exchange.isFinishingUpload }

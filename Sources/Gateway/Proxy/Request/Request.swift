@@ -166,6 +166,10 @@ struct Request {
     @inline(__always)
     var isPeerFetch: Bool { isSubrequest && attempts.upstreamIndex < 0 }
 
+    /// Whether the request could be sent again if a pooled connection turned out to be lost.
+    @inline(__always)
+    var isRetryable: Bool { exchange.request.method.isIdempotent && body.isRead }
+
     /// Whether any other backend would reject the request, because it lacks the state of the client's sign-in.
     var dependsOnConnection: Bool { sharing == .sameClient && exchange.request.connectionAuth != .kerberos }
 

@@ -28,6 +28,14 @@ import Testing
         return try TestGateway(configuration, securities: securities, acceptsHTTP2: true)
     }
 
+    private static func gatewayThatFindsAllConnectionsSilent(_ backend: TestBackend) throws -> TestGateway {
+        var configuration = TestGateway.configuration([backend.address])
+        configuration.upstreams[0].version = .http2
+        var options = DataPlaneOptions(limits: TestGateway.limits)
+        options.timings.safeIdleTime = .zero
+        return try TestGateway(configuration, options: options)
+    }
+
     /// Responds to every request with `text`, or echoes the request body if `text` is nil.
     private static func serve(_ socket: TestSocket, _ text: String? = nil) throws {
         let peer = try HTTP2TestPeer(serving: socket)
@@ -290,6 +298,42 @@ import Testing
         #expect(try clients[0].readMessage().status == 504)
         try clients[1].send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
         #expect(try clients[1].readMessage().text == "new")
+    }
+
+    @Test(arguments: [false, true]) func aPOSTAvoidsAConnectionThatHasBeenSilent(hasOpenStream: Bool) throws {
+        let backend = try TestBackend { socket, backend in
+            if backend.connectionCount > 1 { return try Self.serve(socket, "new") }
+            let peer = try HTTP2TestPeer(serving: socket)
+            let request = try peer.readRequest()
+            if !hasOpenStream { try peer.respond(request, "old") }
+            // The reply acknowledges the response, which the kernel would otherwise keep retransmitting.
+            try peer.send(Frame(.ping, [UInt8](repeating: 0, count: 8)))
+            _ = try peer.next(.ping)
+            try socket.dropIncomingPackets()
+            backend.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
+            _ = try peer.next(.goAway)
+        }
+        let gateway = try Self.gatewayThatFindsAllConnectionsSilent(backend)
+        let (first, second) = (try gateway.connect(), try gateway.connect())
+        try first.send(TestSocket.get)
+        if !hasOpenStream { #expect(try first.readMessage().text == "old") }
+        #expect(backend.waitForRequests(1))
+        try second.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
+        #expect(try second.readMessage().text == "new")
+        #expect(gateway.wait { gateway.pool.statistics.backendConnections == (hasOpenStream ? 2 : 1) })
+    }
+
+    @Test(arguments: [("GET", "text/plain"), ("POST", "application/grpc")])
+    func otherRequestsKeepASilentConnection(method: String, type: String) throws {
+        let backend = try TestBackend { socket, _ in try Self.serve(socket, "ok") }
+        let gateway = try Self.gatewayThatFindsAllConnectionsSilent(backend)
+        for _ in 0..<3 {
+            let client = try gateway.connect()
+            let fields = "Host: test\r\nTE: trailers\r\nContent-Type: \(type)\r\nContent-Length: 0\r\n"
+            try client.send("\(method) / HTTP/1.1\r\n\(fields)\r\n")
+            #expect(try client.readMessage().status == 200)
+        }
+        #expect(backend.connectionCount == 1)
     }
 
     @Test func aLostConnectionIsReplaced() throws {

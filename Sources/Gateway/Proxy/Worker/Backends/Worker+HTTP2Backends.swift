@@ -26,16 +26,28 @@ extension Worker where E: ~Copyable {
     /// Opens a stream on an established connection to the backend. Returns nil if no connection has capacity.
     ///
     /// - Parameter reportsConnected: Whether the engine reports a `connected` completion for the stream.
-    mutating func openBackendStream(to backend: CompiledBackend, _ demand: StreamDemand, reportsConnected: Bool = false)
-        -> ConnectionSlot?
-    {
+    mutating func openBackendStream(
+        to backend: CompiledBackend, _ demand: StreamDemand, for request: UnsafeMutablePointer<Request>,
+        reportsConnected: Bool = false
+    ) -> ConnectionSlot? {
+        // All gRPC calls are POSTs, so with many backends, most of them would pay for a handshake.
+        let acceptsSilentConnection: Bool = request.pointee.isGRPC || request.pointee.isRetryable
         var index = 0
         while let connectionSlot = http2Pool.connection(index, to: backend.runtimeID) {
+            let connection: UnsafeMutablePointer<BackendConnection> = backendConnections[connectionSlot]
             // A firewall that has forgotten one connection has probably forgotten the others too.
-            if backend.counters.pointee.isConnectionValid(
-                idleSince: backendConnections[connectionSlot].pointee.idleSince),
+            if backend.counters.pointee.isConnectionValid(idleSince: connection.pointee.idleSince),
                 hasStreamCapacity(connectionSlot, for: demand)
             {
+                guard acceptsSilentConnection || hasWorkedRecently(connectionSlot, connection) else {
+                    if connection.pointee.openStreams > 0 {
+                        index += 1
+                    } else {
+                        http2Pool.remove(connectionSlot, of: backend.runtimeID)
+                        closeBackendConnection(connectionSlot)
+                    }
+                    continue
+                }
                 guard let slot = backendConnections.insert(BackendConnection(to: backend, isStream: true)) else {
                     return nil
                 }
@@ -46,6 +58,15 @@ extension Worker where E: ~Copyable {
             index += 1
         }
         return nil
+    }
+
+    /// Asks the kernel only once its last answer is too old, which for a busy connection is once per `safeIdleTime`.
+    private func hasWorkedRecently(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
+        -> Bool
+    {
+        if now < connection.pointee.heardAt + options.timings.safeIdleTime { return true }
+        connection.pointee.heardAt = now - DeadPeerDetection.timeSinceAcknowledgement(engine.descriptor(slot))
+        return now < connection.pointee.heardAt + options.timings.safeIdleTime
     }
 
     private func hasStreamCapacity(_ connectionSlot: ConnectionSlot, for demand: StreamDemand) -> Bool {
@@ -76,7 +97,9 @@ extension Worker where E: ~Copyable {
     ) throws(SystemError) -> ConnectionSlot? {
         var stream = BackendConnection(to: backend, isStream: true)
         stream.demand = StreamDemand(request)
-        if let slot = openBackendStream(to: backend, stream.demand, reportsConnected: true) { return slot }
+        if let slot = openBackendStream(to: backend, stream.demand, for: request, reportsConnected: true) {
+            return slot
+        }
         if stream.demand == .exclusive || http2Pool.connecting(backend.runtimeID) == .none {
             var connection = BackendConnection(parentOf: stream)
             connection.allowsHTTP1 = backend.version == .auto

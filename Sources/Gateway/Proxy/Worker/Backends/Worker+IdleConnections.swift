@@ -18,13 +18,14 @@ extension Worker where E: ~Copyable {
         -> ConnectionSlot?
     {
         if request.pointee.sharing != .shared { return takePrivateConnection(for: request) }
-        if usesHTTP2(backend, for: request) { return openBackendStream(to: backend, StreamDemand(request)) }
+        if usesHTTP2(backend, for: request) {
+            return openBackendStream(to: backend, StreamDemand(request), for: request)
+        }
         guard sourceAddress(of: request, to: backend) == nil,
             let slot = idlePool.take(backend, forAuth: request.pointee.isForwardAuth, from: backendConnections, at: now)
         else { return nil }
         let idleSince = backendConnections[slot].pointee.idleSince
-        let isRetryable = request.pointee.exchange.request.method.isIdempotent && request.pointee.body.isRead
-        guard isRetryable || now < idleSince + options.timings.safeIdleTime,
+        guard request.pointee.isRetryable || now < idleSince + options.timings.safeIdleTime,
             backend.counters.pointee.isConnectionValid(idleSince: idleSince)
         else {
             closeBackendConnection(slot)

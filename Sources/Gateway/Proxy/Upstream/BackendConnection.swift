@@ -119,8 +119,8 @@ struct BackendConnection {
     var allowsHTTP1 = false
     var connectTimeout = Nanoseconds.zero
     var isPingPending = false
-    /// When the backend's kernel was last heard from, as of the last time that a request had to know.
-    var heardAt: Instant = .zero
+    /// When the connection was established, or was last left without streams.
+    var lastStreamEnd: Instant = .zero
     /// Whether the backend's SETTINGS have arrived.
     var isEstablished = false
     var http2 = BackendHTTP2Settings.standard

@@ -28,7 +28,7 @@ import Testing
         return try TestGateway(configuration, securities: securities, acceptsHTTP2: true)
     }
 
-    private static func gatewayThatFindsAllConnectionsSilent(_ backend: TestBackend) throws -> TestGateway {
+    private static func gatewayWithoutSafeIdleTime(_ backend: TestBackend) throws -> TestGateway {
         var configuration = TestGateway.configuration([backend.address])
         configuration.upstreams[0].version = .http2
         var options = DataPlaneOptions(limits: TestGateway.limits)
@@ -300,12 +300,11 @@ import Testing
         #expect(try clients[1].readMessage().text == "new")
     }
 
-    @Test(arguments: [false, true]) func aPOSTAvoidsAConnectionThatHasBeenSilent(hasOpenStream: Bool) throws {
+    @Test func aPOSTReplacesAConnectionThatHasBeenIdle() throws {
         let backend = try TestBackend { socket, backend in
             if backend.connectionCount > 1 { return try Self.serve(socket, "new") }
             let peer = try HTTP2TestPeer(serving: socket)
-            let request = try peer.readRequest()
-            if !hasOpenStream { try peer.respond(request, "old") }
+            try peer.respond(try peer.readRequest(), "old")
             // The reply acknowledges the response, which the kernel would otherwise keep retransmitting.
             try peer.send(Frame(.ping, [UInt8](repeating: 0, count: 8)))
             _ = try peer.next(.ping)
@@ -313,20 +312,36 @@ import Testing
             backend.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
             _ = try peer.next(.goAway)
         }
-        let gateway = try Self.gatewayThatFindsAllConnectionsSilent(backend)
-        let (first, second) = (try gateway.connect(), try gateway.connect())
-        try first.send(TestSocket.get)
-        if !hasOpenStream { #expect(try first.readMessage().text == "old") }
+        let gateway = try Self.gatewayWithoutSafeIdleTime(backend)
+        let client = try gateway.connect()
+        #expect(try client.get().text == "old")
         #expect(backend.waitForRequests(1))
-        try second.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
-        #expect(try second.readMessage().text == "new")
-        #expect(gateway.wait { gateway.pool.statistics.backendConnections == (hasOpenStream ? 2 : 1) })
+        try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
+        #expect(try client.readMessage().text == "new")
+        #expect(gateway.wait { gateway.pool.statistics.backendConnections == 1 })
+    }
+
+    @Test func silentPOSTsShareAConnection() throws {
+        let backend = try TestBackend { socket, backend in
+            let peer = try HTTP2TestPeer(serving: socket)
+            while true {
+                _ = try peer.readRequest()
+                backend.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
+            }
+        }
+        let gateway = try Self.gatewayWithoutSafeIdleTime(backend)
+        let clients = try (0..<3).map { _ in try gateway.connect() }
+        for (earlier, client) in clients.enumerated() {
+            try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
+            #expect(backend.waitForRequests(earlier + 1))
+        }
+        #expect(backend.connectionCount == 1)
     }
 
     @Test(arguments: [("GET", "text/plain"), ("POST", "application/grpc")])
-    func otherRequestsKeepASilentConnection(method: String, type: String) throws {
+    func otherRequestsKeepAnIdleConnection(method: String, type: String) throws {
         let backend = try TestBackend { socket, _ in try Self.serve(socket, "ok") }
-        let gateway = try Self.gatewayThatFindsAllConnectionsSilent(backend)
+        let gateway = try Self.gatewayWithoutSafeIdleTime(backend)
         for _ in 0..<3 {
             let client = try gateway.connect()
             let fields = "Host: test\r\nTE: trailers\r\nContent-Type: \(type)\r\nContent-Length: 0\r\n"

@@ -31,23 +31,21 @@ extension Worker where E: ~Copyable {
         reportsConnected: Bool = false
     ) -> ConnectionSlot? {
         // All gRPC calls are POSTs, so with many backends, most of them would pay for a handshake.
-        let acceptsSilentConnection: Bool = request.pointee.isGRPC || request.pointee.isRetryable
+        let acceptsLongIdle: Bool = request.pointee.isGRPC || request.pointee.isRetryable
         var index = 0
         while let connectionSlot = http2Pool.connection(index, to: backend.runtimeID) {
             let connection: UnsafeMutablePointer<BackendConnection> = backendConnections[connectionSlot]
+            if !acceptsLongIdle, connection.pointee.openStreams == 0,
+                now >= connection.pointee.lastStreamEnd + options.timings.safeIdleTime
+            {
+                http2Pool.remove(connectionSlot, of: backend.runtimeID)
+                closeBackendConnection(connectionSlot)
+                continue
+            }
             // A firewall that has forgotten one connection has probably forgotten the others too.
             if backend.counters.pointee.isConnectionValid(idleSince: connection.pointee.idleSince),
                 hasStreamCapacity(connectionSlot, for: demand)
             {
-                guard acceptsSilentConnection || hasWorkedRecently(connectionSlot, connection) else {
-                    if connection.pointee.openStreams > 0 {
-                        index += 1
-                    } else {
-                        http2Pool.remove(connectionSlot, of: backend.runtimeID)
-                        closeBackendConnection(connectionSlot)
-                    }
-                    continue
-                }
                 guard let slot = backendConnections.insert(BackendConnection(to: backend, isStream: true)) else {
                     return nil
                 }
@@ -58,15 +56,6 @@ extension Worker where E: ~Copyable {
             index += 1
         }
         return nil
-    }
-
-    /// Asks the kernel only once its last answer is too old, which for a busy connection is once per `safeIdleTime`.
-    private func hasWorkedRecently(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>)
-        -> Bool
-    {
-        if now < connection.pointee.heardAt + options.timings.safeIdleTime { return true }
-        connection.pointee.heardAt = now - DeadPeerDetection.timeSinceAcknowledgement(engine.descriptor(slot))
-        return now < connection.pointee.heardAt + options.timings.safeIdleTime
     }
 
     private func hasStreamCapacity(_ connectionSlot: ConnectionSlot, for demand: StreamDemand) -> Bool {
@@ -159,6 +148,7 @@ extension Worker where E: ~Copyable {
         connection.pointee.openStreams -= 1
         counters.pointee.backendStreams.change(by: -1)
         guard connection.pointee.openStreams == 0, connection.pointee.state == .http2 else { return }
+        connection.pointee.lastStreamEnd = now
         saveTLSSession(connectionSlot, connection)
         guard connection.pointee.keepAlive > .zero, connectionBudget.canKeepIdle, !wasPrivate,
             !wasExclusive || idlePool.isCurrentHTTP2Backend(connection)
@@ -205,6 +195,7 @@ extension Worker where E: ~Copyable {
         }
         connection.pointee.isEstablished = true
         connection.pointee.idleSince = now
+        connection.pointee.lastStreamEnd = now
         if case .tcp = connection.pointee.address {
             DeadPeerDetection.enableKeepAlive(on: engine.descriptor(slot), connection.pointee.http2)
         }

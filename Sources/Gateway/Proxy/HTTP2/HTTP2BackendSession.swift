@@ -168,7 +168,7 @@ package enum HTTP2BackendSession {
                 let connection = stream.pointee.connection
                 if connection.pointee.phase == .open { connection.pointee.phase = .draining }
             }
-        } else {
+        } else if !stream.pointee.flags.contains(.reportsClose) {
             return
         }
         stream.pointee.connection.pointee.store.pointee.markReady(stream)

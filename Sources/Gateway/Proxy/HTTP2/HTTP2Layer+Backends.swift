@@ -95,6 +95,18 @@ extension HTTP2Layer where Base: ~Copyable {
         return false
     }
 
+    func isStreamClosed(_ slot: ConnectionSlot) -> Bool {
+        findStream(slot)?.pointee.flags.contains(.closedOnWire) ?? true
+    }
+
+    /// Returns whether a backend stream lacks a part of its request. Once it has, this stays true until the stream
+    /// closes, because a reset could make the backend discard what it has not read yet.
+    mutating func watchUpload(on slot: ConnectionSlot) -> Bool {
+        guard let stream = findStream(slot), !stream.pointee.flags.contains(.closedOnWire) else { return false }
+        if !stream.pointee.flags.contains(.endSent) { stream.pointee.flags.insert(.reportsClose) }
+        return stream.pointee.flags.contains(.reportsClose)
+    }
+
     /// Sends a keepalive PING to the backend, unless that could be one too many. gRPC servers close a connection after
     /// three PINGs with no response in between, so a second one is sent only for a new request.
     mutating func ping(_ slot: ConnectionSlot) -> Bool {
@@ -124,6 +136,10 @@ extension HTTP2Layer where Base: ~Copyable {
         if stream.pointee.flags.contains(.connectedPending) {
             stream.pointee.flags.remove(.connectedPending)
             return .connected(slot)
+        }
+        if stream.pointee.flags.contains([.reportsClose, .closedOnWire]) {
+            stream.pointee.flags.remove(.reportsClose)
+            stream.pointee.flags.insert(.sentPending)
         }
         if stream.pointee.flags.contains(.sentPending) {
             stream.pointee.flags.remove(.sentPending)

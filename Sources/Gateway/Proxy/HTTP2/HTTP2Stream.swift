@@ -40,6 +40,8 @@ package struct HTTP2Stream {
         static let connectedPending = StreamFlags(rawValue: 1 << 15)
         /// The backend is known not to have processed the request, so a retry is safe.
         static let unprocessed = StreamFlags(rawValue: 1 << 16)
+        /// The worker is finishing an upload on this backend stream, and gets a `sent` event when the stream closes.
+        static let reportsClose: StreamFlags = StreamFlags(rawValue: 1 << 17)
     }
 
     /// The reason why one stream has failed while its connection goes on.

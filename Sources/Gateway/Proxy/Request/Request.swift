@@ -35,6 +35,8 @@ struct Request {
         var isRead = true
         /// Whether the backend has sent 100 Continue, or the client has started to send the body without waiting for that.
         var isExpected = false
+        /// Whether the backend has confirmed the request and was still waiting for the body when the exchange ended.
+        var isCut: Bool = false
         var rateCheck: UploadRateCheck = UploadRateCheck()
         /// The decoded length of the body so far. It is only counted for chunked bodies.
         var decodedBytes: UInt64 = 0

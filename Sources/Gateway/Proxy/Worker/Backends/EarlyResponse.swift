@@ -9,23 +9,29 @@ extension Request {
     @inline(__always)
     var hasSuccessForBody: Bool { !exchange.request.framing.isEmpty && response.status / 100 == 2 }
 
+    /// Whether the upload may continue after the response. A gRPC call ends with its status.
+    func canFinishUpload(on connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
+        switch connection.pointee.wire {
+        case .http1: true
+        case .http2Stream: !isGRPC && !connection.pointee.isSendBroken
+        case .fastCGI: false
+        }
+    }
+
     /// Whether the response's head leaves the connection open for the rest of the body. curl stops its upload as soon as
     /// it has a response with `Connection: close`.
     func invitesRestOfBody(for connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
-        hasSuccessForBody && !awaitsContinue && exchange.request.version == .http11 && connection.pointee.wire == .http1
+        hasSuccessForBody && !awaitsContinue && exchange.request.version == .http11
+            && canFinishUpload(on: connection)
     }
 
     /// Whether such a connection has to close after all, because the rest would be read as the next request.
     @inline(__always)
     var leavesBodyUnread: Bool { !exchange.requestEnded && !body.isRead && hasSuccessForBody }
 
-    /// The reason that logs give for the finished request. It includes an upload that its backend has confirmed without
-    /// getting all of it, which neither side may have noticed. A gRPC call has a status of its own for that.
+    /// The reason that logs give for the finished request, whose client may have seen only a success.
     @inline(__always)
-    var loggedFailure: LocalResponse? {
-        if let failure = exchange.failure { return failure }
-        return leavesBodyUnread && attempts.count > 0 && !awaitsContinue && !isGRPC ? .incompleteRequest : nil
-    }
+    var loggedFailure: LocalResponse? { exchange.failure ?? (body.isCut ? .incompleteRequest : nil) }
 
     /// Whether the request survives the client's FIN. A client that has its response may close while the end of its
     /// upload is still in the socket.
@@ -34,7 +40,7 @@ extension Request {
     /// Whether the backend lacks a part of the body that it can still get.
     ///
     /// - Parameter unsentBytes: The number of bytes that the engine holds for `connection`.
-    private func isUploading(to connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int) -> Bool {
+    func isUploading(to connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int) -> Bool {
         let hasBufferedRest: Bool = body.buffer.map { buffer in buffer.pointee.position < buffer.pointee.end } ?? false
         return (!body.isRead || unsentBytes > 0 || hasBufferedRest) && !awaitsContinue
             && !connection.pointee.isSendBroken
@@ -54,12 +60,10 @@ extension Request {
         if timer == .slowClient { timer = .none }
     }
 
-    /// Returns how long an exchange whose response is complete waits for the upload to progress. A backend may confirm a
+    /// Returns how long an exchange whose response is complete waits for its upload to progress. A backend may confirm a
     /// request before it reads the body, and would otherwise get only a part of it.
-    func uploadWait(on connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int) -> Nanoseconds {
-        guard connection.pointee.wire == .http1, response.buffer == nil,
-            isUploading(to: connection, unsentBytes: unsentBytes), let upstream
-        else { return .zero }
+    func uploadWait(unsentBytes: Int) -> Nanoseconds {
+        guard response.buffer == nil, let upstream else { return .zero }
         let awaitsStream: Bool = exchange.request.version == .http2 && !body.isRead && unsentBytes == 0
         return awaitsStream ? Self.streamStallTimeout : upstream.pointee.timeouts.idle
     }

@@ -161,6 +161,7 @@ extension Worker where E: ~Copyable {
         let interruption = exchange.phase == .connecting ? exchange.localResponse : exchange.failure
         request.pointee.history.endAttempt(because: interruption?.failureReason, at: now)
         guard slot != .none else { return }
+        if request.pointee.hasSuccessForBody { request.pointee.body.isCut = awaitsUpload(slot, request) }
         if backendConnections[slot].pointee.isStream { return closeBackendConnection(slot) }
         if request.pointee.leavesScriptRunning(on: backendConnections[slot]) { return awaitEndOfScript(slot, request) }
         let unspliced = engine.unsplicedBytes(slot)

@@ -17,7 +17,16 @@ extension Worker where E: ~Copyable {
     mutating func uploadWait(_ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) -> Nanoseconds {
         // The kernel may take only a part of a batched send.
         if request.pointee.body.isRead { engine.flushSends(slot) }
-        return request.pointee.uploadWait(on: backendConnections[slot], unsentBytes: engine.unsentBytes(slot))
+        return awaitsUpload(slot, request) ? request.pointee.uploadWait(unsentBytes: engine.unsentBytes(slot)) : .zero
+    }
+
+    /// Whether a backend that has responded with a success lacks a part of the body, and has not refused it.
+    @inline(never)
+    mutating func awaitsUpload(_ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) -> Bool {
+        let connection: UnsafeMutablePointer<BackendConnection> = backendConnections[slot]
+        guard request.pointee.canFinishUpload(on: connection) else { return false }
+        if connection.pointee.isStream { return !request.pointee.awaitsContinue && engine.watchUpload(on: slot) }
+        return request.pointee.isUploading(to: connection, unsentBytes: engine.unsentBytes(slot))
     }
 
     /// Puts back an NTLM challenge that has overtaken the request's body, and returns whether it did.

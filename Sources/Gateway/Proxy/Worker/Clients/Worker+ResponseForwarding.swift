@@ -36,6 +36,9 @@ extension Worker where E: ~Copyable {
         {
             startBodyFilter(by: plan, &head, UnsafeRawBufferPointer(bytes), firstBodyPart, request)
         }
+        if !request.pointee.body.isRead, connection.pointee.isStream, engine.isStreamClosed(slot) {
+            connection.pointee.isSendBroken = true
+        }
         let client = clients[request.pointee.client]
         let responseFraming = client.pointee.decideResponseFraming(head.traits, actions, request, connection)
         guard

@@ -1,0 +1,101 @@
+import Model
+import Posix
+import Proxy
+import Testing
+
+@testable import GatewayTestKit
+
+/// Backends that confirm an upload over HTTP/2 before they have read it.
+@Suite struct HTTP2EarlySuccessTests {
+    private typealias Frame = HTTP2TestPeer.Frame
+
+    private let log: TestLog
+
+    init() throws { log = try TestLog(.json) }
+
+    private func gateway(_ backend: TestBackend, route: String = "") throws -> TestGateway {
+        let upstreams = "upstreams: [{ name: 'main', protocol: 'http2', backends: ['\(backend.address)'] }]"
+        let routes = "{ path: '/', upstream: 'main', \(route) }"
+        return try TestGateway(RouteFile.read(routes, upstreams), options: log.options)
+    }
+
+    private static func head(bodyBytes: Int) -> String {
+        "PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: \(bodyBytes)\r\n\r\n"
+    }
+
+    private static func success(on stream: UInt32) -> Frame {
+        let flags = HTTP2TestPeer.endHeaders | HTTP2TestPeer.endStream
+        return Frame(.headers, flags: flags, stream: stream, HTTP2TestPeer.headerBlock([(":status", "202")]))
+    }
+
+    /// Confirms each request at once, and records its body if that arrives whole.
+    private static func readingBackend() throws -> TestBackend {
+        try TestBackend { socket, backend in
+            let peer = try HTTP2TestPeer(serving: socket)
+            while true {
+                let stream = try peer.next(.headers).stream
+                try peer.send(success(on: stream))
+                var (body, isEnded) = ([UInt8](), false)
+                while !isEnded {
+                    let frame = try peer.next(.data, on: stream)
+                    body += frame.payload
+                    isEnded = frame.endsStream
+                    if frame.payload.isEmpty { continue }
+                    let increment = Frame.number(UInt32(frame.payload.count))
+                    try peer.send(Frame(.windowUpdate, increment), Frame(.windowUpdate, stream: stream, increment))
+                }
+                backend.record(TestSocket.Message(startLine: "", fields: [], body: body, rawBody: []))
+            }
+        }
+    }
+
+    /// The sizes lie within the first window, just beyond it, and far beyond it.
+    @Test(arguments: [4, 70_000, 2_000_000], ["", "buffering: true"])
+    func theUploadArrivesWhole(size: Int, route: String) throws {
+        let backend = try Self.readingBackend()
+        let gateway = try gateway(backend, route: route)
+        let client = try gateway.connect()
+        for count in 1...2 {
+            try client.send(Self.head(bodyBytes: size))
+            let early = route.isEmpty ? try client.readMessage() : nil
+            try client.send([UInt8](repeating: 0x61, count: size))
+            let response = try early ?? client.readMessage()
+            #expect(response.status == 202 && response["Connection"] == nil)
+            #expect(backend.waitForRequests(count) && backend.requests.last?.body.count == size)
+        }
+        #expect(try log.lines(2, gateway).allSatisfy { $0.hasSuffix("\"reason\":null}") })
+    }
+
+    @Test func anUploadThatItsClientAbandonsIsLogged() throws {
+        let backend = try Self.readingBackend()
+        let gateway = try gateway(backend)
+        let client = try gateway.connect()
+        try client.send(Self.head(bodyBytes: 8) + "half")
+        #expect(try client.readMessage().status == 202)
+        client.shutdownWrite()
+        #expect(try log.lines(1, gateway)[0].hasSuffix("\"reason\":\"incomplete-request\"}"))
+    }
+
+    @Test(arguments: [false, true]) func aResetEndsTheUploadWithoutAFailure(isLate: Bool) throws {
+        let backend = try TestBackend { socket, backend in
+            let peer = try HTTP2TestPeer(serving: socket)
+            let stream = try peer.next(.headers).stream
+            let noError = Frame(.reset, stream: stream, Frame.number(0))
+            if isLate {
+                try peer.send(Self.success(on: stream))
+                if backend.waitForRelease() { try peer.send(noError) }
+            } else {
+                try peer.send(Self.success(on: stream), noError)
+            }
+            _ = try peer.next(.goAway)
+        }
+        let gateway = try gateway(backend)
+        let client = try gateway.connect()
+        try client.send(Self.head(bodyBytes: 8) + "half")
+        let response = try client.readMessage()
+        #expect(response.status == 202 && (response["Connection"] == nil) == isLate)
+        backend.release()
+        #expect(try client.readToEnd().isEmpty)
+        #expect(try log.lines(1, gateway)[0].hasSuffix("\"reason\":null}"))
+    }
+}

@@ -172,6 +172,10 @@ struct Request {
     @inline(__always)
     var isRetryable: Bool { exchange.request.method.isIdempotent && body.isRead }
 
+    /// All gRPC calls are POSTs, so with many backends, most of them would otherwise pay for a handshake.
+    @inline(__always)
+    var acceptsIdleHTTP2Connection: Bool { isGRPC || isRetryable }
+
     /// Whether any other backend would reject the request, because it lacks the state of the client's sign-in.
     var dependsOnConnection: Bool { sharing == .sameClient && exchange.request.connectionAuth != .kerberos }
 
@@ -193,6 +197,20 @@ struct Request {
         if let failure = exchange.failure { return GRPCStatus(failure) }
         return response.grpcStatus ?? GRPCStatus(httpStatus: response.status)
     }
+
+    /// The receive limit for the request body: as large as possible, while any pipelined bytes after the body still fit
+    /// into the engine's unread buffer.
+    var bodyReceiveLimit: Int {
+        guard let remaining = body.decoder.remaining else { return ReceiveBufferLayout.unreadCapacity }
+        return Int(min(remaining, UInt64(ReceiveBufferLayout.capacity - ReceiveBufferLayout.headCapacity)))
+            + ReceiveBufferLayout.headCapacity
+    }
+
+    func fitsInReplayBuffer(_ count: Int, capacity: Int = BufferPool.smallCapacity) -> Bool {
+        replayBuffer.base != nil && count + InPlaceChunkFraming.maximumGrowth <= capacity - Int(replayBuffer.count)
+    }
+
+    var canUseHTTP1: Bool { backend?.pointee.version == .auto && !isGRPC }
 
     var errorFormat: LocalResponseFormat { response.errorFormat ?? .negotiate(inHead: replayBuffer.bytes) }
 

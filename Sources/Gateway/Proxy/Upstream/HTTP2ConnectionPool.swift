@@ -81,6 +81,19 @@ struct HTTP2ConnectionPool {
         return nil
     }
 
+    /// Removes and returns a connection that has had no stream after `limit`, or nil if there is none.
+    @inline(__always)
+    mutating func takeConnection(
+        to backend: UInt32, idleSince limit: Instant, from slab: borrowing Slab<BackendConnection, ConnectionSlot>
+    ) -> ConnectionSlot? {
+        for position in entries[Int(backend)].connections.indices {
+            let connection: UnsafeMutablePointer<BackendConnection> = slab[entries[Int(backend)].connections[position]]
+            guard connection.pointee.openStreams == 0, connection.pointee.lastStreamEnd <= limit else { continue }
+            return entries[Int(backend)].connections.remove(at: position)
+        }
+        return nil
+    }
+
     // MARK: - Queued streams
 
     mutating func enqueueStream(_ slot: ConnectionSlot, in slab: borrowing Slab<BackendConnection, ConnectionSlot>) {

@@ -37,7 +37,7 @@ extension Worker where E: ~Copyable {
             if stream.pointee.hasResponded || !tryFailover(after: .malformedResponse(error), request) {
                 handleEvent(.invalidResponse(error), request)
             }
-        case .reset(.http11Required) where !stream.pointee.hasResponded && canUseHTTP1(request):
+        case .reset(.http11Required) where !stream.pointee.hasResponded && request.pointee.canUseHTTP1:
             http2Pool.recordHTTP1Required(stream.pointee.backendID, at: now)
             if failOverToHedge(request) { return }
             request.pointee.attempts.recordStaleConnection(cost: .none)
@@ -51,10 +51,6 @@ extension Worker where E: ~Copyable {
             }
             perform(request.pointee.exchange.handleStreamReset(code), request)
         }
-    }
-
-    private func canUseHTTP1(_ request: UnsafeMutablePointer<Request>) -> Bool {
-        request.pointee.backend?.pointee.version == .auto && !request.pointee.isGRPC
     }
 
     mutating func logFailure(_ failure: PassiveHealthFailure, of request: UnsafeMutablePointer<Request>) {

@@ -30,20 +30,15 @@ extension Worker where E: ~Copyable {
         to backend: CompiledBackend, _ demand: StreamDemand, for request: UnsafeMutablePointer<Request>,
         reportsConnected: Bool = false
     ) -> ConnectionSlot? {
-        // All gRPC calls are POSTs, so with many backends, most of them would pay for a handshake.
-        let acceptsLongIdle: Bool = request.pointee.isGRPC || request.pointee.isRetryable
+        let limit: Instant = request.pointee.acceptsIdleHTTP2Connection ? .zero : now - options.timings.safeIdleTime
+        while let slot = http2Pool.takeConnection(to: backend.runtimeID, idleSince: limit, from: backendConnections) {
+            closeBackendConnection(slot)
+        }
         var index = 0
         while let connectionSlot = http2Pool.connection(index, to: backend.runtimeID) {
-            let connection: UnsafeMutablePointer<BackendConnection> = backendConnections[connectionSlot]
-            if !acceptsLongIdle, connection.pointee.openStreams == 0,
-                now >= connection.pointee.lastStreamEnd + options.timings.safeIdleTime
-            {
-                http2Pool.remove(connectionSlot, of: backend.runtimeID)
-                closeBackendConnection(connectionSlot)
-                continue
-            }
             // A firewall that has forgotten one connection has probably forgotten the others too.
-            if backend.counters.pointee.isConnectionValid(idleSince: connection.pointee.idleSince),
+            if backend.counters.pointee.isConnectionValid(
+                idleSince: backendConnections[connectionSlot].pointee.idleSince),
                 hasStreamCapacity(connectionSlot, for: demand)
             {
                 guard let slot = backendConnections.insert(BackendConnection(to: backend, isStream: true)) else {

@@ -38,7 +38,7 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer, _ actions: ExchangeActions
     ) -> ExchangeActions {
         if !bytes.isEmpty { request.pointee.body.isExpected = true }
-        if !fitsInReplayBuffer(bytes.count, request) {
+        if !request.pointee.fitsInReplayBuffer(bytes.count) {
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
             return actions
         }
@@ -81,7 +81,7 @@ extension Worker where E: ~Copyable {
             return
         }
         if request.pointee.replayBuffer.base != nil {
-            if fitsInReplayBuffer(part.count, request, capacity: replayCapacity(of: request)) {
+            if request.pointee.fitsInReplayBuffer(part.count, capacity: replayCapacity(of: request)) {
                 appendToReplayBuffer(part, request)
             } else {
                 request.pointee.response.errorFormat = .negotiate(inHead: request.pointee.replayBuffer.bytes)
@@ -153,13 +153,6 @@ extension Worker where E: ~Copyable {
             ? BufferPool.capacity(.large) : BufferPool.smallCapacity
     }
 
-    func fitsInReplayBuffer(
-        _ count: Int, _ request: UnsafeMutablePointer<Request>, capacity: Int = BufferPool.smallCapacity
-    ) -> Bool {
-        let freeSpace = capacity - Int(request.pointee.replayBuffer.count)
-        return request.pointee.replayBuffer.base != nil && count + InPlaceChunkFraming.maximumGrowth <= freeSpace
-    }
-
     private mutating func appendToReplayBuffer(_ part: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>)
     {
         if part.isEmpty { return }
@@ -175,7 +168,7 @@ extension Worker where E: ~Copyable {
             if request.pointee.timer == .requestBody { request.pointee.timer = .none }
             return
         }
-        if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: bodyReceiveLimit(request)) }
+        if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: request.pointee.bodyReceiveLimit) }
         if request.pointee.timer != .requestBody, !request.pointee.awaitsContinue { armRequestBodyTimer(request) }
     }
 
@@ -208,14 +201,6 @@ extension Worker where E: ~Copyable {
 
     func canSendBody(to slot: ConnectionSlot) -> Bool {
         !backendConnections[slot].pointee.isSendBroken && engine.unsentBytes(slot) == 0 && !engine.isTainted(slot)
-    }
-
-    /// The receive limit for the request body: as large as possible, while any pipelined bytes after the body still fit
-    /// into the engine's unread buffer.
-    func bodyReceiveLimit(_ request: UnsafeMutablePointer<Request>) -> Int {
-        guard let remaining = request.pointee.body.decoder.remaining else { return ReceiveBufferLayout.unreadCapacity }
-        return Int(min(remaining, UInt64(ReceiveBufferLayout.capacity - ReceiveBufferLayout.headCapacity)))
-            + ReceiveBufferLayout.headCapacity
     }
 
     mutating func send(_ bytes: UnsafeRawBufferPointer, toBackendOf request: UnsafeMutablePointer<Request>) {

@@ -75,7 +75,7 @@ extension Worker where E: ~Copyable {
             engine.receiveMore(request.pointee.client)
         } else {
             engine.receive(
-                request.pointee.client, limit: min(bodyReceiveLimit(request), bodyBuffers.receiveLimit(buffer)))
+                request.pointee.client, limit: min(request.pointee.bodyReceiveLimit, bodyBuffers.receiveLimit(buffer)))
         }
         if request.pointee.timer != .requestBody { armRequestBodyTimer(request) }
     }
@@ -91,7 +91,7 @@ extension Worker where E: ~Copyable {
         // The length takes the place of the empty line that ends the head.
         request.pointee.replayBuffer.removeLast(2)
         buffers.append(output.bytes ?? .empty, to: &request.pointee.replayBuffer)
-        if buffer.pointee.file == nil, fitsInReplayBuffer(buffer.pointee.end, request) {
+        if buffer.pointee.file == nil, request.pointee.fitsInReplayBuffer(buffer.pointee.end) {
             // A small body leaves in one send with its head.
             buffers.append(buffer.pointee.memory.bytes, to: &request.pointee.replayBuffer)
             bodyBuffers.release(&request.pointee.body.buffer)

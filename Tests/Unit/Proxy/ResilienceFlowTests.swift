@@ -283,6 +283,20 @@ import Testing
         #expect(response.status == 202 && response.text == "ok" && response["Connection"] == "close")
     }
 
+    @Test func aClientKeepsItsConnectionIfTheBackendClosesAfterAnEarlySuccess() throws {
+        let size = 20 << 20
+        let backend = try TestBackend { socket, _ in
+            _ = try socket.readBytes(through: "\r\n\r\n")
+            try socket.send("HTTP/1.1 202 Accepted\r\nContent-Length: 2\r\n\r\nok")
+        }
+        let gateway = try TestGateway([backend.address])
+        let client = try gateway.connect()
+        try client.send("PUT / HTTP/1.1\r\nHost: test\r\nContent-Length: \(size)\r\n\r\n")
+        #expect(try client.readMessage().status == 202)
+        try client.send([UInt8](repeating: 0x61, count: size))
+        #expect(try client.get().status == 202)
+    }
+
     @Test func anAcceptedUploadOutlivesItsClient() throws {
         let size = 20 << 20
         let backend = try TestBackend { socket, backend in

@@ -167,18 +167,18 @@ extension ClientConnection {
     @inline(__always)
     mutating func decideResponseFraming(
         _ response: ResponseTraits, _ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>,
-        _ backend: UnsafeMutablePointer<BackendConnection>
+        _ backendAwaitsBody: Bool
     ) -> HTTP1Session.ResponseFraming {
         if actions.contains(.startTunnel) { return session.startTunnel() }
         if request.pointee.isNTLMChallenge(status: request.pointee.response.status) {
             session.continueHandshake()
         }
         // A backend that closes has usually given up on the body, so the client must not count on another request.
-        let isRequestRead: Bool =
-            request.pointee.exchange.requestEnded
-            || response.isPersistent && request.pointee.invitesRestOfBody(for: backend)
+        let invitesBody: Bool = backendAwaitsBody && response.isPersistent
         let responseFraming = session.forward(
-            response.framing, to: request.pointee.exchange.request, isRequestRead: isRequestRead)
+            response.framing, to: request.pointee.exchange.request,
+            isRequestRead: request.pointee.exchange.requestEnded || invitesBody)
+        request.pointee.body.isInvited = invitesBody && !responseFraming.announcesClose
         request.pointee.response.framing = responseFraming.framing
         return responseFraming
     }

@@ -157,6 +157,7 @@ package enum HTTP2BackendSession {
     /// Handles a backend stream that both sides have ended or that was reset. The worker is notified if it is waiting
     /// for the close or if the response is incomplete.
     static func handleStreamClosed(_ stream: UnsafeMutablePointer<HTTP2Stream>, _ reason: HTTP2ErrorCode) {
+        if reason == .noError, !stream.pointee.flags.contains(.endSent) { stream.pointee.flags.insert(.uploadRefused) }
         if stream.pointee.flags.contains(.closing) {
             stream.pointee.flags.insert(.closedPending)
         } else if !stream.pointee.flags.contains(.inputEnded) {

@@ -95,16 +95,16 @@ extension HTTP2Layer where Base: ~Copyable {
         return false
     }
 
-    func isStreamClosed(_ slot: ConnectionSlot) -> Bool {
-        findStream(slot)?.pointee.flags.contains(.closedOnWire) ?? true
-    }
-
-    /// Returns whether a backend stream lacks a part of its request. Once it has, this stays true until the stream
-    /// closes, because a reset could make the backend discard what it has not read yet.
-    mutating func watchUpload(on slot: ConnectionSlot) -> Bool {
-        guard let stream = findStream(slot), !stream.pointee.flags.contains(.closedOnWire) else { return false }
-        if !stream.pointee.flags.contains(.endSent) { stream.pointee.flags.insert(.reportsClose) }
-        return stream.pointee.flags.contains(.reportsClose)
+    /// Returns nil if `slot` is no stream. An upload that is pending stays so until its stream closes, because a reset
+    /// could make the backend discard what it has not read yet.
+    mutating func watchUpload(on slot: ConnectionSlot) -> UploadProgress? {
+        guard let stream = findStream(slot) else { return nil }
+        let isSent: Bool = stream.pointee.flags.contains(.endSent)
+        if stream.pointee.flags.contains(.closedOnWire) {
+            return isSent ? .delivered : stream.pointee.flags.contains(.uploadRefused) ? .refused : .lost
+        }
+        if !isSent { stream.pointee.flags.insert(.reportsClose) }
+        return stream.pointee.flags.contains(.reportsClose) ? .pending : .delivered
     }
 
     /// Sends a keepalive PING to the backend, unless that could be one too many. gRPC servers close a connection after

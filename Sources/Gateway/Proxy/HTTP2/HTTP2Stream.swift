@@ -42,6 +42,8 @@ package struct HTTP2Stream {
         static let unprocessed = StreamFlags(rawValue: 1 << 16)
         /// The worker is finishing an upload on this backend stream, and gets a `sent` event when the stream closes.
         static let reportsClose: StreamFlags = StreamFlags(rawValue: 1 << 17)
+        /// The backend has reset the stream with NO_ERROR, because it does not need the rest of the request.
+        static let uploadRefused: StreamFlags = StreamFlags(rawValue: 1 << 18)
     }
 
     /// The reason why one stream has failed while its connection goes on.

@@ -29,6 +29,10 @@ package enum HTTP2StreamTermination {
         stream.pointee.flags.insert(.inputEnded)
         if connection.pointee.isFrontend {
             creditDeliveredInput(stream)
+            if stream.pointee.flags.contains(.endSent) {
+                // curl 7.88 notices that its own END_STREAM has closed a stream only when another frame arrives.
+                HTTP2FrameWriter.sendWindowUpdate(increment: connection.pointee.receiveWindow.advance(), 0, connection)
+            }
             if stream.pointee.canReceive { connection.pointee.store.pointee.markReady(stream) }
         } else if stream.pointee.flags.contains(.wantsReceive) {
             connection.pointee.store.pointee.markReady(stream)

@@ -35,7 +35,10 @@ struct Request {
         var isRead = true
         /// Whether the backend has sent 100 Continue, or the client has started to send the body without waiting for that.
         var isExpected = false
-        /// Whether the backend has confirmed the request and was still waiting for the body when the exchange ended.
+        /// Whether a response that came before the end of the body has left the client's connection open.
+        var isInvited: Bool = false
+        var isDiscarded: Bool = false
+        /// Whether the backend has confirmed the request, and has neither got nor refused all of the body.
         var isCut: Bool = false
         var rateCheck: UploadRateCheck = UploadRateCheck()
         /// The decoded length of the body so far. It is only counted for chunked bodies.

@@ -52,6 +52,11 @@ struct HTTP2ConnectionPool {
 
     func connecting(_ backend: UInt32) -> ConnectionSlot { entries[Int(backend)].connecting }
 
+    /// The connection that is being opened for a stream, or `.none`.
+    func awaitedConnection(of stream: UnsafeMutablePointer<BackendConnection>) -> ConnectionSlot {
+        stream.pointee.partner == .none ? connecting(stream.pointee.backendID) : stream.pointee.partner
+    }
+
     mutating func markConnecting(_ slot: ConnectionSlot, to backend: UInt32) { entries[Int(backend)].connecting = slot }
 
     /// Registers an established connection as available for new streams.

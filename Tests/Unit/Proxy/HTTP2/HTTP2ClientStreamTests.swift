@@ -30,6 +30,18 @@ import Testing
         #expect(!client.pendingFrames.contains { $0.kind == .reset })
     }
 
+    @Test func aFrameFollowsAnUploadThatEndsAfterItsResponse() throws {
+        let backend = try TestBackend(named: "a")
+        var options = DataPlaneOptions(limits: TestGateway.limits)
+        options.timings.linger = .seconds(60)
+        let client = try HTTP2TestPeer(try Self.gateway(backend, ClientLimits(bodyBytes: 10), options: options))
+        try client.sendRequest(1, HTTP2TestPeer.post("/", [("content-length", "20")]), ends: false)
+        #expect(try client.readResponse(1).status == 413)
+        try client.send(Frame(.data, flags: HTTP2TestPeer.endStream, stream: 1))
+        try client.synchronize()
+        #expect(client.pendingFrames.contains { $0.kind == .windowUpdate && $0.number(at: 0) == 1 })
+    }
+
     @Test func acceptsWhatHTTP1Accepts() throws {
         let backend = try TestBackend(named: "a")
         let client = try HTTP2TestPeer(try Self.gateway(backend))

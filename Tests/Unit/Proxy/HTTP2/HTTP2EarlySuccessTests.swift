@@ -76,26 +76,41 @@ import Testing
         #expect(try log.lines(1, gateway)[0].hasSuffix("\"reason\":\"incomplete-request\"}"))
     }
 
-    @Test(arguments: [false, true]) func aResetEndsTheUploadWithoutAFailure(isLate: Bool) throws {
-        let backend = try TestBackend { socket, backend in
+    @Test func aResetThatComesWithTheResponseEndsTheUpload() throws {
+        let backend = try TestBackend { socket, _ in
             let peer = try HTTP2TestPeer(serving: socket)
             let stream = try peer.next(.headers).stream
-            let noError = Frame(.reset, stream: stream, Frame.number(0))
-            if isLate {
-                try peer.send(Self.success(on: stream))
-                if backend.waitForRelease() { try peer.send(noError) }
-            } else {
-                try peer.send(Self.success(on: stream), noError)
-            }
+            try peer.send(Self.success(on: stream), Frame(.reset, stream: stream, Frame.number(0)))
             _ = try peer.next(.goAway)
         }
         let gateway = try gateway(backend)
         let client = try gateway.connect()
         try client.send(Self.head(bodyBytes: 8) + "half")
         let response = try client.readMessage()
-        #expect(response.status == 202 && (response["Connection"] == nil) == isLate)
-        backend.release()
-        #expect(try client.readToEnd().isEmpty)
+        #expect(response.status == 202 && response["Connection"] == "close")
         #expect(try log.lines(1, gateway)[0].hasSuffix("\"reason\":null}"))
+    }
+
+    /// The codes are NO_ERROR and INTERNAL_ERROR.
+    @Test(arguments: [(UInt32(0), "null"), (2, "\"incomplete-request\"")])
+    func afterALaterResetTheClientKeepsItsConnection(code: UInt32, reason: String) throws {
+        let backend = try TestBackend { socket, backend in
+            let peer = try HTTP2TestPeer(serving: socket)
+            let head = try peer.next(.headers)
+            _ = try peer.inflate(head)
+            let stream = head.stream
+            try peer.send(Self.success(on: stream))
+            if backend.waitForRelease() { try peer.send(Frame(.reset, stream: stream, Frame.number(code))) }
+            try peer.respond(try peer.readRequest(), "next")
+            _ = try peer.next(.goAway)
+        }
+        let gateway = try gateway(backend)
+        let client = try gateway.connect()
+        try client.send(Self.head(bodyBytes: 200_000))
+        #expect(try client.readMessage().status == 202)
+        backend.release()
+        try client.send([UInt8](repeating: 0x61, count: 200_000))
+        #expect(try client.get().text == "next")
+        #expect(try log.lines(2, gateway)[0].hasSuffix("\"reason\":\(reason)}"))
     }
 }

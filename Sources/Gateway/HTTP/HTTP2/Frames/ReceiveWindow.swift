@@ -31,6 +31,13 @@ public struct ReceiveWindow {
         return consumed
     }
 
+    /// Credits one byte before it is consumed, and returns the increment to send in a WINDOW_UPDATE.
+    public mutating func advance() -> Int32 {
+        consumed -= 1
+        available += 1
+        return 1
+    }
+
     /// Enlarges the window and returns the increment to send in a WINDOW_UPDATE.
     public mutating func grow(to size: Int32) -> Int32 {
         let increment = size - self.size

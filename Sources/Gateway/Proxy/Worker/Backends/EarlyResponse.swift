@@ -12,18 +12,16 @@ extension Request {
     /// Whether the upload may continue after the response. A gRPC call ends with its status.
     func canFinishUpload(on connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
         switch connection.pointee.wire {
-        case .http1: true
-        case .http2Stream: !isGRPC && !connection.pointee.isSendBroken
+        case .http1: !awaitsContinue
+        case .http2Stream: !awaitsContinue && !isGRPC
         case .fastCGI: false
         }
     }
 
-    /// Whether the response's head leaves the connection open for the rest of the body. curl stops its upload as soon as
-    /// it has a response with `Connection: close`.
-    func invitesRestOfBody(for connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
-        hasSuccessForBody && !awaitsContinue && exchange.request.version == .http11
-            && canFinishUpload(on: connection)
-    }
+    /// Whether the response's head may leave the connection open for the rest of the body. curl stops its upload as soon
+    /// as it has a response with `Connection: close`.
+    @inline(__always)
+    var mayInviteRestOfBody: Bool { !exchange.requestEnded && hasSuccessForBody && exchange.request.version == .http11 }
 
     /// Whether such a connection has to close after all, because the rest would be read as the next request.
     @inline(__always)
@@ -37,13 +35,11 @@ extension Request {
     /// upload is still in the socket.
     var outlivesClient: Bool { isStartingScript || exchange.isFinishingUpload }
 
-    /// Whether the backend lacks a part of the body that it can still get.
-    ///
     /// - Parameter unsentBytes: The number of bytes that the engine holds for `connection`.
-    func isUploading(to connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int) -> Bool {
+    func uploadProgress(on connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int) -> UploadProgress {
+        if connection.pointee.isSendBroken { return .lost }
         let hasBufferedRest: Bool = body.buffer.map { buffer in buffer.pointee.position < buffer.pointee.end } ?? false
-        return (!body.isRead || unsentBytes > 0 || hasBufferedRest) && !awaitsContinue
-            && !connection.pointee.isSendBroken
+        return !body.isRead || unsentBytes > 0 || hasBufferedRest ? .pending : .delivered
     }
 
     /// Whether an NTLM challenge waits for the upload. Forwarding it first would close both connections.
@@ -51,7 +47,7 @@ extension Request {
         _ challenge: UnsafeRawBufferPointer, on connection: UnsafeMutablePointer<BackendConnection>, unsentBytes: Int
     ) -> Bool {
         connection.pointee.owner != .none && challenge.count <= ReceiveBufferLayout.unreadCapacity
-            && isUploading(to: connection, unsentBytes: unsentBytes)
+            && !awaitsContinue && uploadProgress(on: connection, unsentBytes: unsentBytes) == .pending
     }
 
     mutating func finishUploadFirst() {
@@ -62,8 +58,12 @@ extension Request {
 
     /// Returns how long an exchange whose response is complete waits for its upload to progress. A backend may confirm a
     /// request before it reads the body, and would otherwise get only a part of it.
-    func uploadWait(unsentBytes: Int) -> Nanoseconds {
+    ///
+    /// If the backend takes no more, the rest of an invited body is discarded, because its client counts on the connection.
+    mutating func uploadWait(_ progress: UploadProgress, unsentBytes: Int) -> Nanoseconds {
         guard response.buffer == nil, let upstream else { return .zero }
+        body.isDiscarded = progress != .pending && body.isInvited && !body.isRead
+        guard progress == .pending || body.isDiscarded else { return .zero }
         let awaitsStream: Bool = exchange.request.version == .http2 && !body.isRead && unsentBytes == 0
         return awaitsStream ? Self.streamStallTimeout : upstream.pointee.timeouts.idle
     }

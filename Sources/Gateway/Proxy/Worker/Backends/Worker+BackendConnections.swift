@@ -135,7 +135,7 @@ extension Worker where E: ~Copyable {
     mutating func handleBackendSendFailed(_ slot: ConnectionSlot) {
         backendConnections[slot].pointee.isSendBroken = true
         if backendConnections[slot].pointee.isResponseDeferred { resumeDeferredResponse(slot) }
-        if backendConnections[slot].pointee.timer == .uploadEnd { setTimer(.uploadEnd, backend: slot, .zero) }
+        if backendConnections[slot].pointee.timer == .uploadEnd { handleBackendSent(slot) }
         handleBackendReset(slot)
     }
 
@@ -161,7 +161,7 @@ extension Worker where E: ~Copyable {
         let interruption = exchange.phase == .connecting ? exchange.localResponse : exchange.failure
         request.pointee.history.endAttempt(because: interruption?.failureReason, at: now)
         guard slot != .none else { return }
-        if request.pointee.hasSuccessForBody { request.pointee.body.isCut = awaitsUpload(slot, request) }
+        if request.pointee.hasSuccessForBody { request.pointee.body.isCut = uploadProgress(slot, request).isIncomplete }
         if backendConnections[slot].pointee.isStream { return closeBackendConnection(slot) }
         if request.pointee.leavesScriptRunning(on: backendConnections[slot]) { return awaitEndOfScript(slot, request) }
         let unspliced = engine.unsplicedBytes(slot)

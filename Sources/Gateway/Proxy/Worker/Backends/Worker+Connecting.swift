@@ -148,7 +148,7 @@ extension Worker where E: ~Copyable {
 
     mutating func handleConnectTimeout(_ slot: ConnectionSlot, _ connection: UnsafeMutablePointer<BackendConnection>) {
         let request = requests[connection.pointee.request]
-        let socketSlot = connection.pointee.isStream ? awaitedConnection(of: connection) : slot
+        let socketSlot = connection.pointee.isStream ? http2Pool.awaitedConnection(of: connection) : slot
         let isHandshaking = socketSlot != .none && engine.isHandshaking(socketSlot)
         let isInBacklog =
             isHandshaking || socketSlot != .none && Socket.peerAddress(of: engine.descriptor(socketSlot)) != nil

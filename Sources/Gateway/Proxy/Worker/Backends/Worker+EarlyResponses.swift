@@ -11,22 +11,22 @@ extension Worker where E: ~Copyable {
         }
         request.pointee.finishUploadFirst()
         updateResponseTimer(slot, backendConnections[slot], request)
+        if request.pointee.body.isDiscarded { continueRequestBody(request) }
     }
 
     @inline(never)
     mutating func uploadWait(_ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) -> Nanoseconds {
         // The kernel may take only a part of a batched send.
         if request.pointee.body.isRead { engine.flushSends(slot) }
-        return awaitsUpload(slot, request) ? request.pointee.uploadWait(unsentBytes: engine.unsentBytes(slot)) : .zero
+        let progress: UploadProgress = uploadProgress(slot, request)
+        return request.pointee.uploadWait(progress, unsentBytes: engine.unsentBytes(slot))
     }
 
-    /// Whether a backend that has responded with a success lacks a part of the body, and has not refused it.
     @inline(never)
-    mutating func awaitsUpload(_ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) -> Bool {
-        let connection: UnsafeMutablePointer<BackendConnection> = backendConnections[slot]
-        guard request.pointee.canFinishUpload(on: connection) else { return false }
-        if connection.pointee.isStream { return !request.pointee.awaitsContinue && engine.watchUpload(on: slot) }
-        return request.pointee.isUploading(to: connection, unsentBytes: engine.unsentBytes(slot))
+    mutating func uploadProgress(_ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) -> UploadProgress {
+        guard request.pointee.canFinishUpload(on: backendConnections[slot]) else { return .refused }
+        if let progress = engine.watchUpload(on: slot) { return progress }
+        return request.pointee.uploadProgress(on: backendConnections[slot], unsentBytes: engine.unsentBytes(slot))
     }
 
     /// Puts back an NTLM challenge that has overtaken the request's body, and returns whether it did.

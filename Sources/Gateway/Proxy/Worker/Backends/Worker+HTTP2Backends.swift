@@ -106,11 +106,6 @@ extension Worker where E: ~Copyable {
         return slot
     }
 
-    /// The connection that is being opened for a stream, or `.none`.
-    func awaitedConnection(of stream: UnsafeMutablePointer<BackendConnection>) -> ConnectionSlot {
-        stream.pointee.partner == .none ? http2Pool.connecting(stream.pointee.backendID) : stream.pointee.partner
-    }
-
     /// Separates an exclusive stream from the connection that is being opened for it. Takes either of the two, and
     /// returns the other one if there is one.
     @discardableResult

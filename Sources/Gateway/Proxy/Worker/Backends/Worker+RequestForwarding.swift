@@ -60,7 +60,7 @@ extension Worker where E: ~Copyable {
             perform(actions, request)
             return
         }
-        guard canSendBody(to: request.pointee.backendConnection) else {
+        guard acceptsBody(of: request) else {
             // These request body bytes were requested for a backend that has failed since, or whose HTTP/2 stream has
             // turned out to be blocked. Put them back. It is now the backend's turn, so its timeout applies.
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
@@ -163,7 +163,7 @@ extension Worker where E: ~Copyable {
     mutating func continueRequestBody(_ request: UnsafeMutablePointer<Request>, needsMore: Bool = false) {
         let slot = request.pointee.client
         guard !request.pointee.body.isRead, !clients[slot].pointee.session.clientEnded,
-            isServing(request.pointee.backendConnection), canSendBody(to: request.pointee.backendConnection)
+            isServing(request.pointee.backendConnection), acceptsBody(of: request)
         else {
             if request.pointee.timer == .requestBody { request.pointee.timer = .none }
             return
@@ -199,6 +199,10 @@ extension Worker where E: ~Copyable {
         setTimer(.responseBody, backend: slot, limit)
     }
 
+    private func acceptsBody(of request: UnsafeMutablePointer<Request>) -> Bool {
+        request.pointee.body.isDiscarded || canSendBody(to: request.pointee.backendConnection)
+    }
+
     func canSendBody(to slot: ConnectionSlot) -> Bool {
         !backendConnections[slot].pointee.isSendBroken && engine.unsentBytes(slot) == 0 && !engine.isTainted(slot)
     }
@@ -206,11 +210,9 @@ extension Worker where E: ~Copyable {
     mutating func send(_ bytes: UnsafeRawBufferPointer, toBackendOf request: UnsafeMutablePointer<Request>) {
         let slot = request.pointee.backendConnection
         let connection = backendConnections[slot]
-        if connection.pointee.isSendBroken { return }
-        connection.pointee.sentBytes += UInt64(bytes.count)
-        switch engine.send(slot, bytes) {
-        case .done, .pending: break
-        case .failed: connection.pointee.isSendBroken = true
+        if !connection.pointee.isSendBroken {
+            connection.pointee.sentBytes += UInt64(bytes.count)
+            if case .failed = engine.send(slot, bytes) { connection.pointee.isSendBroken = true }
         }
         updateResponseTimer(slot, connection, request)
     }

@@ -36,11 +36,9 @@ extension Worker where E: ~Copyable {
         {
             startBodyFilter(by: plan, &head, UnsafeRawBufferPointer(bytes), firstBodyPart, request)
         }
-        if !request.pointee.body.isRead, connection.pointee.isStream, engine.isStreamClosed(slot) {
-            connection.pointee.isSendBroken = true
-        }
+        let awaitsBody: Bool = request.pointee.mayInviteRestOfBody && uploadProgress(slot, request) == .pending
         let client = clients[request.pointee.client]
-        let responseFraming = client.pointee.decideResponseFraming(head.traits, actions, request, connection)
+        let responseFraming = client.pointee.decideResponseFraming(head.traits, actions, request, awaitsBody)
         guard
             let written = writeResponseHead(
                 head, of: UnsafeRawBufferPointer(bytes), in: buffer, responseFraming, request)

@@ -98,6 +98,8 @@ package struct HTTP2Connection {
     /// True once the I/O engine has closed the socket. The HTTP/2 connection is freed after its streams have been
     /// reported as closed.
     var isClosed = false
+    /// The event that ends the connection, while `endAfterUploads` holds it back.
+    private(set) var deferredEnd: IOCompletion?
 
     // MARK: Inbound state
 
@@ -179,5 +181,16 @@ package struct HTTP2Connection {
         // so it decodes far more than it forwards.
         decoder = HPACKDecoder(
             maxStringLength: isFrontend ? max(maxHeadBytes, HPACKDecoder.standardStringLimit) : HeadLimits.maximumBytes)
+    }
+}
+
+extension HTTP2Connection {
+    /// Returns the event that makes the worker close the connection, or nil if that has to wait. A client that has its
+    /// response may leave as soon as it has sent its upload, of which the backend still lacks the end.
+    mutating func endAfterUploads(_ end: IOCompletion) -> IOCompletion? {
+        var next: UnsafeMutablePointer<HTTP2Stream>? = isFrontend ? firstStream : nil
+        while let stream = next, !stream.pointee.isFinishingUpload { next = stream.pointee.next }
+        deferredEnd = next == nil ? nil : end
+        return next == nil ? end : nil
     }
 }

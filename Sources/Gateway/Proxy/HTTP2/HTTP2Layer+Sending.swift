@@ -153,7 +153,7 @@ extension HTTP2Layer where Base: ~Copyable {
             connection.pointee.pendingAcks = 0
             store.pointee.pool.release(&connection.pointee.output)
             if case .failed = outcome {
-                abortStreams(connection)
+                abortStreams(connection, sparingUploads: true)
                 return store.pointee.finish(connection)
             }
         }

@@ -83,8 +83,12 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
                 guard let connection = findConnection(slot) else { continue }
                 if connection.pointee.isClosed {
                     if freeIfClosed(connection) { return .closed(slot) }
-                } else if connection.pointee.phase == .finished {
-                    return .http2Finished(slot)
+                } else if connection.pointee.phase == .finished || connection.pointee.deferredEnd != nil {
+                    if let end = connection.pointee.endAfterUploads(
+                        connection.pointee.deferredEnd ?? .http2Finished(slot))
+                    {
+                        return end
+                    }
                 } else if connection.pointee.phase == .settingsReceived {
                     connection.pointee.phase = .open
                     return .connected(slot)
@@ -107,8 +111,9 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
             read(UnsafeRawBufferPointer(bytes), on: connection)
             return nil
         case .receivedEOF(let slot), .receiveFailed(let slot, _), .reset(let slot), .sendFailed(let slot, _):
-            if let connection = findConnection(slot) { abortStreams(connection) }
-            return completion
+            guard let connection = findConnection(slot) else { return completion }
+            abortStreams(connection, sparingUploads: true)
+            return connection.pointee.endAfterUploads(completion)
         case .sent(let slot):
             if let connection = findConnection(slot) { flushConnection(connection) }
             return completion
@@ -189,11 +194,12 @@ struct HTTP2Layer<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     /// Aborts all streams of the connection, discards its unsent output and stops processing frames.
-    mutating func abortStreams(_ connection: UnsafeMutablePointer<HTTP2Connection>) {
+    mutating func abortStreams(_ connection: UnsafeMutablePointer<HTTP2Connection>, sparingUploads: Bool = false) {
         if !connection.pointee.isFrontend { HTTP2BackendSession.markUnsentRequests(connection) }
         var next = connection.pointee.firstStream
         while let stream = next {
             next = stream.pointee.next
+            if sparingUploads, connection.pointee.isFrontend, stream.pointee.isFinishingUpload { continue }
             store.pointee.closeOnWire(stream)
             stream.pointee.flags.insert(stream.pointee.flags.contains(.closing) ? .closedPending : .lost)
             store.pointee.markReady(stream)

@@ -142,6 +142,11 @@ package struct HTTP2Stream {
     @inline(__always)
     var hasUnframedBody: Bool { traits.isChunked && !connection.pointee.isFrontend }
 
+    /// For a client's stream: the client has its response and has sent its whole request, which is still being forwarded.
+    var isFinishingUpload: Bool {
+        flags.contains([.inputEnded, .endSent]) && flags.isDisjoint(with: [.closing, .lost]) && !traits.isTunnel
+    }
+
     @inline(__always)
     var canReceive: Bool {
         guard flags.contains(.wantsReceive) else { return false }

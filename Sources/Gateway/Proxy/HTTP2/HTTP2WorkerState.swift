@@ -177,7 +177,7 @@ package struct HTTP2WorkerState: ~Copyable {
         stream.pointee.next?.pointee.previous = stream.pointee.previous
         let connection = stream.pointee.connection
         connection.pointee.spareWindow += stream.pointee.windowGrowth
-        if connection.pointee.isClosed, connection.pointee.firstStream == nil {
+        if connection.pointee.isClosed ? connection.pointee.firstStream == nil : connection.pointee.deferredEnd != nil {
             changedConnections.append(connection.pointee.slot)
         }
         pool.release(&stream.pointee.inputHead)

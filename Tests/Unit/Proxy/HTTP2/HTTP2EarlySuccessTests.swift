@@ -16,7 +16,7 @@ import Testing
     private func gateway(_ backend: TestBackend, route: String = "") throws -> TestGateway {
         let upstreams = "upstreams: [{ name: 'main', protocol: 'http2', backends: ['\(backend.address)'] }]"
         let routes = "{ path: '/', upstream: 'main', \(route) }"
-        return try TestGateway(RouteFile.read(routes, upstreams), options: log.options)
+        return try TestGateway(RouteFile.read(routes, upstreams), options: log.options, acceptsHTTP2: true)
     }
 
     private static func head(bodyBytes: Int) -> String {
@@ -64,6 +64,34 @@ import Testing
             #expect(backend.waitForRequests(count) && backend.requests.last?.body.count == size)
         }
         #expect(try log.lines(2, gateway).allSatisfy { $0.hasSuffix("\"reason\":null}") })
+    }
+
+    @Test(arguments: [false, true], ["", "buffering: true"])
+    func anUploadOutlivesAnHTTP2ClientThatHasSentIt(sendsGoAway: Bool, route: String) throws {
+        let backend = try TestBackend { socket, backend in
+            let noWindow = HTTP2TestPeer.setting(4, 0)
+            let peer = try HTTP2TestPeer(serving: socket, settings: noWindow)
+            let stream = try peer.next(.headers).stream
+            try peer.send(Self.success(on: stream))
+            guard backend.waitForRelease() else { return }
+            try peer.send(Frame(.windowUpdate, stream: stream, Frame.number(100)))
+            let body = try peer.next(.data, on: stream).payload
+            backend.record(TestSocket.Message(startLine: "", fields: [], body: body, rawBody: []))
+        }
+        let gateway = try gateway(backend, route: route)
+        let client = try HTTP2TestPeer(gateway)
+        try client.sendRequest(1, HTTP2TestPeer.post("/", [("content-length", "4")]), ends: false)
+        try client.send(Frame(.data, flags: HTTP2TestPeer.endStream, stream: 1, Array("body".utf8)))
+        #expect(try client.readResponse(1).status == 202)
+        if sendsGoAway { try client.send(Frame(.goAway, Frame.number(0) + Frame.number(0))) }
+        client.socket.shutdownWrite()
+        // The only worker has seen the client leave by the time that it responds to a later one.
+        let later = try gateway.connect()
+        try later.send("TRACE / HTTP/1.1\r\nHost: test\r\n\r\n")
+        #expect(try later.readMessage().status == 501)
+        backend.release()
+        #expect(backend.waitForRequests(1) && backend.requests.first?.text == "body")
+        #expect(throws: Never.self, "the gateway closes the connection") { _ = try client.socket.readToEnd() }
     }
 
     @Test func anUploadThatItsClientAbandonsIsLogged() throws {

@@ -116,6 +116,7 @@ import Testing
         try client.send(Self.head(bodyBytes: 8) + "half")
         let response = try client.readMessage()
         #expect(response.status == 202 && response["Connection"] == "close")
+        #expect(try client.readToEnd().isEmpty)
         #expect(try log.lines(1, gateway)[0].hasSuffix("\"reason\":null}"))
     }
 

@@ -1,4 +1,4 @@
-/// What has become of a request's body, once its backend has responded.
+/// The delivery state of a request body after its backend has responded.
 enum UploadProgress {
     /// The backend lacks a part that it can still get.
     case pending

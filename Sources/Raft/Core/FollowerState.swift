@@ -80,6 +80,7 @@ extension Raft {
     mutating func handleAppendRequest(_ request: AppendRequest, from sender: NodeID) {
         guard acceptLeader(of: request.term, sender), request.isWellFormed else { return }
         if firstLeaderCommit == nil { firstLeaderCommit = request.commit }
+        if hasOtherEntries { return }
         guard !contradictsCommit(request) else { return following.hasDiverged = true }
         var previous = request.previous
         var entries = request.entries[...]
@@ -108,11 +109,13 @@ extension Raft {
         following.pendingAcknowledgement = max(following.pendingAcknowledgement ?? .zero, following.matched)
     }
 
-    package var hasDivergedFromLeader: Bool { following.hasDiverged }
+    package var hasDivergedFromLeader: Bool { following.hasDiverged || hasOtherEntries && leadership == nil }
 
     /// This happens only if the data of other voters was rolled back. Appending would splice two histories.
     private func contradictsCommit(_ request: AppendRequest) -> Bool {
-        let newest: LogPosition = request.entries.last { $0.index <= commit }?.position ?? request.previous
+        let overlap: ArraySlice<LogEntry> = request.entries.prefix { $0.index <= commit }
+        if overlap.contains(where: { entry in log.entry(at: entry.index).map { $0 != entry } == true }) { return true }
+        let newest: LogPosition = overlap.last?.position ?? request.previous
         return newest.index <= commit && log.term(at: newest.index).map { $0 != newest.term } == true
     }
 

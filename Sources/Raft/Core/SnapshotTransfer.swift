@@ -118,6 +118,7 @@ extension Raft {
     package mutating func didRestore(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
         log.restart(from: snapshot)
+        hasOtherEntries = false
         writes.recordLogReset(from: snapshot)
         commit = snapshot.index
         applying = snapshot.index

@@ -37,6 +37,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     private var reads: PendingLinearizableReads
     private var successorDisks: SuccessorDiskProbe
     private var logStalls: LogStallDetector = LogStallDetector()
+    private var logComparison: LogComparison = LogComparison()
     private var problemMonitor = ConsensusProblemMonitor()
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
     private var canApply = true
@@ -331,7 +332,13 @@ final class ConsensusLoop<Host: RaftApplication> {
                     latencies.recordRoundTrip(reply.stamp, from: sender, at: now)
                 }
             case .info(let info, let sender): host.didReceive(info: info, from: sender, at: now)
-            case .timing(let timing, let peer): raft.setTiming(timing, of: peer, at: now)
+            case .timing(let timing, let peer):
+                raft.setTiming(timing, of: peer, at: now)
+                logComparison.recordConnection(raft)
+            case .logComparison(let message, let sender):
+                if let reply = logComparison.handle(message, from: sender, &raft) {
+                    transport.send(peerMessage: reply.encoded(), to: sender)
+                }
             case .peerMessage(let payload, let sender): host.didReceive(peerMessage: payload, from: sender)
             case .hostConnection(let descriptor, let tag): host.didReceive(hostConnection: descriptor, tag)
             case .processGone(let node): raft.handleProcessDeath(node, at: now)
@@ -342,7 +349,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         }
     }
 
-    /// Runs everything that is due: the core's timers, retries of proposals and reads, and the probe of other disks.
+    /// Runs everything that is due: the core's timers, retries, the probe of other disks and the comparison of logs.
     private func runTimers() {
         // The clock has advanced since the start of the turn.
         storage.detectStall(&raft, at: now)
@@ -350,6 +357,9 @@ final class ConsensusLoop<Host: RaftApplication> {
         for due in proposals.takeDue(at: now) { raft.propose(due.id, due.command, at: now) }
         for id in reads.takeDue(at: now, retryAt: readRetryAt) { raft.read(id, at: now) }
         handOverIfDiskIsBad()
+        if let (query, leader) = logComparison.takeQuery(raft, at: now) {
+            transport.send(peerMessage: query.encoded(), to: leader)
+        }
     }
 
     private func handOverIfDiskIsBad() {

@@ -151,7 +151,13 @@ extension PeerTransport {
         case (.peerMessage(let payload), .accepted(let peer, _), .open):
             if handleStartHistory(payload, from: peer, on: connection, at: now) { return }
             recordActivity(peer, at: now)
-            if payload != Self.keepAlive { events.append(.peerMessage(payload, from: peer)) }
+            do throws(BinaryDecodingError) {
+                if let message = try LogComparisonMessage(payload) {
+                    events.append(.logComparison(message, from: peer))
+                } else if payload != Self.keepAlive {
+                    events.append(.peerMessage(payload, from: peer))
+                }
+            } catch { refuse(connection, "protocol error: \(error)", at: now) }
         case (.hello, _, _), (.welcome, _, _), (.refusal, _, _), (.removed, _, _), (.message, _, _), (.info, _, _),
             (.peerMessage, _, _):
             refuse(connection, "unexpected frame", at: now)

@@ -35,6 +35,7 @@ package final class PeerTransport {
         /// The timing of a peer, before any message on its new connection. Older versions announce none.
         case timing(LeaseTiming?, of: NodeID)
         case peerMessage([UInt8], from: NodeID)
+        case logComparison(LogComparisonMessage, from: NodeID)
         /// A connection to the Raft port that is meant for the application rather than for consensus, such as a peer
         /// cache fetch (see `NonRaftConnectionPreface`). The receiver owns the descriptor.
         case hostConnection(Int32, tag: UInt64)

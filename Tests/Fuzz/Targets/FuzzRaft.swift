@@ -8,6 +8,9 @@ func fuzzFrames(_ input: [UInt8]) {
         parser.append(input[start..<min(start + 7, input.count)])
         while let body = try? parser.next() { _ = try? PeerFrameBody.decode(body) }
     }
+    if let message = try? LogComparisonMessage(input) {
+        precondition((try? LogComparisonMessage(message.encoded())) == message, "a comparison is encoded as itself")
+    }
     // Mutations rarely preserve a checksum, so decoding the input as a bare frame body reaches more code.
     guard let body = try? PeerFrameBody.decode(input) else { return }
     let frame = body.encoded()

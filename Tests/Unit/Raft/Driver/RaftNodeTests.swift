@@ -355,6 +355,29 @@ struct RaftNodeTests {
         #expect(await cluster.propose([2], at: try cluster.leader()) == .success(1))
     }
 
+    @Test func aNodeReportsEntriesThatDifferOnlyInTheirContent() async throws {
+        let cluster = TestCluster(3)
+        try cluster.start()
+        let intact = try cluster.follower()
+        #expect(await cluster.propose(JournalHost.durableCommand, at: intact) == .success(0))
+        cluster.stop(intact)
+        do {
+            var stored = NodeStorage<PosixFileSystem>.Recovered()
+            var storage = try NodeStorage.open(
+                cluster.makeOptions(intact).dataDirectory, disk: PosixFileSystem(),
+                owner: .init(cluster: "test", node: intact, newIncarnation: 1, created: "now"), into: &stored)
+            var entry = try #require(stored.entries.last)
+            entry.payload = .command(try #require(entry.proposal), [1])
+            try storage.persist([RaftDiskWrite(id: .init(1), hardState: nil, snapshot: nil, entries: [entry])])
+        }
+        try cluster.start(intact)
+        let journal = cluster.journals[intact]!
+        #expect(
+            cluster.waiter.wait {
+                journal.problems.withLock { $0.map(\.subject).contains(ConsensusProblem.divergenceSubject) }
+            })
+    }
+
     @Test("an entry that a node cannot read is never skipped: the node stops, and the others go on")
     func anUnreadableEntryStopsTheNode() async throws {
         let cluster = TestCluster(3)

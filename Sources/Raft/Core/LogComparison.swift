@@ -1,0 +1,99 @@
+import Posix
+
+/// Compares a follower's committed entries with the leader's by their content. Raft compares only terms and indexes, and
+/// nodes that were reverted to a snapshot of their machines can give those to other entries.
+///
+/// The follower asks after each new connection and in each new term. Replication does not wait for the reply, because
+/// older leaders send none.
+package struct LogComparison: Sendable {
+    private static let retryInterval: Nanoseconds = .seconds(1)
+
+    /// The end of the log when the comparison became necessary. Later entries came from the leader, and prove nothing.
+    private var end: LogIndex = .zero
+    private var term: Term = .zero
+    /// Nil unless a comparison is pending.
+    private var nextQuery: Instant?
+
+    package init() {}
+
+    /// Call this before the Raft core gets any message from the new connection.
+    package mutating func recordConnection(_ raft: borrowing Raft) { schedule(raft, by: .zero) }
+
+    /// Returns the query to send to the leader now. Call this at least once per second.
+    package mutating func takeQuery(_ raft: borrowing Raft, at now: Instant) -> (LogComparisonMessage, leader: NodeID)?
+    {
+        if raft.term != term {
+            term = raft.term
+            // A checksum must not delay a failover, but a node that refuses entries may have to commit the new leader's.
+            schedule(raft, by: raft.hasOtherEntries ? now : now + Self.retryInterval)
+        }
+        if raft.role == .leader, !raft.hasOtherEntries { end = raft.last.index }
+        guard let due = nextQuery, now >= due, let leader = raft.leader, leader != raft.id else { return nil }
+        nextQuery = now + Self.retryInterval
+        return (.query(term, raft.log.checksumRange(through: min(end, raft.commit))), leader)
+    }
+
+    private mutating func schedule(_ raft: borrowing Raft, by deadline: Instant) {
+        if nextQuery == nil, !raft.hasOtherEntries { end = raft.last.index }
+        nextQuery = min(nextQuery ?? deadline, deadline)
+    }
+
+    /// Returns the reply to send, if the message is a query.
+    package mutating func handle(_ message: LogComparisonMessage, from sender: NodeID, _ raft: inout Raft)
+        -> LogComparisonMessage?
+    {
+        switch message {
+        case .query(let term, let range):
+            guard term == raft.term, raft.role == .leader else { return nil }
+            guard range.last <= raft.last.index else { return .reply(term, range, checksum: nil) }
+            var common: LogRange = raft.log.checksumRange(through: range.last)
+            common.previous = max(common.previous, range.previous)
+            return .reply(term, common, checksum: raft.log.checksum(of: common))
+        case .reply(let term, let range, let checksum):
+            guard term == raft.term, sender == raft.leader else { return nil }
+            compare(range, with: checksum, &raft)
+            return nil
+        }
+    }
+
+    private mutating func compare(_ range: LogRange, with checksum: UInt32?, _ raft: inout Raft) {
+        guard range.last <= min(end, raft.commit) else { return }
+        if checksum == nil {
+            raft.hasOtherEntries = true
+        } else if range.previous < range.last {
+            // After a compaction, the next query asks for less.
+            guard range.previous >= raft.log.checksumRange(through: range.last).previous else { return }
+            raft.hasOtherEntries = raft.log.checksum(of: range) != checksum
+        }
+        if raft.hasOtherEntries || range.last == min(end, raft.last.index) { nextQuery = nil }
+    }
+}
+
+/// The entries after `previous`, up to and including `last`.
+package struct LogRange: Equatable, Sendable {
+    package var previous: LogIndex
+    package var last: LogIndex
+
+    package init(after previous: LogIndex, through last: LogIndex) { (self.previous, self.last) = (previous, last) }
+}
+
+extension RaftLog {
+    /// This keeps a checksum to about a millisecond on the consensus thread.
+    private static let maxChecksumBytes: Int = 256 << 10
+
+    /// Returns the entries that a checksum through `index` covers. There are none if that entry has been compacted.
+    fileprivate func checksumRange(through index: LogIndex) -> LogRange {
+        var (previous, bytes): (LogIndex, Int) = (index, 0)
+        while bytes < Self.maxChecksumBytes, let entry = entry(at: previous) {
+            bytes += entry.size
+            previous = previous.previous
+        }
+        return LogRange(after: previous, through: index)
+    }
+
+    fileprivate func checksum(of range: LogRange) -> UInt32 {
+        var writer: BinaryWriter = BinaryWriter()
+        for entry in entries(range.previous.next, through: range.last) { writer.write(entry) }
+        return Checksum.of(writer.bytes)
+    }
+}

@@ -1,0 +1,152 @@
+import Posix
+import Raft
+import Testing
+
+/// A copy of a core stands for a snapshot of a running machine.
+@Suite struct LogComparisonTests {
+    private var comparison = LogComparison()
+    private var cluster: CoreCluster
+
+    init() {
+        var limits = RaftLimits()
+        limits.retainedEntries = 0
+        cluster = CoreCluster(limits: limits)
+        cluster.elect(1)
+        cluster.propose([1], at: 1)
+    }
+
+    /// Node 3 keeps the `lost` changes, and is cut off while the others go back in time and commit `new` ones.
+    private mutating func revertMajority(lost: [UInt8], new: [UInt8]) {
+        let snapshots = (cluster[1], cluster[2])
+        commit(lost)
+        cluster.isolate(3)
+        (cluster[1], cluster[2]) = snapshots
+        commit(new)
+    }
+
+    /// A reverted process also repeats its proposals' IDs.
+    private mutating func commit(_ commands: [UInt8]) {
+        for (sequence, command) in commands.enumerated() {
+            let id = ProposalID(node: NodeID(1), boot: 2, sequence: UInt64(sequence))
+            cluster[1].propose(id, [command], at: cluster.now)
+            cluster.settle()
+        }
+    }
+
+    private mutating func reconnect() {
+        cluster.shouldHold = { _ in false }
+        comparison.recordConnection(cluster[3])
+    }
+
+    /// Returns whether node 3 has asked.
+    @discardableResult
+    private mutating func compare(after delay: Nanoseconds = .zero) throws -> Bool {
+        guard let (query, leader) = comparison.takeQuery(cluster[3], at: cluster.now + delay) else { return false }
+        var leaders = LogComparison()
+        let received = try #require(try LogComparisonMessage(query.encoded()))
+        guard let reply = leaders.handle(received, from: NodeID(3), &cluster[leader.number]) else { return true }
+        _ = comparison.handle(try #require(try LogComparisonMessage(reply.encoded())), from: leader, &cluster[3])
+        return true
+    }
+
+    @Test(arguments: [[], [2], [2, 9], [9, 3], [9, 3, 4, 5]] as [[UInt8]])
+    mutating func aRevertWithinOneTermIsNoticed(new: [UInt8]) throws {
+        revertMajority(lost: [2, 3], new: new)
+        let last = cluster[3].last
+        reconnect()
+        try compare()
+        #expect(cluster[3].hasDivergedFromLeader)
+        commit([6, 7, 8])
+        cluster.run(.seconds(1), ticking: [NodeID(1)])
+        #expect(cluster[3].last == last && cluster[3].hasDivergedFromLeader)
+    }
+
+    @Test mutating func resentEntriesAreComparedBeforeAnyReply() {
+        revertMajority(lost: [2], new: [9, 3])
+        let last = cluster[3].last
+        let entries = [last.index, last.index.next].compactMap { cluster[1].entry(at: $0) }
+        let previous = LogPosition(term: last.term, index: last.index.previous)
+        let request = AppendRequest(term: last.term, previous: previous, entries: entries, commit: cluster[1].commit)
+        cluster.deliver(.appendRequest(request), from: 1, to: 3)
+        #expect(cluster[3].last == last && cluster[3].hasDivergedFromLeader)
+    }
+
+    @Test mutating func aRevertIsNoticedAfterTheFollowerHasCaughtUp() throws {
+        revertMajority(lost: [2], new: [9])
+        reconnect()
+        cluster.deliver(
+            .appendReply(AppendReply(term: cluster[1].term, outcome: .matched(cluster[3].commit))), from: 3, to: 1)
+        for _ in 0..<10 { cluster.propose([UInt8](repeating: 0, count: 100_000), at: 1) }
+        try #require(cluster[3].commit == cluster[1].commit)
+        try compare()
+        #expect(cluster[3].hasDivergedFromLeader)
+    }
+
+    @Test mutating func aLaggingFollowerAsksOnceAndCatchesUp() throws {
+        cluster.isolate(3)
+        commit([2, 3])
+        reconnect()
+        #expect(try compare())
+        #expect(try !compare(after: .seconds(5)))
+        cluster.run(.seconds(1), ticking: [NodeID(1)])
+        #expect(cluster[3].commit == cluster[1].commit && !cluster[3].hasDivergedFromLeader)
+    }
+
+    @Test(arguments: [1, 3] as [UInt64])
+    mutating func aCompactedLogIsNoDifference(compacted: UInt64) throws {
+        cluster[compacted].didTakeSnapshot(cluster[compacted].snapshot(ofAppliedState: []), at: cluster.now)
+        commit([2])
+        reconnect()
+        #expect(try compare())
+        #expect(try !compare(after: .seconds(5)))
+        #expect(!cluster[3].hasDivergedFromLeader)
+    }
+
+    @Test mutating func anUnansweredQueryIsRepeated() throws {
+        reconnect()
+        #expect(comparison.takeQuery(cluster[3], at: cluster.now) != nil)
+        #expect(try !compare())
+        #expect(try compare(after: .seconds(1)))
+    }
+
+    @Test mutating func aLeaderWithTheSameEntriesIsFollowedAgain() throws {
+        let snapshot = cluster[1]
+        commit([2])
+        cluster[1] = snapshot
+        reconnect()
+        try compare()
+        try #require(cluster[3].hasDivergedFromLeader)
+        cluster.isolate(1)
+        cluster.run(.seconds(1), ticking: [NodeID(2)])
+        try compare()
+        cluster.run(.seconds(1), ticking: [NodeID(2)])
+        #expect(cluster.hasApplied(cluster.propose(at: 2), at: 3) && !cluster[3].hasDivergedFromLeader)
+    }
+
+    @Test mutating func aFormerLeaderComparesItsNewestEntries() throws {
+        try cluster[1].transferLeadership(to: NodeID(3), at: cluster.now)
+        cluster.elect(3)
+        try compare()
+        let snapshots = (cluster[1], cluster[2])
+        cluster.propose([2], at: 3)
+        try compare()
+        cluster.isolate(3)
+        (cluster[1], cluster[2]) = snapshots
+        cluster.elect(1)
+        cluster.shouldHold = { $0.message.lane == .bulk }
+        cluster.run(.milliseconds(100), ticking: [NodeID(1)])
+        try #require(!cluster[3].hasDivergedFromLeader)
+        try compare(after: .seconds(2))
+        #expect(cluster[3].hasDivergedFromLeader)
+    }
+
+    @Test mutating func theLeadersSnapshotEndsTheDifference() throws {
+        revertMajority(lost: [2], new: [9, 3])
+        reconnect()
+        try compare()
+        try #require(cluster[3].hasDivergedFromLeader)
+        cluster[1].didTakeSnapshot(cluster[1].snapshot(ofAppliedState: []), at: cluster.now)
+        cluster.run(.seconds(1), ticking: [NodeID(1)])
+        #expect(cluster.hasApplied(cluster.propose(at: 1), at: 3) && !cluster[3].hasDivergedFromLeader)
+    }
+}

@@ -39,8 +39,7 @@ package struct VirtualIPProblem: Equatable, Sendable {
     }
 
     package static func heldElsewhere(_ address: IPAddress, by macAddress: [UInt8]) -> VirtualIPProblem {
-        let digits = macAddress.map { String($0, radix: 16, digits: 2) }
-        return VirtualIPProblem(address, .heldElsewhere, digits.joined(separator: ":"))
+        VirtualIPProblem(address, .heldElsewhere, macAddressText(macAddress))
     }
 }
 

@@ -17,17 +17,20 @@ extension PacketSocket {
         }
     }
 
-    static func isLocalMAC(_ mac: [UInt8]) -> Bool {
+    static func isLocalMAC(_ mac: [UInt8]) -> Bool { localLinks().contains { macAddress(of: $0) == mac } }
+
+    /// Returns the link-layer address of each interface. That needs no privileges.
+    static func localLinks() -> [sockaddr_ll] {
         var first: UnsafeMutablePointer<ifaddrs>?
-        guard getifaddrs(&first) == 0 else { return false }
+        guard getifaddrs(&first) == 0 else { return [] }
         defer { freeifaddrs(first) }
+        var links: [sockaddr_ll] = []
         var next = first
         while let entry = next?.pointee {
             next = entry.ifa_next
             guard let address = entry.ifa_addr, Int32(address.pointee.sa_family) == AF_PACKET else { continue }
-            let linkAddress = UnsafeRawPointer(address).loadUnaligned(as: sockaddr_ll.self)
-            if macAddress(of: linkAddress) == mac { return true }
+            links.append(UnsafeRawPointer(address).loadUnaligned(as: sockaddr_ll.self))
         }
-        return false
+        return links
     }
 }

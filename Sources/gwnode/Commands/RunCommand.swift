@@ -16,7 +16,7 @@ struct RunCommand: Command {
         summary: "Runs a gateway node.",
         details: """
             Runs in the foreground until SIGTERM. Exits with 0 after a normal stop, 1 after an error, and 4 if the node \
-            was removed from its cluster. \(CommandSyntax.environmentDetails)
+            was removed from its cluster or is a clone of a running one. \(CommandSyntax.environmentDetails)
             """,
         examples: [("gwnode run --config /etc/gwnode/node.json5", "Run a node as the systemd service does")])
 
@@ -70,7 +70,20 @@ struct RunCommand: Command {
         ignoreSignalsOfFailedWrites()
         SlowClosingSocket.reserveLowDescriptors()
         let (configuration, seed) = try prepare(path)
+        let cloneCheck: CloneCheck = CloneCheck(configuration)
+        switch oldProcess == nil ? cloneCheck.run(stoppedBy: signalDescriptor) : .mayStart {
+        case .mayStart: break
+        case .stopped: return .success
+        case .isClone(let original):
+            Log.error(
+                "not starting: this machine is a clone of node \(configuration.node.name), whose address "
+                    + "\(original.address) is still in use by the machine with the MAC address \(original.mac). To "
+                    + "replace that machine, switch it off first. To add this one, give it another address, delete "
+                    + "\(path) and the contents of \(configuration.dataDirectory), and run `gwnode join`")
+            return .removed
+        }
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)
+        FileDeadline.enforce(cloneCheck.recordMachine)
         let systemd = SystemdNotifier()
         Log.info(
             "gwnode \(gwnodeVersion) node \(configuration.node.name) (\(configuration.node.id)) of cluster "

@@ -7,7 +7,8 @@ package enum ExitCode: Int32, Sendable {
     case noQuorum = 2
     /// No node responded.
     case unreachable = 3
-    /// `gwnode run` exited because the node was removed from its cluster. Restarting the node does not help.
+    /// `gwnode run` exited because the node was removed from its cluster, or is a clone of a running one. Restarting
+    /// the node does not help.
     case removed = 4
     /// The command line is invalid. This is EX_USAGE from sysexits.h, so that it cannot be mistaken for a cluster
     /// state.

@@ -62,7 +62,7 @@ struct AddressProbe {
             let conflicts = monitor.conflicts
             monitor.stop()
             for address in addresses {
-                let mac = conflicts[address]?.map { String($0, radix: 16, digits: 2) }.joined(separator: ":")
+                let mac = conflicts[address].map(macAddressText)
                 results.append(
                     ProbeResult(
                         "address \(address)",

@@ -92,9 +92,8 @@ package struct MachineNetwork {
         monitor.setHeld(Set(addresses))
         sleep(for: AddressConflictDetector.initialDelay + AddressConflictDetector.confirmationDelay * 2)
         guard let (address, mac) = monitor.conflicts.first else { return }
-        let text = mac.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined(separator: ":")
         throw CommandError(
             .failure,
-            "\(address) is in use by the machine with the MAC address \(text); \(advice)")
+            "\(address) is in use by the machine with the MAC address \(macAddressText(mac)); \(advice)")
     }
 }

@@ -1,0 +1,85 @@
+"""Boots copies of a machine that have its IP address. Argument: the binary."""
+
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from lab.checks import check
+from lab.machines import Machine
+from lab.network import VIP, Network, add_machine, enter_namespaces, launcher, on, plug_in
+from lab.process import spawn
+from lab.waiting import TIMEOUT, wait_for
+
+CLONE = "clone"
+REFUSED = 4
+NEW_MAC = "02:00:00:78:02:02"
+
+
+def boot_clone(original: Machine, name: str) -> tuple[subprocess.Popen[bytes], Path]:
+    wait_for("the record of the machine", (original.data / "last-machine").exists)
+    disk, log = original.folder / name, original.folder / f"{name}.log"
+    on(None, f"cp -a {original.disk} {disk}", check=False)
+    return spawn([*launcher(CLONE), str(original.program), "run", "--config", str(disk / "node.json5")], log), log
+
+
+def wait_until_healthy(machines: list[Machine]) -> None:
+    wait_for("a healthy cluster", lambda: all(machine.status().get("isHealthy") for machine in machines))
+
+
+def a_clone_does_not_expel_the_original(machines: list[Machine]) -> None:
+    original = machines[1]
+    clone, log = boot_clone(original, "connected")
+    check("a clone refuses to start", holds=clone.wait(TIMEOUT) == REFUSED)
+    check("it names the original's MAC address", holds="02:00:00:78:01:02" in log.read_text())
+    original.stop()
+    original.start()
+    wait_until_healthy(machines)
+
+
+def a_disconnected_clone_waits(original: Machine) -> None:
+    on(None, f"ip link set to-{CLONE} down")
+    stopped, stopped_log = boot_clone(original, "stopped")
+    clone, log = boot_clone(original, "disconnected")
+    wait_for("the clones", lambda: all("waiting for a carrier" in path.read_text() for path in (stopped_log, log)))
+    stopped.terminate()
+    check("a waiting node can be stopped", holds=stopped.wait(TIMEOUT) == 0)
+    on(None, f"ip link set to-{CLONE} up")
+    check("a clone that is connected later refuses to start", holds=clone.wait(TIMEOUT) == REFUSED)
+
+
+def a_machine_may_get_another_network_card(machines: list[Machine]) -> None:
+    original = machines[1]
+    original.stop()
+    on(original.name, f"ip link set eth0 address {NEW_MAC}")
+    original.start()
+    wait_for("the new record", lambda: NEW_MAC in (original.data / "last-machine").read_text())
+    clone, _ = boot_clone(original, "later")
+    check("a clone of the changed machine refuses to start", holds=clone.wait(TIMEOUT) == REFUSED)
+    for machine in machines:
+        on(machine.name, "ip neighbour flush all")
+    wait_until_healthy(machines)
+
+
+def main() -> None:
+    enter_namespaces(or_skip="clones")
+    folder = Path(tempfile.mkdtemp(dir="/run"))
+    program = Path(shutil.copy(sys.argv[1], folder / "gwnode"))
+    network = Network(3)
+    first, *others = machines = [Machine(number, network, folder, program) for number in network.numbers]
+    first.set_up("init", "--address", VIP, "--timing", "cautious")
+    for machine in others:
+        machine.set_up("join", first.address, first.new_token())
+    wait_until_healthy(machines)
+    # The kernel ignores ARP requests, so that the test does not depend on which of the two machines answers first.
+    add_machine(CLONE, "net.ipv4.conf.all.arp_ignore=8")
+    plug_in(CLONE, f"{others[0].address}/24")
+    a_clone_does_not_expel_the_original(machines)
+    a_disconnected_clone_waits(others[0])
+    a_machine_may_get_another_network_card(machines)
+    for machine in machines:
+        machine.exits.check()
+
+
+main()

@@ -175,6 +175,21 @@ public final class TCPRepairSocket {
     /// Returns the current value of the connection's TCP timestamp clock.
     public static func timestamp(of raw: Int32) throws(SystemError) -> UInt32 { try get(raw, TCP_TIMESTAMP, UInt32(0)) }
 
+    /// Moves the timestamp clock of a running connection ahead, and returns its new value.
+    public static func advanceTimestamp(of raw: Int32, by ticks: UInt32) throws(SystemError) -> UInt32 {
+        try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
+        defer { try? endRepair(raw, TCP_REPAIR_OFF_NO_WP) }
+        return try setTimestamp(raw, toAtLeast: timestamp(of: raw) &+ ticks)
+    }
+
+    /// Since Linux 6.7, an odd value selects a clock that counts microseconds.
+    @discardableResult
+    private static func setTimestamp(_ raw: Int32, toAtLeast timestamp: UInt32) throws(SystemError) -> UInt32 {
+        let even: UInt32 = (timestamp &+ 1) & ~1
+        try set(raw, TCP_TIMESTAMP, even)
+        return even
+    }
+
     /// Whether the peer has half-closed the connection, which may have been before it was restored.
     public static func hasReceivedFIN(_ raw: Int32) -> Bool {
         Poll.wait(for: raw, .peerClosed, until: .zero).contains(.peerClosed)
@@ -281,8 +296,7 @@ public final class TCPRepairSocket {
         }
         if let timestamp = options.timestamp {
             list.append(tcp_repair_opt(opt_code: UInt32(TCPOPT_TIMESTAMP), opt_val: 0))
-            // Since Linux 6.7, an odd value selects a clock that counts microseconds.
-            try set(raw, TCP_TIMESTAMP, (timestamp &+ 1) & ~1)
+            try setTimestamp(raw, toAtLeast: timestamp)
         }
         let result = list.withUnsafeBytes {
             setsockopt(raw, Int32(IPPROTO_TCP), TCP_REPAIR_OPTIONS, $0.baseAddress!, socklen_t($0.count))

@@ -198,7 +198,10 @@ SYSTEM = [
     namespaced(
         "stale-segments",
         python("System/Moves/stale.py"),
-        arguments=["", "--close --ipv6", "--kill", "--no-forwarding --ipv6", "--no-forwarding --close"],
+        arguments=[
+            *("", "--close --ipv6", "--kill", "--no-forwarding --ipv6", "--no-forwarding --close"),
+            *("--delayed", "--delayed --no-forwarding --ipv6"),
+        ],
         cores=0.3,
     ),
     namespaced("addresses", python("System/Addresses/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.5),

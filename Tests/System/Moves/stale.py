@@ -1,4 +1,4 @@
-"""A former holder never sends a response that it has queued, once another node has taken over the connection."""
+"""A client reads no response of a former holder, once another node has taken over the connection."""
 
 import argparse
 import contextlib
@@ -14,7 +14,8 @@ from lab.checks import CheckError, check
 from lab.network import add_machine, enter_namespaces, inside, on, plug_in
 from lab.process import ending_descendants
 from lab.troubles import links
-from link import EVERY_PROTOCOL
+from lab.waiting import wait_for
+from link import EVERY_PROTOCOL, HEADER_BYTES, PACKET_VNET_HDR, SOL_PACKET
 
 VISITOR = "visitor"
 VISITOR_MAC = "02:00:00:78:02:01"
@@ -36,6 +37,9 @@ class Backend(BaseHTTPRequestHandler):
     def do_GET(self):
         is_stale = self.path == "/report" and self.path not in self.server.seen
         self.server.seen.add(self.path)
+        if self.path == "/report" and not is_stale:
+            self.server.is_repeated.set()
+            self.server.may_respond.wait(testbed.LIMIT_SECONDS)
         body = STALE * 20 if is_stale else b"fresh"
         length = len(body) + (self.path == "/stream")
         self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (length, body))
@@ -135,6 +139,48 @@ def check_takeover(cluster, options):
         check("another program's connect succeeds", holds=bool(is_done) and not error)
 
 
+def check_delayed_response(cluster, backend, options):
+    """The test holds the former holder's frames back, and delivers them just before the second response."""
+    address = testbed.ADDRESSES[options.ipv6]
+    former = cluster.holders()[address]
+    others = [n for n in cluster.nodes if n != former]
+    macs = {node: mac for mac, node in cluster.network.hardware.items()}
+    backend.may_respond.clear()
+    port = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
+    port.setsockopt(SOL_PACKET, PACKET_VNET_HDR, 1)
+    visitor = inside(VISITOR, lambda: socket.socket(socket.AF_PACKET, socket.SOCK_RAW))
+    visitor.setsockopt(SOL_PACKET, PACKET_VNET_HDR, 1)
+    with port, visitor, fetch(address, "/"), fetch(address, "/") as connection:
+        cluster.wait_until("the records are shared", lambda: all(cluster.known(n) >= 2 for n in others))
+        port.bind((f"to-{VISITOR}", EVERY_PROTOCOL))
+        visitor.bind(("eth0", 0))
+        rule = f"ether saddr {macs[former].hex(':')} meta l4proto tcp counter drop"
+        delay = links.filtered("delay", VISITOR, "netdev", "ingress device eth0", rule)
+        send_request(connection, "/report")
+        request, response = (next_frame(port, text) for text in (b"GET /report", STALE))
+
+        # The kernel's own retransmissions back off, and may miss the time for which the next holder waits.
+        def retransmit():
+            for node in others:
+                visitor.send(request[:HEADER_BYTES] + macs[node] + request[HEADER_BYTES + len(macs[node]) :])
+            return backend.is_repeated.wait(0.01)
+
+        cluster.network.cable(former, "down")
+        wait_for("the repeated request", retransmit, interval=0)
+        delay.repair()
+        port.send(response)
+        backend.may_respond.set()
+        received = connection.recv(4096)
+        check("the client reads only the second response", holds=received.endswith(b"fresh") and STALE not in received)
+        send_request(connection, "/")
+        receive_response(connection)
+
+
+def next_frame(packets, text):
+    packets.settimeout(testbed.LIMIT_SECONDS)
+    return next(frame for frame in iter(lambda: packets.recv(1 << 16), b"") if text in frame)
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
@@ -142,6 +188,7 @@ def main():
     parser.add_argument("--no-forwarding", action="store_true")
     parser.add_argument("--close", action="store_true", help="leave the response in a socket that no process has")
     parser.add_argument("--kill", action="store_true", help="restart the former holder's gateway before it returns")
+    parser.add_argument("--delayed", action="store_true", help="let the network deliver the response late")
     options = parser.parse_args()
     enter_namespaces(or_skip="stale segments")
     network = testbed.DualStackNetwork(3)
@@ -149,14 +196,18 @@ def main():
     addresses = (f"{address}/{64 if ':' in address else 24}" for address in VISITOR_ADDRESSES.values())
     plug_in(VISITOR, *addresses, options=f"address {VISITOR_MAC}")
     backend = ThreadingHTTPServer(testbed.BACKEND, Backend)
-    backend.seen = set()
+    backend.seen, backend.is_repeated, backend.may_respond = set(), threading.Event(), threading.Event()
+    backend.may_respond.set()
     threading.Thread(target=backend.serve_forever, daemon=True).start()
     with tempfile.TemporaryDirectory() as folder, ending_descendants():
         gateway = testbed.gateway_file() | {"pauseTolerance": "10s"}
         binary = str(options.binary.resolve())
         cluster = testbed.Nodes(network, folder, binary, gateway, forwardConnections=not options.no_forwarding)
         cluster.wait_until_well()
-        check_takeover(cluster, options)
+        if options.delayed:
+            check_delayed_response(cluster, backend, options)
+        else:
+            check_takeover(cluster, options)
 
 
 if __name__ == "__main__":

@@ -8,6 +8,8 @@ struct ConnectionRebuildDriver: ~Copyable {
     /// How long to wait for a client to retransmit its unacknowledged bytes. A later retransmission would be too late
     /// to be useful.
     private static let retransmissionTimeout = Nanoseconds.milliseconds(300)
+    /// An owner that has returned waits for the rebuild to end, and gives up its connections after 0.5 s.
+    private static let stopTimeout: Nanoseconds = .milliseconds(100)
     private static let pollInterval = Nanoseconds.milliseconds(2)
     /// The maximum size of an IPv4 header plus a TCP header.
     private static let maxHeaderBytes = 120
@@ -16,9 +18,17 @@ struct ConnectionRebuildDriver: ~Copyable {
 
     private struct PendingRetransmission {
         var connection: MigratedConnection
-        var record: ConnectionRebuildRecord
+        var image: TCPConnectionImage
         var unacknowledged: Int
         var deadline: Instant
+    }
+
+    /// A connection that has acknowledged bytes, so that its former owner cannot continue it.
+    private struct RetransmittedRequest {
+        var connection: MigratedConnection
+        var record: ConnectionRebuildRecord
+        /// Nil if the request must not be served.
+        var check: StaleResponseCheck?
     }
 
     private(set) var outcome = ConnectionRebuildStateMachine.Outcome()
@@ -34,6 +44,7 @@ struct ConnectionRebuildDriver: ~Copyable {
     private var earlyResets: EarlyConnectionResets
     private var sockets: [IPAddress: RawTCPSocket] = [:]
     private var awaitingData: [PendingRetransmission] = []
+    private var retransmitted: [ConnectionRebuildRecord.Flow: RetransmittedRequest] = [:]
     private var ready: [MigratedConnection] = []
     private var buffer = [UInt8](repeating: 0, count: maxHeaderBytes)
 
@@ -57,6 +68,7 @@ struct ConnectionRebuildDriver: ~Copyable {
 
     /// Whether every peer has answered or timed out, so that the kernel may reset unknown connections again.
     private var isProbingFinished: Bool { rebuild.isFinished && tunnels.isFinished }
+    private var hasPendingRequests: Bool { !awaitingData.isEmpty || !retransmitted.isEmpty }
 
     /// Resumes as many of a dead machine's connections as possible, and returns when each is decided or, for a tunnel,
     /// on `probation`. `allowResets` must stop the dropping of outgoing RSTs. Connections that cannot continue are added
@@ -68,7 +80,7 @@ struct ConnectionRebuildDriver: ~Copyable {
         allowResets: () -> Void
     ) {
         var (ending, areResetsAllowed): ([ConnectionRebuildRecord], Bool) = ([], false)
-        while !areResetsAllowed || !awaitingData.isEmpty {
+        while !areResetsAllowed || hasPendingRequests {
             if hasOwnerReturned() { return stopEarly(&resetter, allowResets: allowResets) }
             for action in rebuild.turn(at: .now()) {
                 switch action {
@@ -82,15 +94,16 @@ struct ConnectionRebuildDriver: ~Copyable {
                 sockets[local]?.send(probe.segment.encoded(from: local, to: peer), to: peer)
             }
             if !isProbingFinished { probeForEarlyResets() }
-            receiveSegments(&resetter, &probation)
+            receiveSegments { driver, segment, socket, peer in
+                driver.handleProbeReply(segment, on: socket, from: peer, &resetter, &probation)
+            }
             if isProbingFinished, !areResetsAllowed {
                 areResetsAllowed = true
                 allowResets()
                 end(ending + ConnectionRebuildRecord.all(of: tunnels.ended), &resetter)
             }
-            checkRetransmissions(&resetter, mayReset: isProbingFinished)
-            host.adopt(ready)
-            ready = []
+            checkRetransmissions()
+            decideRequests(&resetter, mayReset: isProbingFinished)
             probation.turn(&resetter)
             resetter.turn()
             let earlyResetsAt = isProbingFinished ? nil : earlyResets.nextDeadline
@@ -103,8 +116,19 @@ struct ConnectionRebuildDriver: ~Copyable {
     private mutating func stopEarly(_ resetter: inout ConnectionResetter, allowResets: () -> Void) {
         allowResets()
         for index in awaitingData.indices { awaitingData[index].deadline = .zero }
-        checkRetransmissions(&resetter, mayReset: true)
-        host.adopt(ready)
+        checkRetransmissions()
+        let deadline: Instant = .now() + Self.stopTimeout
+        decideRequests(&resetter, mayReset: true)
+        while !retransmitted.isEmpty {
+            Poll.wait(forInput: sockets.values.map(\.raw), until: deadline)
+            receiveSegments { _, _, _, _ in }
+            if Instant.now() >= deadline {
+                for flow in retransmitted.keys where retransmitted[flow]?.check?.verdict == nil {
+                    retransmitted[flow]?.check = nil
+                }
+            }
+            decideRequests(&resetter, mayReset: true)
+        }
     }
 
     private func end(_ records: [ConnectionRebuildRecord], _ resetter: inout ConnectionResetter) {
@@ -118,23 +142,40 @@ struct ConnectionRebuildDriver: ~Copyable {
         }
     }
 
-    private mutating func receiveSegments(_ resetter: inout ConnectionResetter, _ probation: inout TunnelProbation) {
+    /// Passes each segment to the `StaleResponseCheck` of its connection, or else to `handleOther`.
+    private mutating func receiveSegments(
+        _ handleOther: (inout Self, TCPSegmentHeader, RawTCPSocket, _ peer: IPAddress) -> Void
+    ) {
         for (address, socket) in sockets {
             for _ in 0..<Self.maxSegmentsPerTurn {
                 guard let (bytes, total, peer) = socket.receive(&buffer) else { break }
                 guard let segment = TCPSegmentHeader(parsing: buffer[bytes], total: total) else { continue }
-                if let reset = earlyResets.handleSegment(segment, at: address, from: peer) {
-                    socket.send(reset.encoded(from: address, to: peer), to: peer)
-                } else if case .restore(let image, let unacknowledged) = rebuild.handleSegment(
-                    segment, at: address, from: peer)
-                {
-                    restore(image, unacknowledged, &resetter)
-                } else if let restoration = tunnels.handleSegment(segment, at: address, from: peer) {
-                    probation.restore(restoration)
-                    restored.formUnion(restoration.image.flows)
-                    restoredTunnels += 1
+                let flow: ConnectionRebuildRecord.Flow = ConnectionRebuildRecord.Flow(
+                    local: SocketAddress(ip: address, port: segment.destinationPort),
+                    peer: SocketAddress(ip: peer, port: segment.sourcePort))
+                if retransmitted[flow] == nil {
+                    handleOther(&self, segment, socket, peer)
+                } else {
+                    retransmitted[flow]?.check?.handleSegment(segment)
                 }
             }
+        }
+    }
+
+    private mutating func handleProbeReply(
+        _ segment: TCPSegmentHeader, on socket: RawTCPSocket, from peer: IPAddress,
+        _ resetter: inout ConnectionResetter, _ probation: inout TunnelProbation
+    ) {
+        let address: IPAddress = socket.local
+        if let reset = earlyResets.handleSegment(segment, at: address, from: peer) {
+            socket.send(reset.encoded(from: address, to: peer), to: peer)
+        } else if case .restore(let image, let unacknowledged) = rebuild.handleSegment(segment, at: address, from: peer)
+        {
+            restore(image, unacknowledged, &resetter)
+        } else if let restoration = tunnels.handleSegment(segment, at: address, from: peer) {
+            probation.restore(restoration)
+            restored.formUnion(restoration.image.flows)
+            restoredTunnels += 1
         }
     }
 
@@ -153,8 +194,7 @@ struct ConnectionRebuildDriver: ~Copyable {
             } else {
                 awaitingData.append(
                     PendingRetransmission(
-                        connection: connection, record: ConnectionRebuildRecord(image, slot: 0),
-                        unacknowledged: unacknowledged,
+                        connection: connection, image: image, unacknowledged: unacknowledged,
                         deadline: .now() + Self.retransmissionTimeout))
             }
         } catch {
@@ -166,9 +206,8 @@ struct ConnectionRebuildDriver: ~Copyable {
         }
     }
 
-    /// Resumes the rebuilt connections whose retransmitted request is safe to process. The others are closed once
-    /// outgoing RSTs are no longer dropped, and are also passed to `resetter`, because a single RST can be lost.
-    private mutating func checkRetransmissions(_ resetter: inout ConnectionResetter, mayReset: Bool) {
+    /// Starts a `StaleResponseCheck` for each rebuilt connection whose retransmitted request is safe to process.
+    private mutating func checkRetransmissions() {
         let now = Instant.now()
         var stillWaiting: [PendingRetransmission] = []
         for pending in awaitingData {
@@ -177,23 +216,54 @@ struct ConnectionRebuildDriver: ~Copyable {
             if now >= pending.deadline { try? Socket.dropIncomingPackets(raw) }
             var bytes = [UInt8](repeating: 0, count: pending.unacknowledged)
             let count = recv(raw, &bytes, bytes.count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT))
-            if count == pending.unacknowledged, RetransmittedRequestCheck.isSafeToProcess(bytes) {
-                try? TCPRepairSocket.acceptIncomingPackets(raw)
-                ready.append(pending.connection)
-                outcome.restored += 1
-            } else if defersResets, count < 0, now >= pending.deadline, Self.abandonIfUntouched(raw) {
-                restored.remove(pending.record.flow)
+            if defersResets, count < 0, now >= pending.deadline, Self.abandonIfUntouched(raw) {
+                restored.remove(pending.image.flow)
                 outcome.ended += 1
-            } else if mayReset, count == pending.unacknowledged || now >= pending.deadline {
-                Socket.resetOnClose(raw)
-                close(raw)
-                resetter.add([pending.record])
-                outcome.ended += 1
+            } else if count == pending.unacknowledged || now >= pending.deadline {
+                let isSafe: Bool = count == pending.unacknowledged && RetransmittedRequestCheck.isSafeToProcess(bytes)
+                let record: ConnectionRebuildRecord = ConnectionRebuildRecord(pending.image, slot: 0)
+                retransmitted[record.flow] = RetransmittedRequest(
+                    connection: pending.connection, record: record,
+                    check: isSafe ? try? Self.startCheck(of: pending.image, raw) : nil)
             } else {
                 stillWaiting.append(pending)
             }
         }
         awaitingData = stillWaiting
+    }
+
+    private static func startCheck(of image: TCPConnectionImage, _ raw: Int32) throws(SystemError) -> StaleResponseCheck
+    {
+        try TCPRepairSocket.acceptIncomingPackets(raw)
+        let timestamp: UInt32 = try TCPRepairSocket.advanceTimestamp(of: raw, by: StaleResponseCheck.clockJump)
+        return StaleResponseCheck(
+            image, received: try TCPRepairSocket.queueLengths(of: raw).unread, timestamp: timestamp)
+    }
+
+    /// Hands the connections that can continue to the workers. The others are closed once outgoing RSTs are no longer
+    /// dropped, and are also passed to `resetter`, because a single RST can be lost.
+    private mutating func decideRequests(_ resetter: inout ConnectionResetter, mayReset: Bool) {
+        let now: Instant = .now()
+        for (flow, var request) in retransmitted {
+            for segment in request.check?.turn(at: now) ?? [] {
+                sockets[flow.local.ip]?.send(segment.encoded(from: flow.local.ip, to: flow.peer.ip), to: flow.peer.ip)
+            }
+            let verdict: StaleResponseCheck.Verdict? = request.check.map(\.verdict) ?? .failed
+            retransmitted[flow] = nil
+            switch verdict {
+            case .passed:
+                ready.append(request.connection)
+                outcome.restored += 1
+            case .failed where mayReset:
+                Socket.resetOnClose(request.connection.socket.descriptor)
+                close(request.connection.socket.descriptor)
+                resetter.add([request.record])
+                outcome.ended += 1
+            case .failed, nil: retransmitted[flow] = request
+            }
+        }
+        host.adopt(ready)
+        ready = []
     }
 
     /// Closes a restored socket silently unless it has acknowledged bytes, which the connection's owner would lack.
@@ -208,7 +278,7 @@ struct ConnectionRebuildDriver: ~Copyable {
     /// or the owner are awaited, it waits only for a short polling interval.
     private func wait(atMostUntil other: Instant?) {
         var end = Instant.now() + Self.pollInterval
-        if awaitingData.isEmpty, !defersResets,
+        if !hasPendingRequests, !defersResets,
             let deadline = [rebuild.nextDeadline, tunnels.nextDeadline].compactMap(\.self).min()
         {
             end = min(deadline, other ?? deadline)

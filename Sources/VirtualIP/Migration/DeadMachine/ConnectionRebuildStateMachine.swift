@@ -8,7 +8,8 @@ import Posix
 /// - Both numbers match. Sequence numbers only grow, so nothing was sent since the connection was idle. It is restored.
 /// - The client received exactly what the record says, but has sent more. If the dead machine acknowledged those bytes,
 ///   the request may have been executed and will not be retransmitted, so the connection is reset. Unacknowledged bytes
-///   are retransmitted into the restored connection and accepted if they are safe to retry (`RetransmittedRequestCheck`).
+///   are retransmitted into the restored connection and accepted if they are safe to retry (`RetransmittedRequestCheck`),
+///   and if no earlier response to them can arrive (`StaleResponseCheck`).
 /// - In any other case the client lacks bytes or received a response unknown to this node, and the connection is reset.
 ///   So is a connection that was busy when it was shared.
 ///
@@ -133,6 +134,7 @@ package struct ConnectionRebuildStateMachine: Sendable {
         if segment.flags.contains(.fin) || segment.acknowledgement != idleState.sendSequence { return .end }
         if idleState.options.timestamp != nil, segment.timestamps == nil { return .end }
         let unacknowledged = Int(Int32(bitPattern: segment.sequence &- idleState.receiveSequence))
+        if unacknowledged > 0, !StaleResponseCheck.isPossible(with: idleState.options) { return .end }
         return 0...RetransmittedRequestCheck.maxBytes ~= unacknowledged ? .resume(unacknowledged: unacknowledged) : .end
     }
 

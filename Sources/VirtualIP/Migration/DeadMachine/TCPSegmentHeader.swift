@@ -26,6 +26,7 @@ package struct TCPSegmentHeader: Equatable, Sendable {
     private enum Option {
         static let end: UInt8 = 0
         static let noOperation: UInt8 = 1
+        static let selectiveAck: UInt8 = 5
         static let timestamps: UInt8 = 8
     }
 
@@ -40,6 +41,8 @@ package struct TCPSegmentHeader: Equatable, Sendable {
     /// The window field as it is on the wire, before window scaling.
     package var window: UInt16
     package var timestamps: Timestamps?
+    /// The highest right edge of the SACK blocks (RFC 2018). It is parsed, but never encoded.
+    package var selectiveAckEnd: UInt32?
     package var payloadLength: Int
 
     package init(
@@ -99,6 +102,9 @@ package struct TCPSegmentHeader: Equatable, Sendable {
             guard count >= 2, offset + count <= headerLength else { return nil }
             if bytes[start + offset] == Option.timestamps, count == 10 {
                 timestamps = Timestamps(value: readUInt32(offset + 2), echo: readUInt32(offset + 6))
+            } else if bytes[start + offset] == Option.selectiveAck {
+                let edges: [UInt32] = stride(from: offset + 6, through: offset + count - 4, by: 8).map(readUInt32)
+                selectiveAckEnd = edges.max { Int32(bitPattern: $0 &- $1) < 0 }
             }
             offset += count
         }

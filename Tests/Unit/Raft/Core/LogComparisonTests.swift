@@ -120,7 +120,8 @@ import Testing
         cluster.run(.seconds(1), ticking: [NodeID(2)])
         try compare()
         cluster.run(.seconds(1), ticking: [NodeID(2)])
-        #expect(cluster.hasApplied(cluster.propose(at: 2), at: 3) && !cluster[3].hasDivergedFromLeader)
+        let id = cluster.propose(at: 2)
+        #expect(cluster.hasApplied(id, at: 3) && !cluster[3].hasDivergedFromLeader)
     }
 
     @Test mutating func aFormerLeaderComparesItsNewestEntries() throws {
@@ -147,6 +148,7 @@ import Testing
         try #require(cluster[3].hasDivergedFromLeader)
         cluster[1].didTakeSnapshot(cluster[1].snapshot(ofAppliedState: []), at: cluster.now)
         cluster.run(.seconds(1), ticking: [NodeID(1)])
-        #expect(cluster.hasApplied(cluster.propose(at: 1), at: 3) && !cluster[3].hasDivergedFromLeader)
+        let id = cluster.propose(at: 1)
+        #expect(cluster.hasApplied(id, at: 3) && !cluster[3].hasDivergedFromLeader)
     }
 }

@@ -69,15 +69,26 @@ private func response(
     }
 
     @Test func clientThatSentMoreIsRestoredAwaitingRetransmission() {
-        let one = record(1)
+        let one = record(1, timestamp: 50)
         var rebuild = ConnectionRebuildStateMachine([one], at: start)
         _ = rebuild.turn(at: start)
         #expect(
             deliver(&rebuild, response(one, extraSent: 30, payload: 20), of: one) == nil, "says nothing of the rest")
-        guard case .restore(_, unacknowledged: 50) = deliver(&rebuild, response(one, extraSent: 50), of: one) else {
+        let reply = response(one, extraSent: 50, timestamps: .init(value: 9, echo: 50))
+        guard case .restore(_, unacknowledged: 50) = deliver(&rebuild, reply, of: one) else {
             Issue.record("not heard")
             return
         }
+    }
+
+    @Test(arguments: [(nil, true), (50, false)] as [(UInt32?, Bool)])
+    func requestIsNotRepeatedWithoutTimestampsAndSACK(timestamp: UInt32?, hasSACK: Bool) {
+        var one = record(1, timestamp: timestamp)
+        one.idleState?.options.hasSelectiveAcknowledgements = hasSACK
+        var rebuild = ConnectionRebuildStateMachine([one], at: start)
+        _ = rebuild.turn(at: start)
+        #expect(deliver(&rebuild, response(one, extraSent: 50, timestamps: .init(value: 9, echo: 50)), of: one) == nil)
+        #expect(rebuild.turn(at: start) == [.allowResets(ending: [one])])
     }
 
     /// Restoring in any of these cases would lose bytes or process them twice.

@@ -200,7 +200,7 @@ SYSTEM = [
         python("System/Moves/stale.py"),
         arguments=[
             *("", "--close --ipv6", "--kill", "--no-forwarding --ipv6", "--no-forwarding --close"),
-            *("--delayed", "--delayed --no-forwarding --ipv6"),
+            *("--delayed", "--delayed --no-forwarding --ipv6", "--download"),
         ],
         cores=0.3,
     ),

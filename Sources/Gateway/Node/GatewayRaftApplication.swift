@@ -265,7 +265,9 @@ final class GatewayRaftApplication: RaftApplication {
         isStale =
             credentialRefusal.isActive || staleness.isStale || isStale && turn.isDiskSlow && servedElsewhere > .zero
         let wasLagging = lagBehindCommit.isStale
-        lagBehindCommit.update(served: servedHere, committed: committed, at: turn.now)
+        // A diverged log has a problem of its own, and the disk is not to blame.
+        let due: LogIndex = turn.raft.divergedThrough == nil ? committed : .zero
+        lagBehindCommit.update(served: servedHere, committed: due, at: turn.now)
         if lagBehindCommit.isStale != wasLagging { reportLag() }
     }
 

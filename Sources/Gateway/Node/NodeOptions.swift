@@ -78,6 +78,7 @@ extension RaftNodeOptions {
         previousLeaseWaitTime =
             LastTimingFile(dataDirectory: dataDirectory).load().map { RaftTiming($0).leaseWaitTime } ?? .zero
         if RollbackFile(dataDirectory: dataDirectory).load() != nil { votePolicy = .only(for: nil) }
+        divergedThrough = DivergenceFile(dataDirectory: dataDirectory).end
     }
 }
 

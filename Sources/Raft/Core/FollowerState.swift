@@ -80,7 +80,7 @@ extension Raft {
     mutating func handleAppendRequest(_ request: AppendRequest, from sender: NodeID) {
         guard acceptLeader(of: request.term, sender), request.isWellFormed else { return }
         if firstLeaderCommit == nil { firstLeaderCommit = request.commit }
-        if hasOtherEntries { return }
+        guard divergedThrough == nil else { return }
         guard !contradictsCommit(request) else { return following.hasDiverged = true }
         var previous = request.previous
         var entries = request.entries[...]
@@ -109,7 +109,7 @@ extension Raft {
         following.pendingAcknowledgement = max(following.pendingAcknowledgement ?? .zero, following.matched)
     }
 
-    package var hasDivergedFromLeader: Bool { following.hasDiverged || hasOtherEntries && leadership == nil }
+    package var hasDivergedFromLeader: Bool { following.hasDiverged || divergedThrough != nil && leadership == nil }
 
     /// This happens only if the data of other voters was rolled back. Appending would splice two histories.
     private func contradictsCommit(_ request: AppendRequest) -> Bool {

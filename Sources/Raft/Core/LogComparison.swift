@@ -20,21 +20,24 @@ package struct LogComparison: Sendable {
     package mutating func recordConnection(_ raft: borrowing Raft) { schedule(raft, by: .zero) }
 
     /// Returns the query to send to the leader now. Call this at least once per second.
-    package mutating func takeQuery(_ raft: borrowing Raft, at now: Instant) -> (LogComparisonMessage, leader: NodeID)?
-    {
+    package mutating func takeQuery(_ raft: inout Raft, at now: Instant) -> (LogComparisonMessage, leader: NodeID)? {
         if raft.term != term {
             term = raft.term
             // A checksum must not delay a failover, but a node that refuses entries may have to commit the new leader's.
-            schedule(raft, by: raft.hasOtherEntries ? now : now + Self.retryInterval)
+            schedule(raft, by: raft.divergedThrough == nil ? now + Self.retryInterval : now)
         }
-        if raft.role == .leader, !raft.hasOtherEntries { end = raft.last.index }
+        if raft.role == .leader {
+            // After `force-new-cluster`, this node's log is the right one.
+            if raft.divergedThrough != nil, raft.membership.allVoters == [raft.id] { raft.divergedThrough = nil }
+            end = raft.divergedThrough ?? raft.last.index
+        }
         guard let due = nextQuery, now >= due, let leader = raft.leader, leader != raft.id else { return nil }
         nextQuery = now + Self.retryInterval
         return (.query(term, raft.log.checksumRange(through: min(end, raft.commit))), leader)
     }
 
     private mutating func schedule(_ raft: borrowing Raft, by deadline: Instant) {
-        if nextQuery == nil, !raft.hasOtherEntries { end = raft.last.index }
+        if nextQuery == nil { end = raft.divergedThrough ?? raft.last.index }
         nextQuery = min(nextQuery ?? deadline, deadline)
     }
 
@@ -58,14 +61,14 @@ package struct LogComparison: Sendable {
 
     private mutating func compare(_ range: LogRange, with checksum: UInt32?, _ raft: inout Raft) {
         guard range.last <= min(end, raft.commit) else { return }
-        if checksum == nil {
-            raft.hasOtherEntries = true
-        } else if range.previous < range.last {
-            // After a compaction, the next query asks for less.
-            guard range.previous >= raft.log.checksumRange(through: range.last).previous else { return }
-            raft.hasOtherEntries = raft.log.checksum(of: range) != checksum
+        // After a compaction, the next query asks for less.
+        guard checksum == nil || range.previous >= raft.log.checksumRange(through: range.last).previous else { return }
+        if checksum == nil || checksum != raft.log.checksum(of: range) {
+            (raft.divergedThrough, nextQuery) = (range.last, nil)
+        } else if range.last == min(end, raft.last.index) {
+            if range.previous < range.last { raft.divergedThrough = nil }
+            nextQuery = nil
         }
-        if raft.hasOtherEntries || range.last == min(end, raft.last.index) { nextQuery = nil }
     }
 }
 

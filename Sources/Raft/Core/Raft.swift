@@ -38,8 +38,9 @@ package struct Raft: Hashable, Sendable {
     /// The known leader of the current term. It is this node's ID if and only if `leadership` is set.
     var leader: NodeID?
     var following: FollowerState
-    /// The result of the last `LogComparison`. It outlasts a term, or each new leader could append to the wrong log.
-    var hasOtherEntries: Bool = false
+    /// The end of the entries that a `LogComparison` has found to differ from the leader's. While it is set, the node
+    /// keeps its data, and accepts neither entries nor snapshots.
+    package var divergedThrough: LogIndex?
     /// The election in progress. It is never set together with `leadership`. A candidate or leader has always voted for
     /// itself.
     var campaign: ElectionCampaign?

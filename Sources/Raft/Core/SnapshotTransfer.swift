@@ -91,9 +91,9 @@ extension Raft {
             following.pendingAcknowledgement = following.matched
             return
         }
-        if let rejected = following.rejectedSnapshot, rejected.last == chunk.last, now < rejected.until {
-            // This follower recently failed to install this snapshot, so it pretends to have received all of it. The
-            // leader then only resends an empty final chunk from time to time instead of the whole snapshot.
+        if refusesSnapshot(through: chunk.last) {
+            // This follower pretends to have received all of the snapshot. The leader then only resends an empty final
+            // chunk from time to time instead of the whole snapshot.
             let reply = SnapshotReply(term: term, last: chunk.last, received: chunk.totalBytes)
             return send(.snapshotReply(reply), to: sender)
         }
@@ -113,12 +113,15 @@ extension Raft {
         }
     }
 
+    private func refusesSnapshot(through last: LogPosition) -> Bool {
+        divergedThrough != nil || following.rejectedSnapshot.map { $0.last == last && now < $0.until } == true
+    }
+
     /// Reports that the state machine has loaded the leader's snapshot from `RaftReady.restore`, which now also
     /// replaces the log. Like an append, the snapshot is acknowledged once it is durable.
     package mutating func didRestore(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
         log.restart(from: snapshot)
-        hasOtherEntries = false
         writes.recordLogReset(from: snapshot)
         commit = snapshot.index
         applying = snapshot.index

@@ -89,6 +89,7 @@ final class ConsensusLoop<Host: RaftApplication> {
                 writerEndedBy: resources.lockedAt),
             resuming: options.inherited?.resumeState, at: now)
         raft.setVotePolicy(options.votePolicy)
+        raft.divergedThrough = options.divergedThrough
         if raft.isCommitUnknown { host.assumeCommitted(raft.unappliedEntries) }
         do throws(SystemError) {
             let helperEvents = try Mailbox<DiskOrResolverEvent>(capacity: Self.helperEventCapacity)
@@ -357,7 +358,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         for due in proposals.takeDue(at: now) { raft.propose(due.id, due.command, at: now) }
         for id in reads.takeDue(at: now, retryAt: readRetryAt) { raft.read(id, at: now) }
         handOverIfDiskIsBad()
-        if let (query, leader) = logComparison.takeQuery(raft, at: now) {
+        if let (query, leader) = logComparison.takeQuery(&raft, at: now) {
             transport.send(peerMessage: query.encoded(), to: leader)
         }
     }

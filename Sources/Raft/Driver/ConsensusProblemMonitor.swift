@@ -69,8 +69,8 @@ struct ConsensusProblemMonitor {
     private static let divergenceProblem: ConsensusProblem = ConsensusProblem(
         subject: ConsensusProblem.divergenceSubject,
         summary: "the leader lacks changes that this node has committed; other nodes were reverted to older data",
-        effect: "this node receives no changes. To accept the revert, join it again with --rejoin. To keep its "
-            + "data instead, stop all nodes and run `gwnode force-new-cluster` on this one",
+        effect: "this node receives no changes. To accept the revert, stop it and join it again with --rejoin. To "
+            + "keep its data instead, stop all nodes and run `gwnode force-new-cluster` on this one",
         command: "gwnode join-tokens create")
 
     private static func refusalProblem(_ peer: PeerTransport.PeerState) -> ConsensusProblem? {

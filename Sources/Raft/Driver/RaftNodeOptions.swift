@@ -23,6 +23,8 @@ package struct RaftNodeOptions: Sendable {
     package var previousLeaseWaitTime = Nanoseconds.zero
     package var adaptsLease: Bool = true
     package var votePolicy = VotePolicy.unrestricted
+    /// The `RaftCoreStatus.divergedThrough` of the previous process.
+    package var divergedThrough: LogIndex?
     package var limits = RaftLimits()
     package var snapshot = SnapshotPolicy()
     /// The state inherited from the process that this one replaces, or nil for a normal start.

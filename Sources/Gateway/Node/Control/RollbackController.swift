@@ -18,6 +18,7 @@ final class RollbackController {
     private let context: NodeContext
     private let configPath: String
     private let file: RollbackFile
+    private var divergence: DivergenceFile
     /// The name of the peer that gave the verdict, or nil if there is none.
     private var intactNode: String?
     private var isSaved: Bool
@@ -30,12 +31,15 @@ final class RollbackController {
         self.context = context
         configPath = shellQuoted(absolutePath(context.configPath))
         file = RollbackFile(dataDirectory: context.configuration.dataDirectory)
+        divergence = DivergenceFile(dataDirectory: context.configuration.dataDirectory)
         intactNode = file.load()
         isSaved = intactNode != nil
     }
 
     func update() {
-        guard let view = context.view.current, let peers = context.raft.status?.peers else { return }
+        guard let view = context.view.current, let status = context.raft.status else { return }
+        let peers: [RaftStatus.Peer] = status.peers
+        divergence.update(status.raft.divergedThrough)
         let now = Instant.now()
         let directory = MemberDirectory(of: view, context.configuration)
         let reporters = peers.filter(\.reportsRollback)

@@ -41,7 +41,7 @@ import Testing
     /// Returns whether node 3 has asked.
     @discardableResult
     private mutating func compare(after delay: Nanoseconds = .zero) throws -> Bool {
-        guard let (query, leader) = comparison.takeQuery(cluster[3], at: cluster.now + delay) else { return false }
+        guard let (query, leader) = comparison.takeQuery(&cluster[3], at: cluster.now + delay) else { return false }
         var leaders = LogComparison()
         let received = try #require(try LogComparisonMessage(query.encoded()))
         guard let reply = leaders.handle(received, from: NodeID(3), &cluster[leader.number]) else { return true }
@@ -104,7 +104,8 @@ import Testing
 
     @Test mutating func anUnansweredQueryIsRepeated() throws {
         reconnect()
-        #expect(comparison.takeQuery(cluster[3], at: cluster.now) != nil)
+        let lost = comparison.takeQuery(&cluster[3], at: cluster.now)
+        #expect(lost != nil)
         #expect(try !compare())
         #expect(try compare(after: .seconds(1)))
     }
@@ -141,14 +142,30 @@ import Testing
         #expect(cluster[3].hasDivergedFromLeader)
     }
 
-    @Test mutating func theLeadersSnapshotEndsTheDifference() throws {
+    @Test mutating func theLeadersSnapshotOverwritesNothing() throws {
         revertMajority(lost: [2], new: [9, 3])
         reconnect()
         try compare()
-        try #require(cluster[3].hasDivergedFromLeader)
         cluster[1].didTakeSnapshot(cluster[1].snapshot(ofAppliedState: []), at: cluster.now)
+        reconnect()
+        try compare()
         cluster.run(.seconds(1), ticking: [NodeID(1)])
-        let id = cluster.propose(at: 1)
-        #expect(cluster.hasApplied(id, at: 3) && !cluster[3].hasDivergedFromLeader)
+        #expect(cluster.sent.contains { if case .snapshotChunk = $0.message { true } else { false } })
+        #expect(cluster.nodes[NodeID(3)]?.restoredSnapshots == [] && cluster[3].hasDivergedFromLeader)
+    }
+
+    @Test mutating func aRestartedNodeComparesTheSameEntries() throws {
+        try aRevertIsNoticedAfterTheFollowerHasCaughtUp()
+        comparison = LogComparison()
+        #expect(try compare())
+        #expect(cluster[3].hasDivergedFromLeader)
+    }
+
+    @Test mutating func aClusterOfOneForgetsTheDifference() {
+        cluster = CoreCluster([NodeID(1)])
+        cluster[1].divergedThrough = LogIndex(1)
+        cluster.elect(1)
+        _ = comparison.takeQuery(&cluster[1], at: cluster.now)
+        #expect(cluster[1].divergedThrough == nil)
     }
 }

@@ -29,7 +29,7 @@ package struct InterfaceAddress: Equatable, Sendable {
 
     /// Returns whether `other` is in the network of this address. A link-local prefix is on every link, so it does not
     /// count.
-    func isNeighbour(_ other: IPAddress) -> Bool {
+    package func isNeighbour(_ other: IPAddress) -> Bool {
         guard !hasFullPrefix, !isLinkLocal, prefixLength > 0, address.isIPv4 == other.isIPv4 else { return false }
         let (high, low) = (address.high ^ other.high, address.low ^ other.low)
         let commonBits = high == 0 ? 64 + low.leadingZeroBitCount : high.leadingZeroBitCount

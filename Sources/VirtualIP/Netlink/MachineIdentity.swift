@@ -24,6 +24,10 @@ package struct MachineIdentity: Equatable, Sendable {
         self.init(address: own.address, mac: macAddressText(PacketSocket.macAddress(of: link)))
     }
 
+    package var isThisMachine: Bool {
+        PacketSocket.localLinks().contains { macAddressText(PacketSocket.macAddress(of: $0)) == mac }
+    }
+
     /// Returns whether that machine answers probes for its address, which change no neighbour's cache. This needs
     /// CAP_NET_RAW.
     package func answers(on interface: UInt32) throws(SystemError) -> Bool {

@@ -70,8 +70,7 @@ struct RunCommand: Command {
         ignoreSignalsOfFailedWrites()
         SlowClosingSocket.reserveLowDescriptors()
         let (configuration, seed) = try prepare(path)
-        let cloneCheck: CloneCheck = CloneCheck(configuration)
-        switch oldProcess == nil ? cloneCheck.run(stoppedBy: signalDescriptor) : .mayStart {
+        switch oldProcess == nil ? try CloneCheck(configuration).run(stoppedBy: signalDescriptor) : .mayStart {
         case .mayStart: break
         case .stopped: return .success
         case .isClone(let original):
@@ -83,7 +82,6 @@ struct RunCommand: Command {
             return .removed
         }
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)
-        FileDeadline.enforce(cloneCheck.recordMachine)
         let systemd = SystemdNotifier()
         Log.info(
             "gwnode \(gwnodeVersion) node \(configuration.node.name) (\(configuration.node.id)) of cluster "

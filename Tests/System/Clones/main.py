@@ -8,8 +8,8 @@ from pathlib import Path
 
 from lab.checks import check
 from lab.machines import Machine
-from lab.network import VIP, Network, add_machine, enter_namespaces, launcher, on, plug_in
-from lab.process import spawn
+from lab.network import VIP, Network, add_cable, add_machine, bring_up, enter_namespaces, launcher, on, plug_in
+from lab.process import spawn, stop
 from lab.waiting import TIMEOUT, wait_for
 
 CLONE = "clone"
@@ -49,6 +49,28 @@ def a_disconnected_clone_waits(original: Machine) -> None:
     check("a clone that is connected later refuses to start", holds=clone.wait(TIMEOUT) == REFUSED)
 
 
+def a_clone_without_its_address_does_not_start(original: Machine) -> None:
+    """It could bind to the address, and would pass for the original once that comes."""
+    on(CLONE, f"ip address del {original.address}/24 dev eth0")
+    clone, log = boot_clone(original, "early")
+    check("a clone without its address fails", holds=clone.wait(TIMEOUT) == 1 and "--rejoin" in log.read_text())
+    on(CLONE, f"ip address add {original.address}/24 dev eth0")
+
+
+def a_node_that_reaches_clients_does_not_wait(original: Machine) -> None:
+    """Only the link to its peers has no carrier. An isolated run does not make the clone an original."""
+    add_cable(CLONE, "peers", None, "unplugged")
+    on(CLONE, f"ip address del {original.address}/24 dev eth0")
+    bring_up(CLONE, "peers", f"{original.address}/24")
+    clone, log = boot_clone(original, "isolated")
+    wait_for("the start", lambda: "serving clients" in log.read_text())
+    stop(clone)
+    records = [(data / "last-machine").read_text() for data in (original.data, original.folder / "isolated/data")]
+    check("a clone without a quorum still names its original", holds=records[0] == records[1])
+    on(CLONE, "ip link delete peers")
+    on(CLONE, f"ip address add {original.address}/24 dev eth0")
+
+
 def a_machine_may_get_another_network_card(machines: list[Machine]) -> None:
     original = machines[1]
     original.stop()
@@ -73,10 +95,12 @@ def main() -> None:
         machine.set_up("join", first.address, first.new_token())
     wait_until_healthy(machines)
     # The kernel ignores ARP requests, so that the test does not depend on which of the two machines answers first.
-    add_machine(CLONE, "net.ipv4.conf.all.arp_ignore=8")
+    add_machine(CLONE, "net.ipv4.conf.all.arp_ignore=8", "net.ipv4.ip_nonlocal_bind=1")
     plug_in(CLONE, f"{others[0].address}/24")
     a_clone_does_not_expel_the_original(machines)
     a_disconnected_clone_waits(others[0])
+    a_clone_without_its_address_does_not_start(others[0])
+    a_node_that_reaches_clients_does_not_wait(others[0])
     a_machine_may_get_another_network_card(machines)
     for machine in machines:
         machine.exits.check()

@@ -48,6 +48,7 @@ final class ControlLoop {
     private let scaling: ScalingController
     private let trust: TrustController
     private let rollback: RollbackController
+    private var lastMachine: LastMachineFile
     private let access: AdminAccessController
     private var burst: (iterations: Int, lastAt: Instant) = (0, .zero)
     private var lastTiming: LastTimingFile
@@ -108,6 +109,7 @@ final class ControlLoop {
         hostNames = HostNameMonitor(context)
         machineAddresses = MachineAddressMonitor(context)
         rollback = RollbackController(context)
+        lastMachine = LastMachineFile(dataDirectory: context.configuration.dataDirectory)
         access = AdminAccessController(context, certificate: admin.remoteCertificate)
     }
 
@@ -163,6 +165,7 @@ final class ControlLoop {
         members.update(fitness.succession.eligibility)
         trust.update(members.rosters.adopted)
         rollback.update()
+        lastMachine.saveIfDue(context, at: .now())
         hostNames.update()
         machineAddresses.update()
         scaling.update()

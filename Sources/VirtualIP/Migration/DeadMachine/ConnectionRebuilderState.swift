@@ -111,12 +111,12 @@ struct ConnectionRebuilderState: ~Copyable {
     mutating func setHeld(_ addresses: Set<IPAddress>) -> Set<IPAddress> {
         let unfinished = resetter.schedule.pending(to: ownership.held.subtracting(addresses))
         let gained = ownership.setHeld(addresses)
-        ownership.recordDropped(unfinished)
-        // A move with forwarding makes no offer that could list them.
-        if forwarder != nil { host.reportAbandoned(unfinished) }
+        let onProbation: [ConnectionRebuildRecord.Flow] = probation.retain(for: addresses)
+        ownership.recordDropped(unfinished + onProbation)
+        // The offer of a move without forwarding lists the unfinished resets.
+        host.reportAbandoned(forwarder == nil ? onProbation : unfinished + onProbation)
         let conceded = ownership.concedeContested(at: .now())
         resetter.retain(for: addresses)
-        probation.retain(for: addresses)
         let plans = forwarder?.takeoverPlans.filter { gained.contains($0.key) } ?? [:]
         let taken = connections.takeRecords(for: gained, following: plans, at: .now())
         ports.reserve(for: taken.records + taken.orphaned, at: .now())

@@ -63,13 +63,13 @@ struct TunnelProbation: ~Copyable {
         stats.add(outcome)
     }
 
-    /// Drops the tunnels of all other addresses silently, because their next holder rebuilds or resets them.
-    mutating func retain(for addresses: Set<IPAddress>) {
-        entries.removeAll { entry in
-            let isLost = !addresses.contains(entry.tunnel.client.local.ip)
-            if isLost { entry.tunnel.abandon() }
-            return isLost
-        }
+    /// Drops the tunnels of all other addresses silently, and returns their connections. No worker has shared them, so
+    /// their next holder may not know of them.
+    mutating func retain(for addresses: Set<IPAddress>) -> [ConnectionRebuildRecord.Flow] {
+        let lost: [MigratedTunnel] = entries.map(\.tunnel).filter { !addresses.contains($0.client.local.ip) }
+        entries.removeAll { !addresses.contains($0.tunnel.client.local.ip) }
+        for tunnel in lost { tunnel.abandon() }
+        return lost.flatMap(\.flows)
     }
 
     private static func isReadable(_ descriptor: Int32) -> Bool {

@@ -14,7 +14,8 @@ package struct ConnectionRebuildRecordTable: Sendable {
     private static let purgeInterval = Nanoseconds.seconds(1)
 
     private struct Key: Hashable {
-        var node: NodeID
+        /// Nil for a connection that some node has abandoned.
+        var node: NodeID?
         /// The planned move that the record stems from, or nil if `node` has shared it.
         var move: UInt64?
         var slot: UInt32
@@ -36,6 +37,7 @@ package struct ConnectionRebuildRecordTable: Sendable {
     /// when they were last reported.
     package private(set) var idleCount = 0
     private var nextPurge = Instant.zero
+    private var abandonedCount: Int = 0
 
     package init() {}
 
@@ -44,7 +46,7 @@ package struct ConnectionRebuildRecordTable: Sendable {
     /// Inserts or refreshes the state of client connections on `node`, and returns how many records were dropped
     /// because the table is full.
     package mutating func insert(
-        _ records: [ConnectionRebuildRecord], from node: NodeID, move: UInt64? = nil, at now: Instant
+        _ records: [ConnectionRebuildRecord], from node: NodeID?, move: UInt64? = nil, at now: Instant
     ) -> Int {
         if now >= nextPurge {
             retain { $0.value.receivedAt + Self.lifetime > now }
@@ -65,6 +67,18 @@ package struct ConnectionRebuildRecordTable: Sendable {
             idleCount += (entry.isRebuildable ? 1 : 0) - (previous?.isRebuildable == true ? 1 : 0)
         }
         return refused
+    }
+
+    /// Keeps placeholders for connections that a node has dropped, in case the holder fails before it has reset their
+    /// clients, or before it has shared the copies that it has rebuilt.
+    package mutating func insertAbandoned(_ flows: [ConnectionRebuildRecord.Flow], at now: Instant) {
+        let slots: Range<UInt32> = ConnectionRebuildRecord.placeholderSlots
+        let records: [ConnectionRebuildRecord] = flows.suffix(slots.count).map { flow in
+            abandonedCount += 1
+            let slot: UInt32 = slots.lowerBound + UInt32(abandonedCount % slots.count)
+            return ConnectionRebuildRecord(slot: slot, local: flow.local, peer: flow.peer, idleState: nil)
+        }
+        _ = insert(records, from: nil, at: now)
     }
 
     private mutating func retain(_ isRetained: ((key: Key, value: Entry)) -> Bool) {
@@ -107,8 +121,8 @@ package struct ConnectionRebuildRecordTable: Sendable {
     /// of each so that it can be rebuilt or reset. A shared record outranks one of a move, which a stalled node may have
     /// stored long after it was made. A placeholder counts only if there is nothing else.
     ///
-    /// - Parameter isWanted: Selects records by the node that has shared them, which is nil for those of a move. The
-    ///   others stay in the table.
+    /// - Parameter isWanted: Selects records by the node that has shared them, which is nil for those of a move
+    ///   and for abandoned connections. The others stay in the table.
     /// - Parameter mayBeServed: Selects, by their node and arrival, the shared records that suffice only for a reset.
     package mutating func takeRecords(
         for addresses: Set<IPAddress>, at now: Instant, where isWanted: (NodeID?, TCPFlow) -> Bool = { _, _ in true },

@@ -73,6 +73,7 @@ struct ConnectionRebuilderState: ~Copyable {
 
     /// Resets the clients of those connections whose virtual address this node holds but which do not exist here.
     mutating func resetAbsent(_ dropped: [ConnectionRebuildRecord.Flow]) {
+        connections.insertAbandoned(dropped.filter { !ownership.held.contains($0.local.ip) }, at: .now())
         let flows = ownership.takeAbandoned(adding: dropped, at: .now())
         if flows.isEmpty { return }
         let absent = Set(flows).subtracting(SocketDiagnostics.knownFlows(to: Set(flows.map(\.local.ip))))

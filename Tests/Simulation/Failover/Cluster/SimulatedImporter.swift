@@ -142,6 +142,7 @@ final class SimulatedRebuilder {
     }
 
     private func resetAbandoned(adding clients: [SimulatedClient]) {
+        records.insertAbandoned(clients.map(\.flow).filter { !tracker.held.contains($0.local.ip) }, at: machine.now)
         let flows = tracker.takeAbandoned(adding: clients.map(\.flow), at: machine.now)
         let reported = flows.map(client).sorted { $0.number < $1.number }
         let absent = reported.filter { machine.socket(of: $0) == nil }

@@ -123,6 +123,16 @@ private func busy(_ slot: UInt32) -> ConnectionRebuildRecord {
         #expect(table.count == 0)
     }
 
+    @Test func abandonedConnectionsAreResetUnlessTheirHolderHasSharedThem() {
+        var table: ConnectionRebuildRecordTable = ConnectionRebuildRecordTable()
+        _ = table.insert([record(1)], from: NodeID(1), at: start)
+        table.insertAbandoned([record(1).flow, record(2).flow], at: start + .seconds(1))
+        table.insertAbandoned([record(3).flow], at: start + .seconds(2))
+        let taken: [ConnectionRebuildRecord] = table.takeRecords(for: [ipv4], at: start + .seconds(5)).records
+        #expect(Set(taken.map(\.flow)) == Set((1...3).map { record($0).flow }))
+        #expect(taken.filter { $0.idleState != nil } == [record(1)])
+    }
+
     @Test func memoryIsBounded() {
         var table = ConnectionRebuildRecordTable()
         let all = (0..<UInt32(ConnectionRebuildRecordTable.capacity)).map { record($0) }

@@ -39,6 +39,12 @@ package struct AddressView: Sendable {
         addresses.isSubset(of: nodes.flatMap { reports[$0]?.heldAddresses ?? [] })
     }
 
+    /// Whether this node hears a leader, and no node says that it holds the address. That proves nothing for safety.
+    func isVacant(_ address: IPAddress) -> Bool {
+        guard let leader = raft.leader, leader == raft.id || connectedPeers.contains(leader) else { return false }
+        return !holds([address]) && !areHeld([address], by: connectedPeers)
+    }
+
     /// `node` must be entitled to hand over the addresses, and this node must not hold any of them yet.
     package func acceptsOffer(from node: NodeID, for addresses: Set<IPAddress>) -> Bool {
         addresses.isDisjoint(with: heldAddresses) && loans.permitsHandover(addresses, from: node, to: raft)

@@ -67,6 +67,8 @@ struct OwnedConnections {
     /// The term of a leader that takes the address directly from this node.
     private var successorTerm: Term?
     private var successorSeenAt: Instant?
+    /// The last time at which no node held the address, and none can have given up these connections before.
+    private var vacantAt: Instant = .zero
     /// Whether the connections that can be rebuilt are certain to exist nowhere else.
     private var hasDroppedRebuildable = false
     private(set) var holder: (node: NodeID, leaderTerm: Term)?
@@ -193,7 +195,7 @@ struct OwnedConnections {
         if state == .owning, mayBeGivenUp(conditions) { dropRebuildable(&actions) }
         guard state == .suspended, let seenAt = successorSeenAt else { return }
         // After so long, the other holder has reset the clients.
-        if conditions.now - seenAt > conditions.policy.pauseTolerance {
+        if conditions.now - max(seenAt, vacantAt) > conditions.policy.pauseTolerance {
             actions.append(.drop(.flows(address, flows)))
             clear(entering: .none, at: conditions.now, &actions)
         } else {
@@ -437,7 +439,11 @@ struct OwnedConnections {
                 && $0.value.heldAddresses.contains(address)
         }
         // While nobody else holds the address, it may yet return to a suspended owner.
-        let waitingSince = state == .owning ? lastContact : successorSeenAt
+        let waitingSince: Instant? = (state == .owning ? lastContact : successorSeenAt).map { max($0, vacantAt) }
+        // Only a holder resets clients, so the wait starts again after a time without one.
+        if let waitingSince, now - waitingSince <= policy.pauseTolerance, conditions.cluster.isVacant(address) {
+            vacantAt = now
+        }
         // It cannot return to a node that stops.
         let hasTimedOut =
             conditions.isStopping && state == .suspended

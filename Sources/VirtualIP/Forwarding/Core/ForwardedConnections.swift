@@ -79,6 +79,8 @@ struct ForwardedConnections {
     /// The term after that of the last leader before this node's campaign. Failed elections do not count.
     private var termAfterLastLeader: Term?
     private var campaignedAt: Instant = .zero
+    /// When this node's carrier on the clients' network last returned, or nil while it has none.
+    private var carrierSince: Instant? = .zero
     private var suppressesResetsUntil = Instant.zero
     private var pendingRebuilds = 0
     /// The connections that this node has rebuilt, and those that it resets unless their owner returns.
@@ -295,6 +297,7 @@ struct ForwardedConnections {
     mutating func turn(_ conditions: Conditions, _ actions: inout [Action]) {
         let now: Instant = conditions.now
         let maxSilence = ConnectionForwarding.maxSilence(conditions)
+        carrierSince = conditions.links[address] == nil ? nil : carrierSince ?? now
         deadline = now < suppressesResetsUntil ? suppressesResetsUntil : .distantFuture
         for node in peers.keys.sorted() {
             let peer = peers[node]!
@@ -346,7 +349,9 @@ struct ForwardedConnections {
         // A candidate has won a pre-vote, so the network has worked since then.
         let takeoverAt: Instant = campaignedAt > max(silentSince, contact.at) ? min(campaignedAt, heldSince) : heldSince
         let silence: Nanoseconds = min(takeoverAt - silentSince, Self.maxCountedSilence)
-        return takeoverAt + max(tolerance - silence, min(tolerance, Self.shortWait))
+        let end: Instant = takeoverAt + max(tolerance - silence, min(tolerance, Self.shortWait))
+        // The peer's carrier may have left with this node's, and a switch does not bring up all ports at once.
+        return max(end, min(carrierSince ?? heldSince, heldSince) + tolerance)
     }
 
     /// A lossy link can hold reports up for seconds. While the lease is long, an answer to a heartbeat counts too,

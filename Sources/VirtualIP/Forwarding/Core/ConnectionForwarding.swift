@@ -124,7 +124,9 @@ package struct ConnectionForwarding {
             assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "") after an event")
         }
         if isInputFiltered { paths.forget() }
-        paths.turn(conditions, isInUse: owned.contains { $0.state == .owning }, &actions)
+        paths.turn(
+            conditions, isInUse: owned.contains { $0.state == .owning },
+            hasConnections: owned.contains(where: \.hasLeft), &actions)
         let peers = paths.open
         for index in owned.indices {
             let awaitsCommit = batches.isImporting([owned[index].address])

@@ -39,10 +39,14 @@ struct ForwardingPaths {
     /// A peer that says that it forwards is merely slow, whereas another may have restarted without forwarding.
     private static let maxUnansweredIfForwarding = 30
     private static let maxLost = 3
+    /// A switch that has restarted passes no frames while spanning tree listens and learns, which takes 30 s.
+    private static let switchStartTime: Nanoseconds = .seconds(35)
 
     private var paths: [NodeID: Path] = [:]
     private var connected: [NodeID] = []
     private var links: [IPAddress: EthernetAddress] = [:]
+    /// The end of `switchStartTime` after the last outage that took the carrier of all nodes.
+    private var switchReadyAt: Instant = .zero
     private var isCapturing = false
     private var nonce: UInt32
     private(set) var deadline = Instant.zero
@@ -85,9 +89,17 @@ struct ForwardingPaths {
         for (node, path) in paths where path.probe?.nonce == nonce { paths[node]?.probe?.missing.remove(address) }
     }
 
-    /// - Parameter isInUse: Whether connections depend on a path, whose failure must then be noticed soon.
-    mutating func turn(_ conditions: ConnectionForwarding.Conditions, isInUse: Bool, _ actions: inout [Action]) {
+    /// - Parameters:
+    ///   - isInUse: Whether connections depend on a path, whose failure must then be noticed soon.
+    ///   - hasConnections: Whether connections would end with a path, even if they are only suspended.
+    mutating func turn(
+        _ conditions: ConnectionForwarding.Conditions, isInUse: Bool, hasConnections: Bool, _ actions: inout [Action]
+    ) {
         let peers = conditions.cluster.connectedPeers
+        if conditions.links.isEmpty, !peers.isEmpty, conditions.policy.forwardingPeers.isDisjoint(with: peers) {
+            switchReadyAt = conditions.now + Self.switchStartTime
+        }
+        let awaitsSwitch: Bool = hasConnections && conditions.now < switchReadyAt
         for node in peers where !connected.contains(node) || links != conditions.links { probeNow(node) }
         (connected, links, deadline) = (peers, conditions.links, .distantFuture)
         var requests: [Action] = []
@@ -96,7 +108,7 @@ struct ForwardingPaths {
             if let end = path.probe?.deadline { path.probe?.deadline = max(end, conditions.graceEnd) }
             endProbe(
                 &path, isInUse: isInUse, peerForwards: conditions.policy.forwardingPeers.contains(node),
-                at: conditions.now)
+                awaitsSwitch: awaitsSwitch, at: conditions.now)
             if isInUse { path.nextAt = min(path.nextAt, conditions.now + Self.inUseInterval) }
             if path.probe == nil, conditions.now >= path.nextAt {
                 requests.append(.send(startProbe(&path, at: conditions.now), to: node))
@@ -124,13 +136,16 @@ struct ForwardingPaths {
         return .probeRequest(nonce: path.nonce, targets: links)
     }
 
-    private func endProbe(_ path: inout Path, isInUse: Bool, peerForwards: Bool, at now: Instant) {
+    private func endProbe(_ path: inout Path, isInUse: Bool, peerForwards: Bool, awaitsSwitch: Bool, at now: Instant) {
         guard let probe = path.probe, probe.missing.isEmpty || now >= probe.deadline else { return }
         path.probe = nil
         // The new process of an upgrade has connections before it has results.
         let mayBeNeeded = path.result == .open || path.result == nil && isInUse
         if probe.missing.isEmpty {
             path = Path(participates: true, result: .open, nextAt: now + Self.openInterval)
+        } else if awaitsSwitch, path.result == .open {
+            // What all nodes suffer says nothing about this path.
+            path.lost = 1
         } else if probe.isSent {
             // One failure may be a moment's outage, and must not end the connections that depend on this path.
             (path.lost, path.unanswered) = (path.lost + 1, 0)

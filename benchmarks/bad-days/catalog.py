@@ -456,6 +456,19 @@ def front_switch_reboots(day: Day) -> None:
     day.cause_for(day.seconds / 2, *switch_off(day))
 
 
+@scenario("recovery", Setup(second_network=True), seconds=5, patience=20)
+def front_switch_loses_ports_in_turn(day: Day) -> None:
+    """The holder's port is the first to fail, and the first to return. Clients wait for the switch."""
+    machines, cuts = [day.holder(), *day.standbys()], []
+    for machine in machines:
+        cuts.append(links.cut_cable(machine.name))
+        day.cause(cuts[-1])
+        time.sleep(0.2)
+    time.sleep(day.seconds)
+    for cut in cuts:
+        day.repair(cut)
+
+
 @scenario("recovery")
 def holder_dies_while_uplink_is_down(day: Day) -> None:
     """The router misses the announcements."""

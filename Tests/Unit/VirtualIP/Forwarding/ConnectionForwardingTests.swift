@@ -34,6 +34,8 @@ private let address = IPAddress("10.0.0.100")!
     private var hearsPeerUnderLongLease = false
     private var lastHeartbeat: Instant?
     private var withoutCarrier: Set<NodeID> = []
+    private var leader: NodeID?
+    private var losesFrames: Bool = false
 
     init() {
         for index in 0...1 { handle(.configured([address]), on: index) }
@@ -48,6 +50,7 @@ private let address = IPAddress("10.0.0.100")!
         let recovered = RecoveredRaftState(initialMembership: Membership(voters: ids + [NodeID(3)]))
         var raft = Raft(RaftSettings(id: ids[index], timing: .lan, seed: 1), recovered: recovered, at: .zero).status
         if let lastHeartbeat { raft.leaderContact = (ids[1 - index], lastHeartbeat) }
+        raft.leader = leader
         if hearsPeerUnderLongLease {
             raft.longLeaseEnd = now + .seconds(2)
             raft.peers = [.init(id: ids[1 - index], matched: .zero, lastContact: now, isReceivingSnapshot: false)]
@@ -58,8 +61,10 @@ private let address = IPAddress("10.0.0.100")!
         var policy = ConnectionForwarding.Policy(
             pauseTolerance: tolerance, ownerTimeout: .seconds(60), stopTimeout: .seconds(10), isStale: false)
         (policy.lendsAddresses, policy.forwardingPeers) = (lendsAddresses, Set(ids).subtracting(withoutCarrier))
+        let links: [IPAddress: EthernetAddress] =
+            withoutCarrier.contains(ids[index]) ? [:] : [address: EthernetAddress([UInt8(index)])]
         return ConnectionForwarding.Conditions(
-            now: now, cluster: view, policy: policy, links: [address: EthernetAddress([UInt8(index)])],
+            now: now, cluster: view, policy: policy, links: links,
             isFromThisMachine: offLink[index].contains, listConnections: { [sockets] _ in sockets[index] },
             listNewConnections: { _ in [] }, isHalfOpen: halfOpen.contains)
     }
@@ -87,6 +92,7 @@ private let address = IPAddress("10.0.0.100")!
                 case .restore(let batch): pending.append((.restored(batch, [Self.flow(1)]), index))
                 case .adopt(_, let onlyTLS): adoptions.append(onlyTLS)
                 case .send(let message, _): pending.append((.message(message, from: ids[index]), 1 - index))
+                case .sendProbes where losesFrames: break
                 case .sendProbes(let nonce, _): pending.append((.probeArrived(nonce: nonce, for: address), 1 - index))
                 case .changeFlows(_, _, let added, let removed):
                     forwarded[index] = forwarded[index].subtracting(removed).union(added)
@@ -328,5 +334,62 @@ private let address = IPAddress("10.0.0.100")!
         handle(.resetting([Self.flow(1)]), on: 1)
         pass(milliseconds: 1100, on: [1])
         #expect(resets.isEmpty == hasCarrier)
+    }
+
+    /// The nodes talk over a second network. The second one holds the address until it loses its carrier too.
+    private mutating func failSwitch(milliseconds: Int) {
+        (sockets[0], tolerance, withoutCarrier, leader) = ([Self.flow(1)], .seconds(3), [ids[0]], ids[1])
+        handle(.held([]), on: 0)
+        handle(.campaigning(lastTerm: Term(1)), on: 1)
+        gain(on: 1)
+        pass(milliseconds: 200)
+        withoutCarrier = Set(ids)
+        handle(.held([]), on: 1)
+        pass(milliseconds: milliseconds)
+    }
+
+    private var hasDroppedStreams: Bool { drops.contains { $0.includes(Self.flow(1), isRebuildable: false) } }
+
+    @Test(arguments: [5000, 60_000]) mutating func timeWithoutAHolderCostsNoConnection(milliseconds: Int) {
+        failSwitch(milliseconds: milliseconds)
+        withoutCarrier = []
+        gain(on: 0)
+        #expect(!hasDroppedStreams)
+    }
+
+    @Test mutating func timeUnderAnotherHolderStillCounts() {
+        failSwitch(milliseconds: 5000)
+        reports = [ids[1]: ([address], now)]
+        pass(milliseconds: 3100)
+        reports = [:]
+        pass(milliseconds: 1000)
+        withoutCarrier = []
+        gain(on: 0)
+        #expect(hasDroppedStreams)
+    }
+
+    @Test(arguments: [0, 2900, 3100]) mutating func holderAwaitsAPeerFromTheReturnOfItsOwnCarrier(lag: Int) {
+        failSwitch(milliseconds: 5000)
+        handle(.campaigning(lastTerm: Term(2)), on: 1)
+        pass(milliseconds: 5000)
+        withoutCarrier = [ids[0]]
+        gain(on: 1)
+        pass(milliseconds: lag)
+        withoutCarrier = []
+        pass(milliseconds: 100)
+        #expect(hasDroppedStreams == (lag > 3000))
+        #expect((grantEnd > now) == (lag < 3000))
+    }
+
+    @Test mutating func pathStaysOpenWhileARestartedSwitchPassesNoFrames() {
+        failSwitch(milliseconds: 2000)
+        (withoutCarrier, losesFrames) = ([], true)
+        gain(on: 1)
+        for milliseconds in stride(from: 1000, through: 40_000, by: 1000) {
+            reports = [ids[1]: ([address], now + .seconds(1))]
+            pass(milliseconds: 1000)
+            if milliseconds == 30_000 { #expect(!hasDroppedStreams && grantEnd > now) }
+        }
+        #expect(hasDroppedStreams, "the path is blocked for good")
     }
 }

@@ -75,6 +75,7 @@ struct ForwardedConnections {
     private let createdAt: Instant
     private var heldSince: Instant?
     private var holderTenures: [NodeID: UInt64] = [:]
+    private var holderTenuresAtGain: [NodeID: UInt64] = [:]
     private var lastHolder: (node: NodeID, heardAt: Instant)?
     /// The term after that of the last leader before this node's campaign. Failed elections do not count.
     private var termAfterLastLeader: Term?
@@ -131,6 +132,7 @@ struct ForwardedConnections {
 
     mutating func gain(_ conditions: Conditions, _ actions: inout [Action]) {
         (heldSince, pendingRebuilds) = (conditions.now, pendingRebuilds + 1)
+        holderTenuresAtGain = holderTenures
         // A node that has just started may not have heard from the previous holder yet.
         if conditions.now < createdAt + Self.reportSlack,
             conditions.cluster.connectedPeers.contains(where: { peers[$0] == nil })
@@ -184,6 +186,11 @@ struct ForwardedConnections {
     }
 
     // MARK: Reports
+
+    /// Whether the peer has held the address in a tenure of which this holder knew nothing when it gained it.
+    func revealsMissedTenure(_ report: ConnectionReport, of node: NodeID) -> Bool {
+        isHeld && report.role == .suspended && holderTenuresAtGain[node] != report.tenure
+    }
 
     /// A node that returns from a pause grants old reports before it notices that it has lost the address.
     mutating func handleGrant(_ reply: ConnectionReportReply, from node: NodeID, at now: Instant) {

@@ -57,6 +57,8 @@ struct OwnedConnections {
     private var unforwardable: Set<TCPFlow> = []
     private var recipient: NodeID?
     private var flowsAtGain: Set<TCPFlow> = []
+    /// The suspended connections that this holder has continued because it had heard of no successor.
+    private var resumedFlows: Set<TCPFlow> = []
     private var streams: [NodeID: Stream] = [:]
     private var nextListing = Instant.zero
     /// Whether peers are told to wait for this node if it falls silent.
@@ -186,6 +188,7 @@ struct OwnedConnections {
     mutating func gain(_ conditions: Conditions, _ actions: inout [Action]) {
         prepareToGain(conditions, &actions)
         flowsAtGain = state == .owning ? flows : []
+        resumedFlows = state == .suspended && successorSeenAt == nil ? flows : []
         clear(entering: .holding, at: conditions.now, &actions)
         tenure &+= 1
     }
@@ -235,6 +238,12 @@ struct OwnedConnections {
         if state == .none { resetEnded(&actions) }
         if state != .suspended || successorSeenAt == nil { successorSeenAt = now }
         if let node, needsGrant, node != holder?.node { streams[node]?.nextAt = .zero }
+    }
+
+    /// A copy that is behind its client would give it neither data nor a reset.
+    mutating func didMissSuccessor(_ actions: inout [Action]) {
+        if !resumedFlows.isEmpty { actions.append(.drop(.rebuildable(address, among: resumedFlows))) }
+        resumedFlows = []
     }
 
     // MARK: Planned moves

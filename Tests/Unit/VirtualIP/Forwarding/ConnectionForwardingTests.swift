@@ -285,6 +285,30 @@ private let address = IPAddress("10.0.0.100")!
         #expect(rules[0]?.isSuspended == false && drops == [] && resets == [])
     }
 
+    @Test mutating func resumedConnectionsThatAMissedSuccessorCouldRebuildEnd() {
+        sockets = [[Self.flow(1), Self.flow(2)], [Self.flow(1)]]
+        handle(.held([]), on: 0)
+        delays = [.seconds(60), .seconds(60)]
+        gain(on: 1)
+        pass(milliseconds: 200)
+        gain(on: 0)
+        #expect(drops == [])
+        delays = [.zero, .zero]
+        handle(.held([]), on: 1)
+        #expect(drops.contains(.rebuildable(address, among: sockets[0])))
+        #expect(forwarded[0] == [])
+    }
+
+    @Test mutating func rebuiltConnectionOutlastsALapseAndTheReturnOfItsFirstNode() {
+        sockets = [[Self.flow(1)], [Self.flow(1)]]
+        gain(on: 1)
+        handle(.held([]), on: 1)
+        gain(on: 1)
+        handle(.held([]), on: 0)
+        #expect(drops.contains(.flows(address, [Self.flow(1)])))
+        #expect(!drops.contains(.rebuildable(address, among: [Self.flow(1)])))
+    }
+
     @Test mutating func lapseDuringAMoveIsNoObstacle() {
         sockets[0] = [Self.flow(1)]
         handle(.move(.announce(move: 7, [address], to: ids[1])), on: 0)

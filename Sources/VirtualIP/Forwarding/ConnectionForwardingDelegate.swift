@@ -5,6 +5,9 @@ import Raft
 package protocol ConnectionForwardingDelegate: ConnectionMigrationDelegate {
     var forwardingPolicy: ConnectionForwarding.Policy { get }
 
+    /// The ports on which another node may rebuild a connection and send a response of its own.
+    var plainHTTPPorts: ServedPorts { get }
+
     /// Whether the keys of TLS connections may go to `node`, or nil if it has just started and not said so yet.
     func acceptsKeys(_ node: NodeID) -> Bool?
 

@@ -290,8 +290,8 @@ final class ForwarderLoop {
             stats.addLost(try SocketDiagnostics(ofGatewayWith: ports).destroyConnections(to: addresses))
         case .flows(let address, let flows):
             _ = try SocketDiagnostics().destroyConnections(to: [address], where: flows.contains)
-        // A closed socket may have the end of a download. If it is stale instead, its client rejects its segments.
-        case .rebuildable: break
+        case .rebuildable(let address, _):
+            try SocketDiagnostics(ofGatewayWith: host.plainHTTPPorts).destroyOrphans(of: [address])
         }
     }
 

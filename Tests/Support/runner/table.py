@@ -200,7 +200,7 @@ SYSTEM = [
         python("System/Moves/stale.py"),
         arguments=[
             *("", "--close --ipv6", "--kill", "--no-forwarding --ipv6", "--no-forwarding --close"),
-            *("--delayed", "--delayed --no-forwarding --ipv6", "--download"),
+            *("--delayed", "--delayed --no-forwarding --ipv6"),
         ],
         cores=0.3,
     ),

@@ -21,8 +21,6 @@ VISITOR = "visitor"
 VISITOR_MAC = "02:00:00:78:02:01"
 VISITOR_ADDRESSES = dict(zip(testbed.ADDRESSES, ["10.78.0.240", "fd78::240"], strict=True))
 STALE = b"from the former holder. "
-# This fits into the gateway's socket, but not into the visitor's.
-DOWNLOAD = b"x" * 12_000
 # The kernel must neither give up on a neighbour while the test runs, nor be slow to ask again.
 PATIENT_RESOLUTION = [
     f"net.{family}.neigh.eth0.{setting}"
@@ -43,8 +41,6 @@ class Backend(BaseHTTPRequestHandler):
             self.server.is_repeated.set()
             self.server.may_respond.wait(testbed.LIMIT_SECONDS)
         body = STALE * 20 if is_stale else b"fresh"
-        if self.path == "/download":
-            body = DOWNLOAD
         length = len(body) + (self.path == "/stream")
         self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (length, body))
 
@@ -180,28 +176,6 @@ def check_delayed_response(cluster, backend, options):
         receive_response(connection)
 
 
-def check_closing_download(cluster):
-    """No other node can have rebuilt this connection, although its closed socket does not show that."""
-    address = testbed.ADDRESSES[0]
-    former = cluster.holders()[address]
-    machine, others = f"gw{former}", [n for n in cluster.nodes if n != former]
-    with inside(VISITOR, socket.socket) as connection:
-        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
-        connection.settimeout(testbed.LIMIT_SECONDS)
-        connection.connect((address, testbed.PORT))
-        send_request(connection, "/download", closes=True)
-        sockets = f"ss -Htne state fin-wait-1 dport = :{connection.getsockname()[1]}"
-        cluster.wait_until("the socket is closed", lambda: " ino:0 " in on(machine, sockets))
-        partition = links.partition(machine)
-        cluster.wait_until("another holder", lambda: (cluster.holders() or {}).get(address) in others)
-        second = cluster.holders()[address]
-        (third,) = set(others) - {second}
-        cluster.order(second, "leader", "transfer", "--to", f"gw{third}")
-        partition.repair()
-        received = b"".join(iter(lambda: connection.recv(1 << 16), b""))
-        check("a closing download survives two moves", holds=received.endswith(DOWNLOAD))
-
-
 def next_frame(packets, text):
     packets.settimeout(testbed.LIMIT_SECONDS)
     return next(frame for frame in iter(lambda: packets.recv(1 << 16), b"") if text in frame)
@@ -215,7 +189,6 @@ def main():
     parser.add_argument("--close", action="store_true", help="leave the response in a socket that no process has")
     parser.add_argument("--kill", action="store_true", help="restart the former holder's gateway before it returns")
     parser.add_argument("--delayed", action="store_true", help="let the network deliver the response late")
-    parser.add_argument("--download", action="store_true", help="check that a response that is not stale continues")
     options = parser.parse_args()
     enter_namespaces(or_skip="stale segments")
     network = testbed.DualStackNetwork(3)
@@ -233,8 +206,6 @@ def main():
         cluster.wait_until_well()
         if options.delayed:
             check_delayed_response(cluster, backend, options)
-        elif options.download:
-            check_closing_download(cluster)
         else:
             check_takeover(cluster, options)
 

@@ -136,6 +136,15 @@ struct ConnectionMigrationSetup {
             return policy
         }
 
+        var plainHTTPPorts: ServedPorts {
+            var ports: ServedPorts = []
+            for listener in dataPlane.configuration?.listeners ?? []
+            where listener.tls == nil && listener.forwarding == nil {
+                ports.insert(listener.ports, on: listener.addresses)
+            }
+            return ports
+        }
+
         func acceptsKeys(_ node: NodeID) -> Bool? {
             guard cluster.current?.lastReports[node]?.reportExtension.forwarding != nil else { return nil }
             return raft.obstacleToMovingTLS(to: node, cluster) == nil

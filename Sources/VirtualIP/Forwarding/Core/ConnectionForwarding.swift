@@ -145,7 +145,9 @@ package struct ConnectionForwarding {
     private func ordered(_ actions: [Action]) -> [Action] {
         func rank(_ action: Action) -> Int {
             switch action {
-            case .setDrain, .adopt, .discard, .erase: 0
+            // A worker cannot drop a connection that it is detaching for a drain.
+            case .setDrain(let drain): drain.addresses.isEmpty ? 0 : 3
+            case .adopt, .discard, .erase: 0
             case .resume: 1
             case .abort, .drop: 2
             case .changeFlows: 3

@@ -15,6 +15,7 @@ private let address = IPAddress("10.0.0.100")!
     private var halfOpen: Set<TCPFlow> = []
     private var now = Instant.zero + .seconds(1)
     private var drops: [ConnectionSelection] = []
+    private var dropsBeforeDrain: [ConnectionSelection]?
     private var obstacles: [ConnectionForwarding.MoveObstacle?] = []
     private var losesCommits = false
     private var offLink: [Set<TCPFlow>] = [[], []]
@@ -98,6 +99,7 @@ private let address = IPAddress("10.0.0.100")!
                     forwarded[index] = forwarded[index].subtracting(removed).union(added)
                 case .reportMove(_, let obstacle): obstacles.append(obstacle)
                 case .drop(let selection): drops.append(selection)
+                case .setDrain(let drain) where !drain.addresses.isEmpty: dropsBeforeDrain = dropsBeforeDrain ?? drops
                 default: break
                 }
             }
@@ -283,6 +285,14 @@ private let address = IPAddress("10.0.0.100")!
         #expect(rules[0]?.isSuspended == true)
         gain(on: 0)
         #expect(rules[0]?.isSuspended == false && drops == [] && resets == [])
+    }
+
+    @Test mutating func staleCopiesAreDroppedBeforeTheyCanMigrate() {
+        sockets[0] = [Self.flow(1)]
+        handle(.held([]), on: 0)
+        gain(on: 1)
+        pass(milliseconds: 100)
+        #expect(dropsBeforeDrain == [.rebuildable(address, among: sockets[0])])
     }
 
     @Test mutating func resumedConnectionsThatAMissedSuccessorCouldRebuildEnd() {

@@ -80,7 +80,7 @@ extension Raft {
     mutating func handleAppendRequest(_ request: AppendRequest, from sender: NodeID) {
         guard acceptLeader(of: request.term, sender), request.isWellFormed else { return }
         if firstLeaderCommit == nil { firstLeaderCommit = request.commit }
-        guard divergedThrough == nil else { return }
+        if hasDivergedFromLeader { return }
         guard !contradictsCommit(request) else { return following.hasDiverged = true }
         var previous = request.previous
         var entries = request.entries[...]
@@ -100,7 +100,6 @@ extension Raft {
             entries = entries.prefix { entry in entry.index <= request.commit || log.contains(entry.position) }
         }
         guard store(entries) else { return }
-        if !entries.isEmpty { following.hasDiverged = false }
         let matched = LogIndex(previous.index.number + UInt64(entries.count))
         following.matched = max(following.matched, matched)
         commit(through: min(request.commit, following.matched))
@@ -109,7 +108,7 @@ extension Raft {
         following.pendingAcknowledgement = max(following.pendingAcknowledgement ?? .zero, following.matched)
     }
 
-    package var hasDivergedFromLeader: Bool { following.hasDiverged || divergedThrough != nil && leadership == nil }
+    package var hasDivergedFromLeader: Bool { following.hasDiverged || divergedThrough != nil }
 
     /// This happens only if the data of other voters was rolled back. Appending would splice two histories.
     private func contradictsCommit(_ request: AppendRequest) -> Bool {

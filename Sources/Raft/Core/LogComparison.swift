@@ -26,11 +26,9 @@ package struct LogComparison: Sendable {
             // A checksum must not delay a failover, but a node that refuses entries may have to commit the new leader's.
             schedule(raft, by: raft.divergedThrough == nil ? now + Self.retryInterval : now)
         }
-        if raft.role == .leader {
-            // After `force-new-cluster`, this node's log is the right one.
-            if raft.divergedThrough != nil, raft.membership.allVoters == [raft.id] { raft.divergedThrough = nil }
-            end = raft.divergedThrough ?? raft.last.index
-        }
+        if raft.following.hasDiverged, raft.divergedThrough == nil { schedule(raft, by: now + Self.retryInterval) }
+        // A node that has diverged leads only after `force-new-cluster`, which makes its log the right one.
+        if raft.role == .leader { (end, raft.divergedThrough) = (raft.last.index, nil) }
         guard let due = nextQuery, now >= due, let leader = raft.leader, leader != raft.id else { return nil }
         nextQuery = now + Self.retryInterval
         return (.query(term, raft.log.checksumRange(through: min(end, raft.commit))), leader)
@@ -48,7 +46,11 @@ package struct LogComparison: Sendable {
         switch message {
         case .query(let term, let range):
             guard term == raft.term, raft.role == .leader else { return nil }
-            guard range.last <= raft.last.index else { return .reply(term, range, checksum: nil) }
+            guard range.last <= raft.last.index else {
+                return .reply(term, LogRange(after: raft.commit, through: raft.commit), checksum: nil)
+            }
+            // Only a history that a majority follows in this term is a reason for a node to stand back.
+            guard range.last <= raft.commit, raft.log.term(at: raft.commit) == term else { return nil }
             var common: LogRange = raft.log.checksumRange(through: range.last)
             common.previous = max(common.previous, range.previous)
             return .reply(term, common, checksum: raft.log.checksum(of: common))
@@ -61,12 +63,17 @@ package struct LogComparison: Sendable {
 
     private mutating func compare(_ range: LogRange, with checksum: UInt32?, _ raft: inout Raft) {
         guard range.last <= min(end, raft.commit) else { return }
+        guard let checksum else {
+            // If the leader has only lost entries, this node may yet win an election and restore them.
+            raft.following.hasDiverged = true
+            return (end, nextQuery) = (range.last, .zero)
+        }
         // After a compaction, the next query asks for less.
-        guard checksum == nil || range.previous >= raft.log.checksumRange(through: range.last).previous else { return }
-        if checksum == nil || checksum != raft.log.checksum(of: range) {
+        guard range.previous >= raft.log.checksumRange(through: range.last).previous else { return }
+        if checksum != raft.log.checksum(of: range) {
             (raft.divergedThrough, nextQuery) = (range.last, nil)
         } else if range.last == min(end, raft.last.index) {
-            if range.previous < range.last { raft.divergedThrough = nil }
+            if range.previous < range.last, range.last == raft.divergedThrough { raft.divergedThrough = nil }
             nextQuery = nil
         }
     }

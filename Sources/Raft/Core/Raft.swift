@@ -38,8 +38,8 @@ package struct Raft: Hashable, Sendable {
     /// The known leader of the current term. It is this node's ID if and only if `leadership` is set.
     var leader: NodeID?
     var following: FollowerState
-    /// The end of the entries that a `LogComparison` has found to differ from the leader's. While it is set, the node
-    /// keeps its data, and accepts neither entries nor snapshots.
+    /// Set if this node and a leader have committed different entries at or before this index. The node then keeps its
+    /// data, accepts neither entries nor snapshots, and does not campaign.
     package var divergedThrough: LogIndex?
     /// The election in progress. It is never set together with `leadership`. A candidate or leader has always voted for
     /// itself.

@@ -125,6 +125,7 @@ extension Raft {
         writes.recordLogReset(from: snapshot)
         commit = snapshot.index
         applying = snapshot.index
+        following.hasDiverged = false
         following.matched = snapshot.index
         following.pendingAcknowledgement = snapshot.index
         didApply(through: snapshot.index, at: now)

@@ -4,7 +4,8 @@ import Posix
 package enum LogComparisonMessage: Equatable, Sendable {
     /// A follower has committed these entries.
     case query(Term, LogRange)
-    /// The range is the part that the leader still has. Without a checksum, its log ends too early.
+    /// The range is the part that the leader still has. Without a checksum, its log ends too early, and the
+    /// range ends at its commit index.
     case reply(Term, LogRange, checksum: UInt32?)
 
     private static let queryKind: UInt8 = 0xC7

@@ -54,9 +54,10 @@ import Testing
         revertMajority(lost: [2, 3], new: new)
         let last = cluster[3].last
         reconnect()
-        try compare()
+        for _ in 0..<2 { try compare() }
         #expect(cluster[3].hasDivergedFromLeader)
         commit([6, 7, 8])
+        for _ in 0..<2 { try compare(after: .seconds(2)) }
         cluster.run(.seconds(1), ticking: [NodeID(1)])
         #expect(cluster[3].last == last && cluster[3].hasDivergedFromLeader)
     }
@@ -110,18 +111,45 @@ import Testing
         #expect(try compare(after: .seconds(1)))
     }
 
-    @Test mutating func aLeaderWithTheSameEntriesIsFollowedAgain() throws {
+    @Test mutating func aLeaderThatHasOnlyLostEntriesIsReplaced() throws {
+        let snapshot = cluster[1]
+        commit([2, 3])
+        cluster[1] = snapshot
+        commit([9])
+        reconnect()
+        for _ in 0..<2 { try compare() }
+        try #require(cluster[3].hasDivergedFromLeader)
+        cluster.isolate(1)
+        cluster.run(.seconds(1), ticking: [NodeID(3)])
+        let id = cluster.propose(at: 3)
+        #expect(cluster.hasApplied(id, at: 2) && !cluster[2].hasDivergedFromLeader)
+    }
+
+    @Test mutating func aLeaderThatNobodyFollowsKeepsNobodyFromLeading() throws {
         let snapshot = cluster[1]
         commit([2])
         cluster[1] = snapshot
-        reconnect()
-        try compare()
-        try #require(cluster[3].hasDivergedFromLeader)
         cluster.isolate(1)
-        cluster.run(.seconds(1), ticking: [NodeID(2)])
+        commit([9, 8])
+        reconnect()
+        #expect(try compare())
+        #expect(cluster[3].divergedThrough == nil)
+    }
+
+    @Test mutating func aLongerLogThatHasDivergedWinsNoElection() throws {
+        revertMajority(lost: [2, 3, 4], new: [9])
+        reconnect()
+        for _ in 0..<2 { try compare() }
+        let last = cluster[2].last
+        cluster.isolate(1)
+        cluster.run(.seconds(1))
+        #expect(cluster[3].role == .follower && cluster[2].last == last)
+    }
+
+    @Test mutating func aLeaderWithTheSameEntriesIsFollowedAgain() throws {
+        cluster[3].divergedThrough = cluster[3].commit
         try compare()
-        cluster.run(.seconds(1), ticking: [NodeID(2)])
-        let id = cluster.propose(at: 2)
+        let id = cluster.propose(at: 1)
         #expect(cluster.hasApplied(id, at: 3) && !cluster[3].hasDivergedFromLeader)
     }
 

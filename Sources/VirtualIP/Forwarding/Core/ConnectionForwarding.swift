@@ -281,7 +281,9 @@ package struct ConnectionForwarding {
             guard let index = index(of: report.address) else { return }
             macs[report.address, default: [:]][node] = report.mac
             if report.role == .holder { owned[index].didSeeHolder(node, at: now, &actions) }
-            if forwarded[index].revealsMissedTenure(report, of: node) { owned[index].didMissSuccessor(&actions) }
+            if forwarded[index].revealsMissedTenure(report, of: node) {
+                owned[index].didMissSuccessor(at: now, &actions)
+            }
             forwarded[index].handle(report, from: node, conditions, &actions)
         case .reply(let reply):
             guard let index = index(of: reply.address) else { return }

@@ -240,9 +240,12 @@ struct OwnedConnections {
         if let node, needsGrant, node != holder?.node { streams[node]?.nextAt = .zero }
     }
 
-    /// A copy that is behind its client would give it neither data nor a reset.
-    mutating func didMissSuccessor(_ actions: inout [Action]) {
-        if !resumedFlows.isEmpty { actions.append(.drop(.rebuildable(address, among: resumedFlows))) }
+    /// A copy that is behind its client would give it neither data nor a reset. Late news drops nothing, because most
+    /// connections that are left by then work.
+    mutating func didMissSuccessor(at now: Instant, _ actions: inout [Action]) {
+        if !resumedFlows.isEmpty, now <= stateSince + Self.grantTimeout {
+            actions.append(.drop(.rebuildable(address, among: resumedFlows)))
+        }
         resumedFlows = []
     }
 

@@ -309,6 +309,19 @@ private let address = IPAddress("10.0.0.100")!
         #expect(forwarded[0] == [])
     }
 
+    @Test mutating func aSuccessorThatReturnsMuchLaterEndsNoConnection() {
+        sockets = [[Self.flow(1), Self.flow(2)], [Self.flow(1)]]
+        handle(.held([]), on: 0)
+        delays = [.seconds(60), .seconds(60)]
+        gain(on: 1)
+        pass(milliseconds: 200)
+        gain(on: 0)
+        pass(milliseconds: 11_000)
+        delays = [.zero, .zero]
+        handle(.held([]), on: 1)
+        #expect(!drops.contains(.rebuildable(address, among: sockets[0])))
+    }
+
     @Test mutating func rebuiltConnectionOutlastsALapseAndTheReturnOfItsFirstNode() {
         sockets = [[Self.flow(1)], [Self.flow(1)]]
         gain(on: 1)

@@ -35,11 +35,7 @@ package enum VotePolicy: Hashable, Sendable {
 extension Raft {
     /// Whether this node may start an election. A removed voter may do so until it knows that its removal is committed,
     /// because the others may need its log to commit that entry (Raft thesis section 4.2.2).
-    /// A node whose log has diverged would append its entries to the others' history.
-    var mayCampaign: Bool {
-        log.includesVoter(id: id, since: commit) && votePolicy == .unrestricted
-            && (divergedThrough == nil || membership.allVoters == [id])
-    }
+    var mayCampaign: Bool { log.includesVoter(id: id, since: commit) && votePolicy == .unrestricted }
 
     package mutating func setVotePolicy(_ policy: VotePolicy) {
         votePolicy = policy

@@ -27,7 +27,7 @@ package struct LogComparison: Sendable {
             schedule(raft, by: raft.divergedThrough == nil ? now + Self.retryInterval : now)
         }
         if raft.following.hasDiverged, raft.divergedThrough == nil { schedule(raft, by: now + Self.retryInterval) }
-        // A node that has diverged leads only after `force-new-cluster`, which makes its log the right one.
+        // A leader's log is the right one, as after `force-new-cluster`.
         if raft.role == .leader { (end, raft.divergedThrough) = (raft.last.index, nil) }
         guard let due = nextQuery, now >= due, let leader = raft.leader, leader != raft.id else { return nil }
         nextQuery = now + Self.retryInterval
@@ -72,9 +72,49 @@ package struct LogComparison: Sendable {
         guard range.previous >= raft.log.checksumRange(through: range.last).previous else { return }
         if checksum != raft.log.checksum(of: range) {
             (raft.divergedThrough, nextQuery) = (range.last, nil)
+            // The others may have committed the leader's entries since they connected.
+            for peer in raft.membership.allVoters { raft.conflicts[peer] = range.last }
         } else if range.last == min(end, raft.last.index) {
-            if range.previous < range.last, range.last == raft.divergedThrough { raft.divergedThrough = nil }
+            if range.previous < range.last, range.last == raft.divergedThrough {
+                (raft.divergedThrough, raft.conflicts) = (nil, [:])
+            }
             nextQuery = nil
+        }
+    }
+}
+
+/// A checksum of a node's newest committed entries, which it sends first on each control connection.
+package struct LogSummary: Equatable, Sendable {
+    package var range: LogRange
+    package var checksum: UInt32
+
+    package init(_ range: LogRange, checksum: UInt32) { (self.range, self.checksum) = (range, checksum) }
+}
+
+/// Nodes with different histories must not elect each other, or the winner would append its entries to the other's log.
+/// Only the node that has committed more can tell, which suffices because it also ignores the other's votes.
+extension Raft {
+    package var logSummary: LogSummary {
+        let range: LogRange = log.checksumRange(through: commit)
+        return LogSummary(range, checksum: log.checksum(of: range))
+    }
+
+    package mutating func compare(_ summary: LogSummary, of peer: NodeID) {
+        let range: LogRange = summary.range
+        let isComparable: Bool =
+            range.last <= commit && range.previous >= log.checksumRange(through: range.last).previous
+        conflicts[peer] = isComparable && log.checksum(of: range) != summary.checksum ? range.last : nil
+    }
+
+    /// A conflict ends with the compaction of its entries, because a snapshot replaces a log instead of extending it.
+    func isVoteAcrossConflict(_ message: RaftMessage, from sender: NodeID) -> Bool {
+        guard let index = conflicts[sender], index > log.base.index else { return false }
+        switch message {
+        case .preVoteRequest, .preVoteReply, .voteRequest, .voteReply: return true
+        case .heartbeat, .heartbeatReply, .appendRequest, .appendReply, .snapshotChunk, .snapshotReply, .newerTerm,
+            .leaseReleased, .timeoutNow, .longLeaseRequest, .longLeaseGrant, .proposal, .proposalRefused, .readRequest,
+            .readReply:
+            return false
         }
     }
 }

@@ -39,8 +39,10 @@ package struct Raft: Hashable, Sendable {
     var leader: NodeID?
     var following: FollowerState
     /// Set if this node and a leader have committed different entries at or before this index. The node then keeps its
-    /// data, accepts neither entries nor snapshots, and does not campaign.
+    /// data, and accepts neither entries nor snapshots.
     package var divergedThrough: LogIndex?
+    /// The peers that have committed other entries than this node, at or before these indexes.
+    var conflicts: [NodeID: LogIndex] = [:]
     /// The election in progress. It is never set together with `leadership`. A candidate or leader has always voted for
     /// itself.
     var campaign: ElectionCampaign?
@@ -163,6 +165,7 @@ package struct Raft: Hashable, Sendable {
     package mutating func step(_ message: RaftMessage, from sender: NodeID, at now: Instant) {
         advanceClock(to: now)
         guard sender != id, checkPlausibility(message, from: sender) else { return }
+        if isVoteAcrossConflict(message, from: sender) { return }
         if let term = message.adoptedTerm, term > self.term { becomeFollower(in: term, of: nil) }
         switch message {
         case .preVoteRequest(let request): handlePreVoteRequest(request, from: sender)

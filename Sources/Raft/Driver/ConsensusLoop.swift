@@ -124,6 +124,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         proposals = PendingProposals(node: options.id, boot: boot)
         reads = PendingLinearizableReads(boot: boot)
         successorDisks = SuccessorDiskProbe(options.timing)
+        transport.summarizeLog = { [unowned heartbeatLoop] in heartbeatLoop.raft.logSummary }
         transport.connect(to: options.peers)
     }
 
@@ -336,6 +337,7 @@ final class ConsensusLoop<Host: RaftApplication> {
             case .timing(let timing, let peer):
                 raft.setTiming(timing, of: peer, at: now)
                 logComparison.recordConnection(raft)
+            case .logSummary(let summary, let peer): raft.compare(summary, of: peer)
             case .logComparison(let message, let sender):
                 if let reply = logComparison.handle(message, from: sender, &raft) {
                     transport.send(peerMessage: reply.encoded(), to: sender)

@@ -8,6 +8,8 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
     package var last: LogIndex
     /// Nil if the sender is an older version.
     package var timing: LeaseTiming?
+    /// Nil on the bulk lane, or if the sender is an older version. It is sent only after a timing.
+    package var summary: LogSummary?
 
     /// The first byte of the message, which distinguishes it from the application's messages between nodes.
     private static let kind: UInt8 = 0xC5
@@ -27,7 +29,12 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         writer.write(history.count)
         writer.write(UInt32(history.marks.count))
         for mark in history.marks { writer.write(mark) }
-        if let timing { writer.write(timing) }
+        guard let timing else { return writer.bytes }
+        writer.write(timing)
+        if let summary {
+            writer.write(summary.range)
+            writer.write(summary.checksum)
+        }
         return writer.bytes
     }
 
@@ -44,6 +51,9 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         var marks: [UInt64] = []
         for _ in 0..<markCount { marks.append(try reader.read(UInt64.self)) }
         if reader.remaining > 0 { timing = try LeaseTiming(from: &reader) }
+        if reader.remaining > 0 {
+            summary = LogSummary(try reader.readLogRange(), checksum: try reader.read(UInt32.self))
+        }
         // Ignore trailing bytes, because a later version may add fields.
         history = NodeStartHistory(marks: marks, count: count)
     }

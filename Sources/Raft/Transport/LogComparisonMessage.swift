@@ -16,8 +16,7 @@ package enum LogComparisonMessage: Equatable, Sendable {
         func writeHeader(_ kind: UInt8, _ term: Term, _ range: LogRange) {
             writer.write(kind)
             writer.write(term)
-            writer.write(range.previous)
-            writer.write(range.last)
+            writer.write(range)
         }
         switch self {
         case .query(let term, let range): writeHeader(Self.queryKind, term, range)
@@ -34,10 +33,7 @@ package enum LogComparisonMessage: Equatable, Sendable {
         guard bytes.first == Self.queryKind || bytes.first == Self.replyKind else { return nil }
         var reader: BinaryReader = BinaryReader(bytes, in: 1..<bytes.count)
         let term: Term = try reader.readTerm()
-        let range: LogRange = LogRange(after: try reader.readLogIndex(), through: try reader.readLogIndex())
-        guard range.previous <= range.last else {
-            throw .unexpected(at: reader.offset - 8, expected: "a last index that is not before the range's start")
-        }
+        let range: LogRange = try reader.readLogRange()
         if bytes.first == Self.queryKind {
             self = .query(term, range)
         } else {
@@ -45,5 +41,22 @@ package enum LogComparisonMessage: Equatable, Sendable {
             let checksum: UInt32 = try reader.read(UInt32.self)
             self = .reply(term, range, checksum: hasChecksum ? checksum : nil)
         }
+    }
+}
+
+extension BinaryWriter {
+    mutating func write(_ range: LogRange) {
+        write(range.previous)
+        write(range.last)
+    }
+}
+
+extension BinaryReader {
+    mutating func readLogRange() throws(BinaryDecodingError) -> LogRange {
+        let range: LogRange = LogRange(after: try readLogIndex(), through: try readLogIndex())
+        guard range.previous <= range.last else {
+            throw .unexpected(at: offset - 8, expected: "a last index that is not before the range's start")
+        }
+        return range
     }
 }

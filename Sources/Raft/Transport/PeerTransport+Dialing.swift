@@ -112,7 +112,8 @@ extension PeerTransport {
         openedCount += 1
         links[peer]!.needsInfo = true
         needsInfo = true
-        let history = NodeStartHistoryMessage(history: local.starts, last: lastLogIndex, timing: local.timing)
+        var history = NodeStartHistoryMessage(history: local.starts, last: lastLogIndex, timing: local.timing)
+        if lane == .control { history.summary = summarizeLog() }
         connection.stopHolding(after: local.starts.marks.isEmpty ? nil : .peerMessage(history.encoded()))
         flush(connection, at: now)
         if connection.isRemoved { return }

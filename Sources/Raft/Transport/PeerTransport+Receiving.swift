@@ -248,6 +248,7 @@ extension PeerTransport {
             closeConnections(replacedBy: connection) { _ in true }
             links[peer]?.selector.recordInboundConnection(from: connection.address.ip)
             if local.timing != nil { events.append(.timing(message.timing, of: peer)) }
+            if let summary = message.summary { events.append(.logSummary(summary, of: peer)) }
         } catch { refuse(connection, "protocol error: \(error)", at: now) }
         return true
     }

@@ -35,6 +35,8 @@ package final class PeerTransport {
         /// The timing of a peer, before any message on its new connection. Older versions announce none.
         case timing(LeaseTiming?, of: NodeID)
         case peerMessage([UInt8], from: NodeID)
+        /// Like the timing, this comes before any message on the connection.
+        case logSummary(LogSummary, of: NodeID)
         case logComparison(LogComparisonMessage, from: NodeID)
         /// A connection to the Raft port that is meant for the application rather than for consensus, such as a peer
         /// cache fetch (see `NonRaftConnectionPreface`). The receiver owns the descriptor.
@@ -76,6 +78,7 @@ package final class PeerTransport {
     /// The last index of the local log. It is sent on each new outbound connection, so that the peer can detect a
     /// rolled-back data directory.
     package var lastLogIndex = LogIndex.zero
+    var summarizeLog: () -> LogSummary? = { nil }
     var links: [NodeID: PeerLink] = [:]
     /// The total number of outbound connections to peers opened so far, counting both control and bulk connections.
     var openedCount: UInt64 = 0

@@ -143,7 +143,24 @@ import Testing
         let last = cluster[2].last
         cluster.isolate(1)
         cluster.run(.seconds(1))
-        #expect(cluster[3].role == .follower && cluster[2].last == last)
+        #expect(cluster[3].role != .leader && cluster[2].last == last)
+    }
+
+    /// Each pair has a longer log on another side.
+    @Test(arguments: [([2, 3, 4], [9]), ([2], [9, 8, 7])] as [([UInt8], [UInt8])])
+    mutating func nodesWithDifferentHistoriesDoNotElectEachOther(lost: [UInt8], new: [UInt8]) throws {
+        revertMajority(lost: lost, new: new)
+        for (node, peer) in [(2, 3), (3, 2), (1, 2), (2, 1)] as [(UInt64, UInt64)] {
+            var sent = NodeStartHistoryMessage(history: NodeStartHistory(), last: .zero, timing: LeaseTiming(.lan))
+            sent.summary = cluster[peer].logSummary
+            let summary = try #require(try NodeStartHistoryMessage(sent.encoded())?.summary)
+            cluster[node].compare(summary, of: NodeID(peer))
+        }
+        cluster.isolate(1)
+        cluster.run(.seconds(1))
+        #expect(cluster[2].role != .leader && cluster[3].role != .leader)
+        cluster.isolate(3)
+        #expect(cluster.electAny() != nil)
     }
 
     @Test mutating func aLeaderWithTheSameEntriesIsFollowedAgain() throws {

@@ -49,7 +49,7 @@ package struct LogComparison: Sendable {
             guard range.last <= raft.last.index else {
                 return .reply(term, LogRange(after: raft.commit, through: raft.commit), checksum: nil)
             }
-            // Only a history that a majority follows in this term is a reason for a node to stand back.
+            // Only a history that a majority follows in this term is a reason to count as diverged.
             guard range.last <= raft.commit, raft.log.term(at: raft.commit) == term else { return nil }
             var common: LogRange = raft.log.checksumRange(through: range.last)
             common.previous = max(common.previous, range.previous)
@@ -80,70 +80,5 @@ package struct LogComparison: Sendable {
             }
             nextQuery = nil
         }
-    }
-}
-
-/// A checksum of a node's newest committed entries, which it sends first on each control connection.
-package struct LogSummary: Equatable, Sendable {
-    package var range: LogRange
-    package var checksum: UInt32
-
-    package init(_ range: LogRange, checksum: UInt32) { (self.range, self.checksum) = (range, checksum) }
-}
-
-/// Nodes with different histories must not elect each other, or the winner would append its entries to the other's log.
-/// Only the node that has committed more can tell, which suffices because it also ignores the other's votes.
-extension Raft {
-    package var logSummary: LogSummary {
-        let range: LogRange = log.checksumRange(through: commit)
-        return LogSummary(range, checksum: log.checksum(of: range))
-    }
-
-    package mutating func compare(_ summary: LogSummary, of peer: NodeID) {
-        let range: LogRange = summary.range
-        let isComparable: Bool =
-            range.last <= commit && range.previous >= log.checksumRange(through: range.last).previous
-        conflicts[peer] = isComparable && log.checksum(of: range) != summary.checksum ? range.last : nil
-    }
-
-    /// A conflict ends with the compaction of its entries, because a snapshot replaces a log instead of extending it.
-    func isVoteAcrossConflict(_ message: RaftMessage, from sender: NodeID) -> Bool {
-        guard let index = conflicts[sender], index > log.base.index else { return false }
-        switch message {
-        case .preVoteRequest, .preVoteReply, .voteRequest, .voteReply: return true
-        case .heartbeat, .heartbeatReply, .appendRequest, .appendReply, .snapshotChunk, .snapshotReply, .newerTerm,
-            .leaseReleased, .timeoutNow, .longLeaseRequest, .longLeaseGrant, .proposal, .proposalRefused, .readRequest,
-            .readReply:
-            return false
-        }
-    }
-}
-
-/// The entries after `previous`, up to and including `last`.
-package struct LogRange: Equatable, Sendable {
-    package var previous: LogIndex
-    package var last: LogIndex
-
-    package init(after previous: LogIndex, through last: LogIndex) { (self.previous, self.last) = (previous, last) }
-}
-
-extension RaftLog {
-    /// This keeps a checksum to about a millisecond on the consensus thread.
-    private static let maxChecksumBytes: Int = 256 << 10
-
-    /// Returns the entries that a checksum through `index` covers. There are none if that entry has been compacted.
-    fileprivate func checksumRange(through index: LogIndex) -> LogRange {
-        var (previous, bytes): (LogIndex, Int) = (index, 0)
-        while bytes < Self.maxChecksumBytes, let entry = entry(at: previous) {
-            bytes += entry.size
-            previous = previous.previous
-        }
-        return LogRange(after: previous, through: index)
-    }
-
-    fileprivate func checksum(of range: LogRange) -> UInt32 {
-        var writer: BinaryWriter = BinaryWriter()
-        for entry in entries(range.previous.next, through: range.last) { writer.write(entry) }
-        return Checksum.of(writer.bytes)
     }
 }

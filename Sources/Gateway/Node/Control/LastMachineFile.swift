@@ -29,9 +29,11 @@ struct LastMachineFile {
         guard now >= nextCheck, let status = context.raft.status, status.raft.hasQuorum else { return }
         nextCheck = now + Self.interval
         guard let own = try? Self.raftAddress(of: context.configuration, status.peers),
-            let current = MachineIdentity(own), current != saved ?? load()
+            let current = MachineIdentity(own)
         else { return }
+        let previous: MachineIdentity? = saved ?? load()
         saved = current
+        if current == previous { return }
         let file: ChecksummedTextFile = ChecksummedTextFile(
             title: Self.title,
             lines: [.init(key: "address", value: "\(current.address)"), .init(key: "mac", value: current.mac)])

@@ -34,6 +34,7 @@ struct BatchMigration {
     private var retryAt = Instant.zero
     private var repeatCommitAt = Instant.distantFuture
     private var incoming: [Import] = []
+    private var lastAdopted: [NodeID: UInt64] = [:]
 
     init(firstID: UInt64) { nextID = firstID }
 
@@ -105,8 +106,13 @@ struct BatchMigration {
 
     /// Returns the connections that this node serves from now on.
     mutating func handleCommit(_ id: UInt64, from node: NodeID) -> Import? {
-        incoming.firstIndex { $0.batch.id == id && $0.batch.peer == node }.map { incoming.remove(at: $0) }
+        guard let index = incoming.firstIndex(where: { $0.batch.id == id && $0.batch.peer == node }) else { return nil }
+        lastAdopted[node] = id
+        return incoming.remove(at: index)
     }
+
+    /// An owner that has missed the confirmation repeats its commit, and serves no released connection meanwhile.
+    func hasAdopted(_ id: UInt64, from node: NodeID) -> Bool { lastAdopted[node] == id }
 
     mutating func discard(where isObsolete: (Batch) -> Bool, _ actions: inout [Action]) {
         actions += incoming.map(\.batch).filter(isObsolete).map(Action.discard)

@@ -295,6 +295,8 @@ package struct ConnectionForwarding {
         case .batchReply(let id, let isAccepted):
             batches.handleReply(id, isAccepted: isAccepted, from: node, at: now, &actions)
         case .batchAborted(let id): batches.discard(where: { $0.id == id && $0.peer == node }, &actions)
+        case .batchCommitted(let id) where batches.hasAdopted(id, from: node):
+            actions.append(.send(.batchAdopted(id), to: node))
         case .batchCommitted(let id):
             guard let commit = batches.handleCommit(id, from: node), let index = index(of: commit.batch.address)
             else { return }

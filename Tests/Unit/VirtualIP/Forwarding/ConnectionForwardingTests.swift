@@ -18,6 +18,9 @@ private let address = IPAddress("10.0.0.100")!
     private var dropsBeforeDrain: [ConnectionSelection]?
     private var obstacles: [ConnectionForwarding.MoveObstacle?] = []
     private var losesCommits = false
+    private var losesConfirmations = false
+    /// For each batch that its owner has finished, whether the holder had confirmed it.
+    private var finishedExports: [Bool] = []
     private var offLink: [Set<TCPFlow>] = [[], []]
     private var aborted: Set<TCPFlow> = []
     private var resets: Set<TCPFlow> = []
@@ -78,6 +81,8 @@ private let address = IPAddress("10.0.0.100")!
             for action in nodes[index].turn([event], conditions(of: index)) {
                 switch action {
                 case .send(.batchCommitted, _) where losesCommits: break
+                case .send(.batchAdopted, _) where losesConfirmations: break
+                case .finishExport(_, let holder): finishedExports.append(holder != nil)
                 case .send(_, let node) where silentPeers.contains(node): break
                 case .send(let message, _) where delays[index] > .zero:
                     delayed.append((.message(message, from: ids[index]), 1 - index, now + delays[index]))
@@ -173,6 +178,16 @@ private let address = IPAddress("10.0.0.100")!
         losesCommits = false
         pass(milliseconds: 200)
         #expect(adoptions == [afterLossOfAddress])
+    }
+
+    @Test mutating func lostConfirmationOfABatchIsRepeated() {
+        makeOwner()
+        losesConfirmations = true
+        handle(.released(address), on: 0)
+        #expect(adoptions == [false] && finishedExports == [])
+        losesConfirmations = false
+        pass(milliseconds: 60)
+        #expect(adoptions == [false] && finishedExports == [true])
     }
 
     private mutating func makeOwner() {

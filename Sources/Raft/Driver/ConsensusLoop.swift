@@ -272,8 +272,10 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .perform(let body): body(host)
         case .inspect(let body): body(host, raft.status, raft.unappliedEntries)
         case .publish(let info): transport.publish(info: info)
-        case .peerMessage(let payload, let peer, let requiresTLS):
+        case .peerMessage(let payload, let peer, let requiresTLS, nil):
             transport.send(peerMessage: payload, to: peer, requiresTLS: requiresTLS)
+        case .peerMessage(let payload, let peer, let requiresTLS, let series?):
+            transport.send(peerMessage: payload, to: peer, requiresTLS: requiresTLS, series: series)
         case .connect(let peers, let removed):
             transport.connect(to: peers, removed: removed)
             raft.forgetTimings(of: removed)

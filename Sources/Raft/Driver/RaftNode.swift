@@ -19,7 +19,7 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
         case perform(@Sendable (Host) -> Void)
         case inspect(@Sendable (Host, RaftCoreStatus, _ unapplied: [LogEntry]) -> Void)
         case publish([UInt8])
-        case peerMessage([UInt8], NodeID, requiresTLS: Bool)
+        case peerMessage([UInt8], NodeID, requiresTLS: Bool, series: UInt64?)
         case connect([PeerAddress], removed: Set<NodeID>)
         case secure(PeerSecurityUpdate)
         case setVotePolicy(VotePolicy)
@@ -132,8 +132,11 @@ package final class RaftNode<Host: RaftApplication>: Sendable {
     /// Sends a message of at most `PeerFrameBody.maxPeerMessageBytes` to the application (`RaftApplication`) on one
     /// peer. Messages arrive in order, but one may be lost along with all that follow it until the nodes reconnect.
     /// With `requiresTLS`, the message is dropped if the connection is not encrypted.
-    package func send(peerMessage: [UInt8], to peer: NodeID, requiresTLS: Bool = false) {
-        post(.peerMessage(peerMessage, peer, requiresTLS: requiresTLS))
+    ///
+    /// - Parameter series: Identifies messages of which none may arrive without all earlier ones. A peer has one series
+    ///   at a time.
+    package func send(peerMessage: [UInt8], to peer: NodeID, requiresTLS: Bool = false, series: UInt64? = nil) {
+        post(.peerMessage(peerMessage, peer, requiresTLS: requiresTLS, series: series))
     }
 
     package func receiveDatagram(_ message: RaftMessage, from sender: NodeID) { post(.datagram(message, from: sender)) }

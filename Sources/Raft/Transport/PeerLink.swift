@@ -10,6 +10,8 @@ final class PeerLink {
     var packetLoss = MTUBlackHoleDetector()
     var clones = CloneDetector()
     var framesDropped: UInt64 = 0
+    /// The newest series of application messages, and the connection that has taken all of them so far.
+    var series: (id: UInt64, token: UInt64?)?
     /// Whether the newest status data that this node published with `publish(info:)` has yet to be sent to this peer.
     var needsInfo = false
     /// The reason why an outbound connection to the peer was refused, or nil once one is accepted.

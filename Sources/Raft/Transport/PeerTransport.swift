@@ -175,6 +175,17 @@ package final class PeerTransport {
             && send(.peerMessage(peerMessage), to: peer, on: .bulk)
     }
 
+    /// Sends a part of `series`, unless an earlier part was dropped or went out on another connection.
+    @discardableResult
+    package func send(peerMessage: [UInt8], to peer: NodeID, requiresTLS: Bool, series: UInt64) -> Bool {
+        guard let link = links[peer] else { return false }
+        let token: UInt64? = link.bulk.openToken
+        let isIntact: Bool = link.series?.id != series || link.series?.token == token
+        let isQueued: Bool = isIntact && send(peerMessage: peerMessage, to: peer, requiresTLS: requiresTLS)
+        link.series = (series, isQueued ? token : nil)
+        return isQueued
+    }
+
     /// Checks a payload against its size limit and logs an error if it is too large, because the peer would close the
     /// connection.
     private func fits(_ bytes: [UInt8], _ limit: Int) -> Bool {

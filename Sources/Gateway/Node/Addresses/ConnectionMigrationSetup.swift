@@ -104,7 +104,9 @@ struct ConnectionMigrationSetup {
 
         func send(_ message: ConnectionMigrationMessage, to nodes: [NodeID]) {
             let bytes = message.encoded()
-            for node in nodes { raft.send(peerMessage: bytes, to: node, requiresTLS: message.containsKeys) }
+            for node in nodes {
+                raft.send(peerMessage: bytes, to: node, requiresTLS: message.containsKeys, series: message.series)
+            }
         }
 
         func adopt(_ connections: [MigratedConnection]) { workers.adoptConnections(connections) }

@@ -38,6 +38,17 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         }
     }
 
+    /// The move of which this is a part. The recipient takes the last part for the end of a complete offer, so it must
+    /// not arrive after another one was lost.
+    package var series: UInt64? {
+        switch self {
+        case .offer(let offer): offer.move
+        case .tunnels(let chunk), .tunnelsWithKeys(let chunk): chunk.move
+        case .batch(let message): message.series
+        case .acknowledgement, .withdrawn, .shared, .abandoned, .tunnelsReceived, .discarded, .forwarding: nil
+        }
+    }
+
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         writer.write(Self.version)

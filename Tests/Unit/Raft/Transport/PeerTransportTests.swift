@@ -160,6 +160,27 @@ struct PeerTransportTests {
         return info.tcpi_retransmits
     }
 
+    @Test func aSeriesEndsWithItsFirstLostPart() throws {
+        let (one, two) = (try TransportNode(1), try TransportNode(2))
+        func send(_ byte: UInt8, in series: UInt64, requiresTLS: Bool = false) -> Bool {
+            one.transport.send(peerMessage: [byte], to: two.id, requiresTLS: requiresTLS, series: series)
+        }
+        func isOpen() -> Bool { one.transport.send(peerMessage: [101], to: two.id) }
+        exchangeAddresses(one, two)
+        #expect(!send(110, in: 1))
+        #expect(try run(one, two, until: isOpen))
+        #expect(!send(111, in: 1))
+
+        #expect(send(120, in: 2) && !send(121, in: 2, requiresTLS: true) && !send(122, in: 2))
+
+        #expect(send(130, in: 3) && send(131, in: 3))
+        two.transport.connect(to: [])
+        #expect(try run(one, two) { !isOpen() })
+        exchangeAddresses(one, two)
+        #expect(try run(one, two, until: isOpen))
+        #expect(!send(132, in: 3) && send(140, in: 4))
+    }
+
     @Test func aFullQueueDropsAndCounts() throws {
         let one = try TransportNode(1)
         let two = try TransportNode(2)

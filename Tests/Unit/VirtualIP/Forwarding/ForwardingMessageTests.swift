@@ -46,6 +46,7 @@ import VirtualIP
         let chunk = try TunnelOfferChunk(from: &reader)
         #expect(ConnectionMigrationMessage.batch(.tunnelsWithKeys(chunk)).containsKeys)
         #expect(!ConnectionMigrationMessage.batch(.tunnels(chunk)).containsKeys)
+        #expect(ConnectionMigrationMessage.batch(.tunnelsWithKeys(chunk)).series == chunk.move)
         #expect(throws: BinaryDecodingError.self) {
             try ConnectionMigrationMessage(
                 decoding: ConnectionMigrationMessage.batch(.batch(.tunnels(chunk))).encoded())

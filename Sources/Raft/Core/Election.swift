@@ -234,7 +234,7 @@ extension Raft {
         guard leadership == nil, contact.leader == node, !contact.isGone else { return }
         contact.isGone = true
         leader = nil
-        campaignSoon(after: node, steps: 0)
+        campaignSoon(after: node)
     }
 
     /// Reports that `node`, the leader of `term`, has released everything tied to its lease, such as virtual addresses,
@@ -251,7 +251,7 @@ extension Raft {
         if processGone {
             contact.isGone = true
             leader = nil
-            campaignSoon(after: node, steps: 0)
+            campaignSoon(after: node)
         } else if campaign == nil, let stagger = stagger(after: node) {
             let votingResumesAt = max(contact.at + timing.leaseWaitTime, activePromise?.until ?? .zero)
             electionDeadline = min(electionDeadline, max(self.now, votingResumesAt) + stagger)
@@ -259,14 +259,13 @@ extension Raft {
     }
 
     /// Brings the next election forward after `node` stopped leading. The other voters campaign at staggered times, so
-    /// that the first one wins without a split vote. `steps` delays this node by that many additional `campaignStagger`
-    /// intervals.
-    mutating func campaignSoon(after node: NodeID, steps: UInt64) {
+    /// that the first one wins without a split vote.
+    mutating func campaignSoon(after node: NodeID, delay: Nanoseconds = .zero) {
         guard campaign == nil else {
             campaign?.retryAt = now
             return
         }
         guard let stagger = stagger(after: node) else { return }
-        electionDeadline = min(electionDeadline, now + stagger + timing.campaignStagger * steps)
+        electionDeadline = min(electionDeadline, now + stagger + delay)
     }
 }

@@ -100,6 +100,7 @@ extension Raft {
         recordRelease(through: released.term)
         guard leadership == nil, released.term == term, leader == sender else { return }
         leader = nil
-        campaignSoon(after: sender, steps: 1)
+        // The appointed successor may stall briefly, and only it has the connections that move with the addresses.
+        campaignSoon(after: sender, delay: timing.minElectionTimeout)
     }
 }

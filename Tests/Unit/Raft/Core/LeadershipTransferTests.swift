@@ -15,6 +15,18 @@ import Testing
         #expect(cluster.hasApplied(id, at: 1), "a released lease lets the new leader commit at once")
     }
 
+    @Test(arguments: [(30, 3), (150, 2)] as [(UInt64, UInt64)])
+    func aThirdVoterWaitsBrieflyForAStalledTarget(stallMilliseconds: UInt64, winner: UInt64) throws {
+        var cluster = CoreCluster()
+        cluster.elect(1)
+        cluster.shouldHold = { $0.to == NodeID(3) }
+        try cluster[1].transferLeadership(to: NodeID(3), at: cluster.now)
+        cluster.settle()
+        cluster.run(.milliseconds(stallMilliseconds), ticking: [NodeID(1), NodeID(2)])
+        cluster.releaseHeld()
+        #expect(cluster.leader == NodeID(winner))
+    }
+
     @Test("transfer target not caught up: it catches up first, and proposals are refused meanwhile")
     func targetCatchesUpFirst() throws {
         var cluster = CoreCluster()

@@ -93,7 +93,11 @@ final class ConnectionImporter: Sendable {
                     let tunnels = offer.isLast ? offeredTunnels.removeValue(forKey: node) : nil
                     accept(offer, images: offer.images.filter(isServed), tunnels: tunnels, by: node, into: &imports)
                 case .withdrawn(let move, let node):
-                    if imports.withdraw(move, by: node) { host.send(.discarded(move: move), to: [node]) }
+                    switch imports.withdraw(move, by: node) {
+                    case .discarded: host.send(.discarded(move: move), to: [node])
+                    case .neverReceived: host.send(.neverReceived(move: move), to: [node])
+                    case .continued: break
+                    }
                     offeredTunnels[node] = nil
                     rebuilder.didCancel(move: move)
                 case .orphaned(let notice, let key, let sender):

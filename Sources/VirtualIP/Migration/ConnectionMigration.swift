@@ -59,7 +59,7 @@ package final class ConnectionMigration: Sendable {
         case .tunnels(let chunk): importer.handleTunnels(chunk, hasKeys: false, by: node)
         case .tunnelsWithKeys(let chunk): importer.handleTunnels(chunk, hasKeys: true, by: node)
         // The mover handles the replies to its offer.
-        case .acknowledgement, .tunnelsReceived, .discarded: break
+        case .acknowledgement, .tunnelsReceived, .discarded, .neverReceived: break
         case .withdrawn(let move): importer.handleWithdrawal(move: move, by: node)
         case .shared(let records): if recovery.isEnabled { recovery.rebuilder.handleSharedRecords(records, by: node) }
         case .abandoned(let records): recovery.rebuilder.handleAbandonedRecords(records, by: node)

@@ -100,6 +100,7 @@ extension PlannedMove {
         case exported(Export)
         case acknowledged(move: UInt64, by: NodeID)
         case discarded(move: UInt64, by: NodeID)
+        case neverReceived(move: UInt64, by: NodeID)
         case transferRefused(move: UInt64)
     }
 

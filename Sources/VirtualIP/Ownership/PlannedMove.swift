@@ -24,7 +24,7 @@ package struct PlannedMove: Sendable {
     private static let lastAnnouncementTimeout = Nanoseconds.milliseconds(300)
     /// Each repetition waits this much longer, up to almost the second for which the gate blocks new connections.
     private static let lastAnnouncementIncrement = Nanoseconds.milliseconds(200)
-    private static let maxAnnouncements: UInt64 = 4
+    private static let maxAttempts: UInt64 = 4
     /// How long after the drain timeout the last connections may take to migrate or close.
     private static let maxOwnerOvertime = Nanoseconds.seconds(7)
     private static let lastVoteTimeout = Nanoseconds.seconds(3)
@@ -54,11 +54,17 @@ package struct PlannedMove: Sendable {
         var export: Export?
         var outcome = MigrationOutcome.failed
         var isWithdrawn = false
-        var isOnlyCopy = false
+        var isWithdrawalConfirmed = false
+        var wasNeverReceived = false
+
+        /// A recipient that knows nothing of the offer may be a new process. Its predecessor can have continued the
+        /// connections only if the addresses have left this node.
+        func isOnlyCopy(_ conditions: Conditions) -> Bool {
+            isWithdrawalConfirmed && (!wasNeverReceived || losses == conditions.losses)
+        }
     }
 
-    /// The random number by which both nodes identify the offer.
-    package let id: UInt64
+    private let firstID: UInt64
     package let purpose: Purpose
     private let settings: Settings
     package private(set) var phase = Phase.starting
@@ -72,7 +78,8 @@ package struct PlannedMove: Sendable {
     /// The node that is to forward the packets of the connections, unless they have to leave with the addresses.
     private var forwardingNode: NodeID?
     private var isForwardingReady = false
-    private var repeatedAnnouncements: UInt64 = 0
+    private var repetitions: UInt64 = 0
+    private var hasRepeatedOffer = false
     private var hasAwaitedOwnedConnections = false
     private var migration: Migration?
     /// The time that requests in flight get to finish.
@@ -82,9 +89,13 @@ package struct PlannedMove: Sendable {
 
     package init(_ purpose: Purpose, id: UInt64, _ settings: Settings) {
         self.purpose = purpose
-        self.id = id
+        firstID = id
         self.settings = settings
     }
+
+    /// The random number by which both nodes identify an announcement or an offer. It changes with each attempt, so that
+    /// a late answer to an earlier one does not count.
+    package var id: UInt64 { firstID &+ repetitions }
 
     /// The state of the clients that the driver must watch for, and report with `Event.clientsReady`.
     package var awaitedClients: ClientState? {
@@ -101,6 +112,10 @@ package struct PlannedMove: Sendable {
         phase == .offering && move == id && node == migration?.recipient
     }
 
+    private func isWithdrawing(_ move: UInt64, from node: NodeID) -> Bool {
+        phase == .withdrawingOffer && move == id && node == migration?.recipient
+    }
+
     /// Ignores an event that belongs to another phase or move.
     package mutating func record(_ event: Event) {
         switch event {
@@ -108,14 +123,17 @@ package struct PlannedMove: Sendable {
         case .clientsUnknown: if awaitedClients != nil { deadline = .zero }
         case .forwarding(let move, let isReady):
             let isAnnouncing = phase == .announcingConnections || phase == .announcingLastConnections
-            guard isAnnouncing, move == announcementID else { return }
+            guard isAnnouncing, move == id else { return }
             (hasEvent, isForwardingReady) = (true, isReady)
         case .exported(let export):
             migration?.export = export
             hasEvent = true
         case .acknowledged(let move, let node): if isOffering(move, to: node) { hasEvent = true }
-        case .discarded(let move, let node):
-            if phase == .withdrawingOffer, move == id, node == migration?.recipient { hasEvent = true }
+        case .discarded(let move, let node): if isWithdrawing(move, from: node) { hasEvent = true }
+        case .neverReceived(let move, let node):
+            guard isWithdrawing(move, from: node) else { return }
+            hasEvent = true
+            migration?.wasNeverReceived = true
         case .transferRefused(let move): if phase == .transferringLeadership, move == id { hasEvent = true }
         }
     }
@@ -134,8 +152,8 @@ package struct PlannedMove: Sendable {
         case .blockingNewConnections:
             if forwardingNode == nil { return releaseConnections(conditions) }
             let deadline =
-                conditions.now + Self.lastAnnouncementTimeout + Self.lastAnnouncementIncrement * repeatedAnnouncements
-            return enter(.announcingLastConnections, until: deadline, .forwarding(.complete(move: announcementID)))
+                conditions.now + Self.lastAnnouncementTimeout + Self.lastAnnouncementIncrement * repetitions
+            return enter(.announcingLastConnections, until: deadline, .forwarding(.complete(move: id)))
         case .announcingLastConnections:
             return isComplete && isForwardingReady ? commitForwarding(conditions) : handleFailedAnnouncement(conditions)
         case .awaitingRelease: return blockAllPackets(areAllReleased: isComplete, conditions)
@@ -251,14 +269,11 @@ package struct PlannedMove: Sendable {
 
     // MARK: Forwarding
 
-    /// A late answer to an earlier announcement must not count for this one.
-    private var announcementID: UInt64 { id &+ repeatedAnnouncements }
-
     private mutating func announce(to recipient: NodeID, _ conditions: Conditions) -> [Action] {
         forwardingNode = recipient
         return enter(
             .announcingConnections, until: conditions.now + Self.announcementTimeout,
-            .forwarding(.announce(move: announcementID, addresses, to: recipient)))
+            .forwarding(.announce(move: id, addresses, to: recipient)))
     }
 
     /// The fallback cuts streams, so it is no answer to a next holder that has merely stalled.
@@ -267,7 +282,7 @@ package struct PlannedMove: Sendable {
             !hasEvent || !conditions.cluster.connectedPeers.contains(recipient)
         else { return abortForwarding(conditions) }
         if mayRepeatAnnouncement(to: recipient, conditions) {
-            repeatedAnnouncements += 1
+            repetitions += 1
             return [.blockIngress(.nothing, [])] + announce(to: recipient, conditions)
         }
         let warning = [Action.warn(.announcementTimedOut(recipient))]
@@ -282,9 +297,9 @@ package struct PlannedMove: Sendable {
 
     /// Only a transfer repeats the long first step, because a loan is requested again, and a stop must not take longer.
     private func mayRepeatAnnouncement(to recipient: NodeID, _ conditions: Conditions) -> Bool {
-        if phase == .announcingLastConnections { return repeatedAnnouncements + 1 < Self.maxAnnouncements }
+        if phase == .announcingLastConnections { return repetitions + 1 < Self.maxAttempts }
         guard case .leadership = purpose else { return false }
-        return repeatedAnnouncements == 0 && conditions.cluster.connectedPeers.contains(recipient)
+        return repetitions == 0 && conditions.cluster.connectedPeers.contains(recipient)
     }
 
     private mutating func commitForwarding(_ conditions: Conditions) -> [Action] {
@@ -402,18 +417,15 @@ package struct PlannedMove: Sendable {
             return block(.newConnections, in: .unblockingOpenConnections, conditions)
         }
         migration?.isWithdrawn = true
-        let withdrawal = Action.exported(.withdrawOffer(from: recipient))
-        // A recipient that has acknowledged the offer trusts its copies for a while, so they must not become stale yet.
-        guard migration?.export?.hasKeys == true || migration?.outcome == .refused else {
-            return [withdrawal] + block(.newConnections, in: .unblockingOpenConnections, conditions)
-        }
-        return enter(.withdrawingOffer, until: conditions.now + Self.discardTimeout, withdrawal)
+        // A recipient that has the offer trusts its copies for a while, so they must not become stale yet.
+        return enter(
+            .withdrawingOffer, until: conditions.now + Self.discardTimeout, .exported(.withdrawOffer(from: recipient)))
     }
 
     private mutating func endWithdrawalOfOffer(isConfirmed: Bool, _ conditions: Conditions) -> [Action] {
-        migration?.isOnlyCopy = isConfirmed
+        migration?.isWithdrawalConfirmed = isConfirmed
         let warning = migration.map { [Action.warn(.keysNotDiscarded($0.recipient))] } ?? []
-        let resetsSessions = !isConfirmed && migration?.export?.hasKeys == true
+        let resetsSessions = migration?.isOnlyCopy(conditions) != true && migration?.export?.hasKeys == true
         return (resetsSessions ? warning : []) + block(.newConnections, in: .unblockingOpenConnections, conditions)
     }
 
@@ -422,24 +434,35 @@ package struct PlannedMove: Sendable {
         guard let migration else { preconditionFailure("only a migration is rolled back") }
         let resumes = migration.isWithdrawn && conditions.cluster.holds(addresses)
         let action: ExportAction =
-            resumes ? .resume(isOnlyCopy: migration.isOnlyCopy) : .abandon(offeredTo: migration.recipient)
+            resumes ? .resume(isOnlyCopy: migration.isOnlyCopy(conditions)) : .abandon(offeredTo: migration.recipient)
         return [.endDeparture, .exported(action)] + endMigration(conditions)
     }
 
     private mutating func endMigration(_ conditions: Conditions) -> [Action] {
         let ended: Migration? = migration.take()
+        if let ended, mayRepeatOffer(of: ended, conditions) {
+            (migration, hasRepeatedOffer) = (Migration(recipient: ended.recipient), true)
+            repetitions += 1
+            return [.endDeparture] + block(.nothing, in: .unblockingForDrain, conditions)
+        }
         let hasLapsed: Bool = ended?.outcome == .refused && ended?.losses != conditions.losses
         return [.endDeparture] + endAttempt(hasFailed: ended?.outcome == .failed, hasLapsed: hasLapsed, conditions)
+    }
+
+    /// A recipient that confirms the withdrawal works, so the offer or its acknowledgement may have been lost in a reconnect.
+    private func mayRepeatOffer(of ended: Migration, _ conditions: Conditions) -> Bool {
+        ended.outcome == .failed && ended.isWithdrawalConfirmed && !hasRepeatedOffer
+            && conditions.cluster.holds(addresses)
     }
 
     /// - Parameter hasLapsed: Whether the addresses have left during the attempt, even if they are back.
     private mutating func endAttempt(hasFailed: Bool, hasLapsed: Bool = false, _ conditions: Conditions) -> [Action] {
         let mayStillLead = conditions.cluster.raft.role == .leader || conditions.cluster.raft.role == .preCandidate
         if case .leadership = purpose, !hasFailed, mayStillLead, hasLapsed || !conditions.cluster.holds(addresses),
-            repeatedAnnouncements + 1 < Self.maxAnnouncements
+            repetitions + 1 < Self.maxAttempts
         {
             // The lease has only lapsed, and nobody repeats the request. The addresses will soon be back.
-            repeatedAnnouncements += 1
+            repetitions += 1
             return enter(.starting, until: conditions.now + Self.handoverTimeout, .blockIngress(.nothing, []))
         }
         let isStillBorrowing = handover == .returnToLeader && !conditions.cluster.heldAddresses.isEmpty

@@ -39,7 +39,8 @@ private let safetyMoveMutants = [
     Mutant(
         name: "TLS sessions resume without the recipient's confirmation", source: "at most one copy of a session",
         file: "PlannedMove.swift",
-        original: "migration?.isOnlyCopy = isConfirmed", mutated: "migration?.isOnlyCopy = MUTANT || isConfirmed",
+        original: "migration?.isWithdrawalConfirmed = isConfirmed",
+        mutated: "migration?.isWithdrawalConfirmed = MUTANT || isConfirmed",
         firstSeed: 87),
     Mutant(
         name: "connections resume although the offer stands", source: "one node serves a connection",

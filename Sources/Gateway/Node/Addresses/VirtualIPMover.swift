@@ -96,7 +96,7 @@ final class VirtualIPMover: Sendable {
 
     func handle(_ message: ConnectionMigrationMessage, from node: NodeID) {
         switch message {
-        case .acknowledgement, .tunnelsReceived, .discarded: mailbox.post(.peer(message, from: node))
+        case .acknowledgement, .tunnelsReceived, .discarded, .neverReceived: mailbox.post(.peer(message, from: node))
         case .offer, .tunnels, .tunnelsWithKeys, .withdrawn, .shared, .abandoned, .forwarding, .batch: break
         }
     }
@@ -143,6 +143,7 @@ final class VirtualIPMover: Sendable {
         case .peer(.tunnelsReceived(let move, let bytes), let node):
             if run.move.isOffering(move, to: node) { exporter?.offer(&run.exported!, to: node, receivedBytes: bytes) }
         case .peer(.discarded(let move), let node): run.move.record(.discarded(move: move, by: node))
+        case .peer(.neverReceived(let move), let node): run.move.record(.neverReceived(move: move, by: node))
         case .peer: break
         }
     }

@@ -21,6 +21,8 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
     case tunnelsWithKeys(TunnelOfferChunk)
     /// Confirms that the sender has not continued any connection of the withdrawn `move`, and never will.
     case discarded(move: UInt64)
+    /// Replaces `discarded` if no part of `move` has reached the sender's process.
+    case neverReceived(move: UInt64)
     case forwarding(ForwardingMessage)
     /// Carries an offer, its chunks or their receipts for a background migration, whose copies wait for a commit.
     indirect case batch(ConnectionMigrationMessage)
@@ -33,7 +35,7 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         case .tunnelsWithKeys: true
         case .batch(let message): message.containsKeys
         case .offer, .acknowledgement, .withdrawn, .shared, .abandoned, .tunnels, .tunnelsReceived, .discarded,
-            .forwarding:
+            .neverReceived, .forwarding:
             false
         }
     }
@@ -45,7 +47,9 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         case .offer(let offer): offer.move
         case .tunnels(let chunk), .tunnelsWithKeys(let chunk): chunk.move
         case .batch(let message): message.series
-        case .acknowledgement, .withdrawn, .shared, .abandoned, .tunnelsReceived, .discarded, .forwarding: nil
+        case .acknowledgement, .withdrawn, .shared, .abandoned, .tunnelsReceived, .discarded, .neverReceived,
+            .forwarding:
+            nil
         }
     }
 
@@ -87,6 +91,9 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         case .discarded(let move):
             writer.write(UInt8(141))
             writer.write(move)
+        case .neverReceived(let move):
+            writer.write(UInt8(142))
+            writer.write(move)
         case .forwarding(let message):
             writer.write(UInt8(150))
             writer.write(message)
@@ -114,6 +121,7 @@ package enum ConnectionMigrationMessage: Equatable, Sendable {
         case 136: self = .tunnelsReceived(move: try reader.read(), bytes: Int(try reader.read(UInt32.self)))
         case 140: self = .tunnelsWithKeys(try reader.read())
         case 141: self = .discarded(move: try reader.read())
+        case 142: self = .neverReceived(move: try reader.read())
         case 150: self = .forwarding(try reader.read())
         case 151 where allowsBatch: self = .batch(try Self(from: &reader, allowsBatch: false))
         case _: throw .invalid(label: "message kind", offset: reader.offset - 1)

@@ -9,6 +9,9 @@ package protocol ImportedConnection {
 /// The connections that other nodes have offered, while they wait for this node to hold their addresses. The table has
 /// no clock, and drops a connection by releasing it.
 package struct ImportedConnections<Connection: ImportedConnection> {
+    /// What has become of the connections of a withdrawn move.
+    package enum Withdrawal { case discarded, continued, neverReceived }
+
     private struct Move {
         var id: UInt64
         var node: NodeID
@@ -80,10 +83,10 @@ package struct ImportedConnections<Connection: ImportedConnection> {
         if latestMoves[node]?.id != move { latestMoves[node] = (move, isUsed: false) }
     }
 
-    /// Drops a move, and returns whether certainly none of its connections has continued here.
-    package mutating func withdraw(_ move: UInt64, by node: NodeID) -> Bool {
+    package mutating func withdraw(_ move: UInt64, by node: NodeID) -> Withdrawal {
         drop(move, by: node)
-        return latestMoves.removeValue(forKey: node).map { $0.id == move && !$0.isUsed } ?? false
+        guard let latest = latestMoves.removeValue(forKey: node), latest.id == move else { return .neverReceived }
+        return latest.isUsed ? .continued : .discarded
     }
 
     package mutating func drop(_ move: UInt64, by node: NodeID) { moves.removeAll { $0.id == move && $0.node == node } }

@@ -61,7 +61,11 @@ final class SimulatedImporter {
     func handleWithdrawal(_ move: UInt64, by node: NodeID) {
         thread.post { [self] in
             machine.trace("drops the offer of node \(node)")
-            if imports.withdraw(move, by: node) { reply(.discarded(move: move, by: machine.id), to: node) }
+            switch imports.withdraw(move, by: node) {
+            case .discarded: reply(.discarded(move: move, by: machine.id), to: node)
+            case .neverReceived: reply(.neverReceived(move: move, by: machine.id), to: node)
+            case .continued: break
+            }
             gateway.rebuilder.cancel(move: move)
         }
     }

@@ -14,6 +14,7 @@ final class SimulatedMover {
     private var inbox: [PlannedMove.Event] = []
     private var departure = SimulatedWorkers.Departure([], migrates: false)
     private var exported: [(socket: SimulatedSocket, image: SimulatedImage)] = []
+    private var offerID: UInt64 = 0
     private var clientsToReset: [SimulatedClient] = []
     /// The term in which the log has asked this leader for a transfer that Raft has not been asked for yet.
     private(set) var expectedTransfer: Term?
@@ -185,17 +186,18 @@ final class SimulatedMover {
         let clients = images.map(\.client) + clientsToReset
         switch action {
         case .offer(let recipient):
+            offerID = move.id
             let offer = SimulatedOffer(
-                move: move.id, addresses: move.addresses, images: images, toReset: clientsToReset)
+                move: offerID, addresses: move.addresses, images: images, toReset: clientsToReset)
             cluster.network.sendMoveMessage(from: machine, to: recipient) { $0.importer.handle(offer, by: id) }
             return
         case .retainRecords(let recipient):
-            return gateway.rebuilder.store(images.map(\.record), from: recipient, move: move.id)
+            return gateway.rebuilder.store(images.map(\.record), from: recipient, move: offerID)
         case .withdrawOffer(let recipient):
             for image in images { image.isWithdrawn = true }
-            gateway.rebuilder.cancel(move: move.id)
-            return cluster.network.sendMoveMessage(from: machine, to: recipient) {
-                $0.importer.handleWithdrawal(move.id, by: id)
+            gateway.rebuilder.cancel(move: offerID)
+            return cluster.network.sendMoveMessage(from: machine, to: recipient) { [offerID] in
+                $0.importer.handleWithdrawal(offerID, by: id)
             }
         case .resume(let isOnlyCopy):
             for (socket, image) in exported where socket.state == .frozen {
@@ -210,7 +212,7 @@ final class SimulatedMover {
             gateway.rebuilder.didDrop(clients)
         case .discard: break
         case .abandon(let recipient):
-            gateway.rebuilder.store(images.map(\.record), from: recipient, move: move.id)
+            gateway.rebuilder.store(images.map(\.record), from: recipient, move: offerID)
             gateway.rebuilder.didDrop(clients)
             cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(clients) }
         }

@@ -37,13 +37,15 @@ private let (local, peer) = (NodeID(1), NodeID(2))
         return turn()
     }
 
-    private mutating func offer(hasKeys: Bool = false) {
+    private mutating func offer(hasKeys: Bool = false, lapses: Bool = false) {
         #expect(turn() == [.announce(migratingTo: peer)])
         #expect(turn() == nil)
         #expect(turn(after: .clientsReady) == [.blockIngress(.newConnections, [address])])
         let idleDeadline = now + .milliseconds(400)
         #expect(turn() == [.releaseConnections(overdueSince: .zero, idleDeadline: idleDeadline)])
+        if lapses { held = [] }
         #expect(turn(after: .clientsReady) == [.blockIngress(.everything, [address])])
+        held = [address]
         #expect(turn() == [.export(resetsOpenConnections: false)])
         var export = PlannedMove.Export()
         (export.released, export.captured, export.closedByClients, export.hasKeys) = (6, 3, 2, hasKeys)
@@ -98,16 +100,42 @@ private let (local, peer) = (NodeID(1), NodeID(2))
         #expect(turn() == [.releaseConnections(overdueSince: start, idleDeadline: start + .milliseconds(2400))])
     }
 
-    @Test(arguments: [false, true]) mutating func unansweredOfferIsWithdrawnAndTheClientsAreDrained(isConfirmed: Bool) {
-        offer(hasKeys: true)
+    /// Lets the offer time out, and returns whether the connections resume as the only copy.
+    private mutating func withdrawOffer(reply: PlannedMove.Event?) -> Bool {
         #expect(timeOut() == [.warn(.offerTimedOut(peer)), .exported(.withdrawOffer(from: peer))])
-        let actions = isConfirmed ? turn(after: .discarded(move: 7, by: peer)) : timeOut()
-        #expect(actions?.last == .blockIngress(.newConnections, [address]))
+        let withdrawal = reply == nil ? timeOut() : turn(after: reply)
+        #expect(withdrawal?.last == .blockIngress(.newConnections, [address]))
+        let isOnlyCopy = withdrawal?.contains(.warn(.keysNotDiscarded(peer))) == false
         #expect(
             turn() == [
-                .endDeparture, .exported(.resume(isOnlyCopy: isConfirmed)), .endDeparture, .blockIngress(.nothing, []),
+                .endDeparture, .exported(.resume(isOnlyCopy: isOnlyCopy)), .endDeparture, .blockIngress(.nothing, []),
             ])
+        return isOnlyCopy
+    }
+
+    @Test mutating func silentRecipientGetsNoSecondOffer() {
+        offer(hasKeys: true)
+        let isOnlyCopy = withdrawOffer(reply: nil)
+        #expect(!isOnlyCopy)
         #expect(turn() == [.announce(migratingTo: nil)])
+    }
+
+    @Test(arguments: [false, true]) mutating func lostOfferIsRepeatedOnceWithAnotherID(hasArrived: Bool) {
+        for id: UInt64 in 7...8 {
+            offer(hasKeys: true)
+            #expect(move.id == id)
+            #expect(turn(after: .acknowledged(move: id - 1, by: peer)) == nil)
+            let isOnlyCopy = withdrawOffer(
+                reply: hasArrived ? .discarded(move: id, by: peer) : .neverReceived(move: id, by: peer))
+            #expect(isOnlyCopy)
+        }
+        #expect(turn() == [.announce(migratingTo: nil)])
+    }
+
+    @Test(arguments: [false, true]) mutating func afterALapseOnlyARecipientThatKnowsTheOfferCanConfirm(knows: Bool) {
+        offer(hasKeys: true, lapses: true)
+        let isOnlyCopy = withdrawOffer(reply: knows ? .discarded(move: 7, by: peer) : .neverReceived(move: 7, by: peer))
+        #expect(isOnlyCopy == knows)
     }
 
     @Test mutating func offerStandsIfTheAddressIsLost() {

@@ -62,7 +62,7 @@ struct ImportedConnectionsTests {
         // A late batch must not make the move look unused again.
         _ = imported.beginBatch(of: 7, by: NodeID(1), at: offeredAt)
         let confirmations = [imported.withdraw(7, by: NodeID(1)), imported.withdraw(8, by: NodeID(1))]
-        #expect(confirmations == [!arrives, false] && imported.isEmpty)
+        #expect(confirmations == [arrives ? .continued : .discarded, .neverReceived] && imported.isEmpty)
     }
 
     @Test mutating func newerOfferSupersedesTheConnectionsOfItsAddresses() {

@@ -75,6 +75,7 @@ import VirtualIP
         var random = RandomSource(seed: 1)
         for message in [
             ConnectionMigrationMessage.acknowledgement(move: 1, count: 2), .withdrawn(move: 3), .abandoned([7, 8]),
+            .neverReceived(move: 4),
         ]
             + ConnectionMigrationOffer.split(
                 move: 9, of: Self.addresses, [Self.image(&random, bytes: 9)], toReset: [Self.flow(1)]

@@ -81,7 +81,7 @@ import Testing
         cluster[1].stepDown(at: cluster.now)
         cluster.settle()
         #expect(cluster.leader == nil)
-        cluster.run(.milliseconds(20))
+        cluster.run(RaftTiming.lan.minElectionTimeout + .milliseconds(20))
         #expect(cluster.leader != nil && cluster.leader != NodeID(1))
     }
 

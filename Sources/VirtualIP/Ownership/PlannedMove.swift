@@ -332,7 +332,9 @@ package struct PlannedMove: Sendable {
     private mutating func awaitRequests(_ conditions: Conditions) -> [Action] {
         let isStopping = if case .stop = purpose { true } else { false }
         timeout = isStopping || conditions.cluster.isDrained ? settings.drainTimeout : settings.moveTimeout
-        requestWait.startedAt = conditions.now
+        // The drain after a repeated offer shares that offer's wait, because a stop has no time for a third.
+        let continuesWait: Bool = hasRepeatedOffer && migration == nil && phase == .unblockingForDrain
+        if !continuesWait { requestWait.startedAt = conditions.now }
         return startRoundOfRequests(conditions)
     }
 

@@ -121,7 +121,9 @@ private let (local, peer) = (NodeID(1), NodeID(2))
     }
 
     @Test(arguments: [false, true]) mutating func lostOfferIsRepeatedOnceWithAnotherID(hasArrived: Bool) {
+        var endOfWait = now
         for id: UInt64 in 7...8 {
+            endOfWait = now + .seconds(2)
             offer(hasKeys: true)
             #expect(move.id == id)
             #expect(turn(after: .acknowledged(move: id - 1, by: peer)) == nil)
@@ -130,6 +132,7 @@ private let (local, peer) = (NodeID(1), NodeID(2))
             #expect(isOnlyCopy)
         }
         #expect(turn() == [.announce(migratingTo: nil)])
+        #expect(move.deadline == endOfWait)
     }
 
     @Test(arguments: [false, true]) mutating func afterALapseOnlyARecipientThatKnowsTheOfferCanConfirm(knows: Bool) {

@@ -451,7 +451,7 @@ package struct PlannedMove: Sendable {
         return [.endDeparture] + endAttempt(hasFailed: ended?.outcome == .failed, hasLapsed: hasLapsed, conditions)
     }
 
-    /// A recipient that confirms the withdrawal works, so the offer or its acknowledgement may have been lost in a reconnect.
+    /// A confirmed withdrawal shows that the recipient is alive, so a reconnect may have lost the offer or its reply.
     private func mayRepeatOffer(of ended: Migration, _ conditions: Conditions) -> Bool {
         ended.outcome == .failed && ended.isWithdrawalConfirmed && !hasRepeatedOffer
             && conditions.cluster.holds(addresses)

@@ -9,7 +9,6 @@ package protocol ImportedConnection {
 /// The connections that other nodes have offered, while they wait for this node to hold their addresses. The table has
 /// no clock, and drops a connection by releasing it.
 package struct ImportedConnections<Connection: ImportedConnection> {
-    /// What has become of the connections of a withdrawn move.
     package enum Withdrawal { case discarded, continued, neverReceived }
 
     private struct Move {

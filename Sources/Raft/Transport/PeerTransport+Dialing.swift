@@ -45,7 +45,10 @@ extension PeerTransport {
                 peer, lane, at: connection.address,
                 SystemError("connect to", connection.address.description, code: code), now)
         }
-        links[peer]![lane].stall.recordConnect(roundTripTime: tcp_info(of: connection.descriptor).roundTripTime)
+        let roundTripTime: Nanoseconds = tcp_info(of: connection.descriptor).roundTripTime
+        links[peer]![lane].stall.recordConnect(roundTripTime: roundTripTime)
+        // TCP, TLS and the hello take one round trip each.
+        connection.deadline = connection.deadline.map { $0 + roundTripTime * 3 }
         connection.setUserTimeout(Self.userTimeout)
         connection.awaitsWritable = true
         guard connection.usesTLS else { return sendHello(on: connection, peer, lane, at: now) }

@@ -107,6 +107,20 @@ def a_node_that_starts_without_large_packets_is_explained(cluster):
     cluster.wait_for_status(0)
 
 
+def a_node_reconnects_over_a_slow_network(cluster, network):
+    """TCP, TLS and the hello take longer together than the handshake's usual timeout."""
+    follower = holder(cluster) % 3 + 1
+    delay = links.delay(network, round_trip=0.5)
+
+    def count_connections():
+        return "".join(cluster.logs()[f"gw{follower}.log"]).count("raft: connected to node")
+
+    before = count_connections()
+    cluster.restart(follower)
+    wait_for("connections to both peers", lambda: count_connections() >= before + 2)
+    delay.repair()
+
+
 def a_dead_holder_is_replaced(cluster, network):
     network.cable(holder(cluster), "down").wait()
     with wait_for("a connection to the next holder", try_to_connect) as connection:
@@ -153,6 +167,7 @@ def main():
         a_follower_without_large_packets_reports_no_outage(cluster)
     with started(network, "wan", tls=True) as cluster:
         a_node_that_starts_without_large_packets_is_explained(cluster)
+        a_node_reconnects_over_a_slow_network(cluster, network)
     with started(network, "lan") as cluster:
         delay = a_delay_lengthens_the_lease(cluster, network)
         operators_learn_the_reason(cluster)

@@ -242,6 +242,7 @@ SYSTEM = [
     namespaced("exclusive", python("System/Addresses/exclusive.py"), cores=0.3),
     namespaced("storage", python("System/Storage/main.py"), cores=0.2),
     namespaced(
+    namespaced("shortage", python("System/Readiness/shortage.py"), cores=0.2),
         "mounts",
         python("System/Mounts/main.py"),
         requires=[*NAMESPACE_TOOLS, Requirement("bindfs", "setup-test")],

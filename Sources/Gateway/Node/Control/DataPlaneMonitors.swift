@@ -45,7 +45,7 @@ struct DataPlaneMonitors {
         buffering.update()
         overload.update()
         workers.deferredResets.update()
-        sockets.update(report, refusal: workers.takeShortage(), at: .now())
+        sockets.update(report, refusal: workers.takeShortage() ?? SocketShortageMonitor.probe(), at: .now())
         traceExport.update()
         unavailableFiles.update()
     }

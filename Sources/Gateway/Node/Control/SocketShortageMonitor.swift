@@ -2,29 +2,52 @@ import Admin
 import Glibc
 import Model
 import Posix
+import VirtualIP
 
-/// Reports that the kernel refuses sockets or ports. This moves no address, because the load would move with it.
+/// Reports that the kernel refuses sockets or ports. A node admits no more connections than it has descriptors for, so a
+/// lasting lack of sockets is its machine's fault, and moves its addresses. A lack of ports would move with the load.
 package struct SocketShortageMonitor {
     private static let subject: String = "socket shortage"
     private static let reportDuration: Nanoseconds = .seconds(10)
+    /// Refusals count as lasting after this time, unless they pause for as long.
+    private static let minDuration: Nanoseconds = .seconds(3)
 
     private var reportedUntil: Instant = .zero
+    private var refusedSockets: (first: Instant, last: Instant)?
+    private var isLastingUntil: Instant = .zero
 
     package init() {}
+
+    /// Returns the errno with which the kernel refuses a socket now. A standby has no clients that would show it.
+    static func probe() -> Int32? {
+        let descriptor: Int32 = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+        if descriptor < 0 { return [EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(errno) ? errno : nil }
+        close(descriptor)
+        return nil
+    }
 
     /// - Parameter code: The errno of a refusal since the last call.
     package mutating func update(_ report: LocalNodeReportExtension, refusal code: Int32?, at now: Instant) {
         guard let code else {
-            if now >= reportedUntil { report.resolveProblem(Self.subject) }
+            if now >= reportedUntil { report.record(.socketShortage, problems: [], replacing: Self.subject) }
             return
         }
         let (summary, command): (String, String) = Self.describe(code)
         if now >= reportedUntil { Log.warning("proxy: \(summary)") }
         reportedUntil = now + Self.reportDuration
+        if code != EADDRNOTAVAIL { recordRefusedSocket(at: now) }
         // Ports are counted for each backend, so another one may serve the request.
-        report.recordProblem(
+        let problem: ClusterProblem = ClusterProblem(
             Self.subject, code == EADDRNOTAVAIL ? .warning : .degraded, summary: summary,
-            effect: "new connections wait or fail", command: command)
+            effect: "new connections wait or fail", command: command, since: .now())
+        report.record(
+            .socketShortage, count: now < isLastingUntil ? 1 : 0, problems: [problem], replacing: Self.subject)
+    }
+
+    private mutating func recordRefusedSocket(at now: Instant) {
+        let first: Instant = refusedSockets.flatMap { now - $0.last < Self.minDuration ? $0.first : nil } ?? now
+        refusedSockets = (first, now)
+        if now - first >= Self.minDuration { isLastingUntil = reportedUntil }
     }
 
     private static func describe(_ code: Int32) -> (summary: String, command: String) {

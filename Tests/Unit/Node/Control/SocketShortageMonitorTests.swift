@@ -4,6 +4,7 @@ import Model
 import Node
 import Posix
 import Testing
+import VirtualIP
 
 @Suite struct SocketShortageMonitorTests {
     @Test(arguments: [(EMFILE, "open files"), (EADDRNOTAVAIL, "local port")])
@@ -15,5 +16,18 @@ import Testing
         #expect(report.current.problems.all.map { $0.summary.contains(resource) } == [true])
         monitor.update(report, refusal: nil, at: .zero + .seconds(110))
         #expect(report.current.problems.all.isEmpty)
+    }
+
+    @Test(arguments: [
+        (EMFILE, [100, 101, 102, 103], true), (ENFILE, [100, 102, 104], true), (EMFILE, [100, 101, 102], false),
+        (EMFILE, [100, 104, 108], false), (EADDRNOTAVAIL, [100, 101, 102, 103], false),
+    ])
+    func onlyALastingLackOfSocketsMovesAddresses(code: Int32, seconds: [UInt64], moves: Bool) {
+        var monitor = SocketShortageMonitor()
+        let report = LocalNodeReportExtension(pid: 1)
+        for second in seconds { monitor.update(report, refusal: code, at: .zero + .seconds(second)) }
+        #expect(report.current.impairments.contains(.socketShortage) == moves)
+        monitor.update(report, refusal: nil, at: .zero + .seconds(120))
+        #expect(report.current.impairments.all.isEmpty)
     }
 }

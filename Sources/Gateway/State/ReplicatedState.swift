@@ -48,6 +48,9 @@ package struct ReplicatedState: Equatable, Sendable {
         cluster.certificates.term = .zero
     }
 
+    /// Keeps a member whose removal is still queued. No command does that, because other nodes take a removal as final.
+    package mutating func cancelRemoval(of node: NodeID) { cluster.desiredRoles[node] = .voter }
+
     /// Returns the commands that shrink the cluster so that `node` is its only desired member, given the current Raft
     /// `membership`.
     package func commands(leaving node: NodeID, of membership: Membership, at time: WallTime) -> [ClusterStateCommand] {

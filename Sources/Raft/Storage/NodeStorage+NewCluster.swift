@@ -46,12 +46,20 @@ extension NodeStorage {
     ///
     /// The new incarnation is saved first. A crash after that leaves a node that cannot reach any peer or win an
     /// election, and the operation can be repeated.
+    ///
+    /// - Parameter state: Replaces the state that the log leads to, for a change that no command can make.
     package mutating func forceNewCluster(
-        after recovered: Recovered, running commands: [[UInt8]], boot: UInt64, cluster: ClusterIncarnation
+        after recovered: Recovered, from state: [UInt8]? = nil, running commands: [[UInt8]], boot: UInt64,
+        cluster: ClusterIncarnation
     ) throws(StorageError) {
         try save(PeerIncarnationFile(cluster: cluster))
         var last = recovered.entries.last?.index ?? recovered.snapshot?.index ?? .zero
         let term = recovered.hardState.term.next
+        var snapshot: RaftSnapshot?
+        if let state {
+            last = last.next
+            snapshot = RaftSnapshot(index: last, term: term, membership: recovered.latestMembership, state: state)
+        }
         var payloads = commands.enumerated().map { sequence, command in
             let id = ProposalID(node: identity.node, boot: boot, sequence: UInt64(sequence) + 1)
             return LogEntry.Payload.command(id, command)
@@ -63,7 +71,16 @@ extension NodeStorage {
         }
         try persist([
             RaftDiskWrite(
-                id: RaftDiskWrite.ID(1), hardState: HardState(term: term), snapshot: nil, entries: entries)
+                id: RaftDiskWrite.ID(1), hardState: HardState(term: term), snapshot: snapshot, entries: entries)
         ])
+    }
+}
+
+extension NodeStorage.Recovered {
+    /// The last membership in the log, whether or not it is committed.
+    package var latestMembership: Membership {
+        entries.reduce(snapshot?.membership ?? Membership(voters: [])) { membership, entry in
+            if case .membership(let newer) = entry.payload { newer } else { membership }
+        }
     }
 }

@@ -6,6 +6,8 @@ import State
 /// The Raft log commands with which `force-new-cluster` removes all other members, and descriptions of the
 /// recovered state for the operator.
 package struct ForcedClusterPlan {
+    /// The state to which the commands apply, if this node's own removal had to be cancelled.
+    package var amendedState: [UInt8]?
     package var commands: [[UInt8]]
     package var removedNodes: String
     package var stateSummary: String
@@ -30,17 +32,18 @@ package struct ForcedClusterPlan {
                 .failure,
                 "\(directory): cannot read the state (\(error)); was it written by a newer version of gwnode?")
         }
-        let state = log.state
-        var membership = recovered.snapshot?.membership ?? Membership(voters: [])
-        for entry in recovered.entries {
-            if case .membership(let newer) = entry.payload { membership = newer }
-        }
+        var state: ReplicatedState = log.state
+        let membership: Membership = recovered.latestMembership
         if state.cluster.desiredRoles[node] == .removed {
-            throw CommandError(
-                .failure,
-                "node \(node) was removed from its cluster, or is leaving it; choose another node. If none is left, start it, "
-                    + "run `gwnode snapshot save --stale FILE --passphrase-file FILE`, and restore that with `gwnode init --from`"
-            )
+            guard membership.contains(node) else {
+                throw CommandError(
+                    .failure,
+                    "node \(node) was removed from its cluster; choose another node. If none is left, start it, run "
+                        + "`gwnode snapshot save --stale FILE --passphrase-file FILE`, and restore that with `gwnode init --from`"
+                )
+            }
+            state.cancelRemoval(of: node)
+            amendedState = try CommandError.wrap { try state.checkedEncoding() }
         }
         let list = state.commands(leaving: node, of: membership, at: .now())
         commands = list.map { $0.encoded() }

@@ -169,15 +169,16 @@ package struct OfflineDataDirectory: Sendable {
         var storage = try NodeStorage.open(directory, disk: disk, owner: owner, into: &recovered)
         guard let change = try body(recovered) else { return }
         try storage.forceNewCluster(
-            after: recovered, running: change.commands, boot: .random(in: 1...UInt64.max), cluster: change.cluster)
+            after: recovered, from: change.plan.amendedState, running: change.plan.commands,
+            boot: .random(in: 1...UInt64.max), cluster: change.cluster)
     }
 
     package struct ForcedClusterChange {
-        var commands: [[UInt8]]
+        var plan: ForcedClusterPlan
         var cluster: ClusterIncarnation
 
-        package init(commands: [[UInt8]], cluster: ClusterIncarnation) {
-            self.commands = commands
+        package init(_ plan: ForcedClusterPlan, cluster: ClusterIncarnation) {
+            self.plan = plan
             self.cluster = cluster
         }
     }

@@ -39,7 +39,7 @@ package struct ForceNewClusterRequest {
                 let plan = try ForcedClusterPlan(
                     recovered, for: data.configuration.node.id, in: directory)
                 Log.warning("members: forcing a cluster of this node alone; removing \(plan.removedNodes)")
-                return OfflineDataDirectory.ForcedClusterChange(commands: plan.commands, cluster: .random())
+                return OfflineDataDirectory.ForcedClusterChange(plan, cluster: .random())
             }
         } catch {
             throw StartupError("force-new-cluster: \((error as? CommandError)?.lines.first ?? "\(error)")")

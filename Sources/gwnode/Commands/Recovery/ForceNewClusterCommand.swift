@@ -100,7 +100,7 @@ struct ForceNewClusterCommand: Command {
                 Next: start this node, then \(Self.nextStep(for: stopped.configuration))
 
                 """
-            return OfflineDataDirectory.ForcedClusterChange(commands: plan.commands, cluster: incarnation)
+            return OfflineDataDirectory.ForcedClusterChange(plan, cluster: incarnation)
         }
         Terminal.write(report)
     }

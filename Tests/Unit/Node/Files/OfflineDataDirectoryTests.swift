@@ -16,11 +16,11 @@ import Testing
         try node.apply(.configure(GatewayConfiguration.source()))
     }
 
-    private func restore(state bytes: [UInt8]? = nil) throws {
+    private func restore(state bytes: [UInt8]? = nil, voters: [NodeID] = TestNode.ids) throws {
         var state = ReplicatedState()
         state.cluster = node.state
         let snapshot = RaftSnapshot(
-            index: LogIndex(5), term: Term(2), membership: Membership(voters: TestNode.ids),
+            index: LogIndex(5), term: Term(2), membership: Membership(voters: voters),
             state: bytes ?? state.encoded())
         try data.restore(snapshot, cluster: .random()) { _ in }
     }
@@ -64,9 +64,20 @@ import Testing
         #expect(refusal()?.contains("has no cluster state yet") == true)
     }
 
-    @Test func removedNodeCannotStartACluster() throws {
+    @Test func leavingNodeCanStartACluster() throws {
         try node.apply(.member(.remove(NodeID(1))))
         try restore()
+        let first = try #require(try plan())
+        #expect(first.amendedState != nil)
+        try data.forceNewCluster { _ in .init(first, cluster: .random()) }
+        let second = try #require(try plan())
+        #expect(second.amendedState == nil && second.removedNodes == "no other node")
+        #expect(second.stateSummary == first.stateSummary)
+    }
+
+    @Test func removedNodeCannotStartACluster() throws {
+        try node.apply(.member(.remove(NodeID(1))))
+        try restore(voters: [NodeID(2), NodeID(3)])
         #expect(refusal()?.contains("was removed from its cluster") == true)
         #expect(refusal()?.contains("gwnode snapshot save --stale") == true, "it may be the only node that is left")
     }

@@ -111,6 +111,27 @@ struct NewClusterTests {
         #expect(outcomes == [3, 6])
     }
 
+    @Test func interruptedForceWithAnotherStateKeepsOneOfTheTwo() throws {
+        let disk = MemoryDisk()
+        try restore(disk)
+        let forceNewCluster = { (disk: MemoryDisk) throws in
+            var found = Storage.Recovered()
+            var storage = try open(disk, into: &found)
+            try storage.forceNewCluster(after: found, from: [42], running: [[1]], boot: 9, cluster: Self.incarnation)
+        }
+        var states: Set<[UInt8]?> = []
+        for disk in try crashedDisks(of: disk, forceNewCluster) {
+            let found = try recovered(disk)
+            states.insert(found.snapshot?.state)
+            if found.entries.isEmpty {
+                #expect(found.latestMembership == Self.snapshot.membership)
+            } else {
+                #expect(found.snapshot?.state == [42] && found.latestMembership == Membership(voters: [NodeID(2)]))
+            }
+        }
+        #expect(states == [Self.snapshot.state, [42]])
+    }
+
     @Test func incarnationDependsOnTokenStateAndMembers() {
         let nodes = [NodeID(1), NodeID(2)]
         let one = ClusterIncarnation(token: "a", stateChecksum: 1, members: nodes)

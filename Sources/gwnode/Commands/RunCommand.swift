@@ -16,7 +16,8 @@ struct RunCommand: Command {
         summary: "Runs a gateway node.",
         details: """
             Runs in the foreground until SIGTERM. Exits with 0 after a normal stop, 1 after an error, and 4 if the node \
-            was removed from its cluster or is a clone of a running one. \(CommandSyntax.environmentDetails)
+            was removed from its cluster, is a clone of a running one, or was the second on which `force-new-cluster` \
+            ran. \(CommandSyntax.environmentDetails)
             """,
         examples: [("gwnode run --config /etc/gwnode/node.json5", "Run a node as the systemd service does")])
 
@@ -79,6 +80,10 @@ struct RunCommand: Command {
                     + "\(original.address) is still in use by the machine with the MAC address \(original.mac). To "
                     + "replace that machine, switch it off first. To add this one, give it another address, delete "
                     + "\(path) and the contents of \(configuration.dataDirectory), and run `gwnode join`")
+            return .removed
+        }
+        do throws(CommandError) { if oldProcess == nil { try ForcedStartCheck(configuration).run() } } catch {
+            Log.error("not starting: \(error.lines.joined(separator: "; "))")
             return .removed
         }
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)

@@ -255,6 +255,7 @@ SYSTEM = [
     namespaced("lease", python("System/Lease/main.py"), cores=0.3),
     namespaced("dns-outage", python("System/DNSOutage/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.3),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
+    namespaced("recovery", python("System/Recovery/main.py"), cores=0.3),
     namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
     system(
         "tls",

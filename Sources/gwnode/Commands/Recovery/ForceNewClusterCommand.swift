@@ -71,6 +71,7 @@ struct ForceNewClusterCommand: Command {
             return try holder.run(isConfirmed: isConfirmed)
         }
         var report = ""
+        var forced: ForcedClusterPlan?
         try stopped.forceNewCluster { recovered throws(CommandError) in
             let plan = try ForcedClusterPlan(recovered, for: node.id, in: stopped.directory)
             if let member = plan.otherMembers.first(where: Self.hasQuorum) {
@@ -100,7 +101,12 @@ struct ForceNewClusterCommand: Command {
                 Next: start this node, then \(Self.nextStep(for: stopped.configuration))
 
                 """
+            forced = plan
             return OfflineDataDirectory.ForcedClusterChange(plan, cluster: incarnation)
+        }
+        if let forced, case .netlink = stopped.configuration.virtualAddress {
+            try ForcedStartCheck(stopped.configuration)
+                .schedule(for: ignoresConflicts ? [] : forced.virtualAddresses, formerMembers: forced.otherMembers)
         }
         Terminal.write(report)
     }

@@ -1,0 +1,70 @@
+"""Forces new clusters from the survivors of a lost quorum. Argument: the binary."""
+
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from lab.checks import check
+from lab.exits import REMOVED_STATUS
+from lab.machines import Machine
+from lab.network import VIP, Network, addresses_of, enter_namespaces, launcher
+from lab.process import spawn
+from lab.waiting import TIMEOUT, wait_for
+
+
+def wait_for_failover(machine):
+    wait_for("three voters", lambda: machine.status().get("failover", {}).get("toleratedFailures") == 1)
+
+
+def a_leaving_voter_can_be_forced(lost, leaving, stopped):
+    stopped.stop()
+    lost.require("members", "remove", leaving.name, "--force", "--yes")
+    wait_for("the queued removal", lambda: "leaving" in leaving.execute("members", "list").stdout)
+    lost.power_off()
+    leaving.stop()
+    leaving.require("force-new-cluster", "--yes")
+    leaving.start()
+    wait_for("the address", lambda: VIP in addresses_of(leaving.name))
+    check("the survivor has the data", holds=leaving.require("keys", "get", "key").strip() == "value")
+    lost.boot()
+    for machine in (lost, stopped):
+        machine.set_up("join", leaving.address, leaving.new_token(), "--rejoin")
+    wait_for_failover(leaving)
+    check("it stays a member", holds="leaving" not in leaving.require("members", "list"))
+
+
+def only_one_of_two_forced_survivors_starts(first, second, lost):
+    lost.power_off()
+    for machine in (first, second):
+        machine.stop()
+    for machine in (first, second):
+        machine.require("force-new-cluster", "--yes")
+    log = second.folder / "second.log"
+    refused = spawn([*launcher(second.name), str(second.program), "run", "--config", str(second.node_file)], log)
+    first.start()
+    check("the second refuses to start", holds=refused.wait(TIMEOUT) == REMOVED_STATUS)
+    check("it names the address", holds=f"{VIP} is in use" in log.read_text())
+    check("the first holds it", holds=VIP in addresses_of(first.name))
+    second.set_up("join", first.address, first.new_token(), "--rejoin")
+    check("the advice works", holds=second.name in first.require("members", "list"))
+
+
+def main():
+    enter_namespaces(or_skip="recovery")
+    folder = Path(tempfile.mkdtemp(dir="/run"))
+    program = Path(shutil.copy(sys.argv[1], folder / "gwnode"))
+    network = Network(3)
+    first, second, third = machines = [Machine(number, network, folder, program) for number in network.numbers]
+    first.set_up("init", "--address", VIP, "--timing", "cautious")
+    for machine in (second, third):
+        machine.set_up("join", first.address, first.new_token())
+    wait_for_failover(first)
+    first.require("keys", "put", "key", "value")
+    a_leaving_voter_can_be_forced(first, second, third)
+    only_one_of_two_forced_survivors_starts(second, first, third)
+    for machine in machines:
+        machine.exits.check()
+
+
+main()

@@ -241,7 +241,7 @@ struct ForwardedConnections {
         }
         if report.isComplete { complete(node, conditions, &actions) }
         let raft = conditions.cluster.raft
-        guard isForwarding(to: node), peers[node]?.refused.isEmpty == true, !raft.holdsAlone else { return .stored }
+        guard isForwarding(to: node), peers[node]?.refused.isEmpty == true else { return .stored }
         let term = min(raft.term, termAfterLastLeader ?? raft.term)
         return .granted(leaderTerm: raft.role == .leader ? term : .zero, applied: raft.applied)
     }

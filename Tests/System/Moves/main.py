@@ -3,7 +3,7 @@
 Each event hits a machine that has addresses, or at times another one. After each, every client has to be answered
 again, and the cluster has to be well. All the while history.py is told what was asked, carried out and answered.
 """
-import argparse, collections, os, random, shutil, socket, sys, tempfile, time
+import argparse, collections, contextlib, os, random, shutil, socket, sys, tempfile, time
 
 import link
 import streams
@@ -149,16 +149,17 @@ class Run:
             self.secure.begin(addresses, is_lossy=quality["loss"] > 0)
         if event.silences_the_machine:
             self.load.fall_silent(addresses)
-        mend = cause(event, n, self.cluster)
-        has_successor = addresses and not event.keeps_the_addresses
-        if has_successor and waits:
-            self.wait_for_successor(n, addresses)
-        self.load.ring()
-        if has_successor and not waits:
-            self.wait_for_successor(n, addresses)
-        self.hear()
-        mend()
-        self.cluster.wait_until_well()
+        with self.streams.moving() if self.streams else contextlib.nullcontext():
+            mend = cause(event, n, self.cluster)
+            has_successor = addresses and not event.keeps_the_addresses
+            if has_successor and waits:
+                self.wait_for_successor(n, addresses)
+            self.load.ring()
+            if has_successor and not waits:
+                self.wait_for_successor(n, addresses)
+            self.hear()
+            mend()
+            self.cluster.wait_until_well()
         self.stream_tally.note(event, tunnels, event.is_planned or bool(has_successor and waits), self.said)
         if self.secure:
             self.secure.judge(event, self.said)

@@ -9,6 +9,7 @@ import collections
 import contextlib
 import dataclasses
 import itertools
+import math
 import random
 import socket
 import ssl
@@ -224,6 +225,8 @@ class Streams:
     def __init__(self, load, seed, spaces, addresses):
         self.load, self.dice, self.numbers = load, random.Random(f"{seed} streams"), itertools.count(1)
         self.open, self.counts = {}, collections.Counter()
+        # The time until which the latest event may have moved an address.
+        self.moving_until = -math.inf
         spaces = itertools.cycle(spaces)
         entrances = itertools.cycle(ENTRANCES)
         patterns = [IDLE] * 3 + PATTERNS + [STALLING]
@@ -246,6 +249,12 @@ class Streams:
                 self.watch()
                 await asyncio.sleep(0.05)
 
+    @contextlib.contextmanager
+    def moving(self):
+        self.moving_until = math.inf
+        yield
+        self.moving_until = self.load.clock.now
+
     def add(self, client):
         stream = Stream(next(self.numbers), client, self.load.clock.now)
         self.open[stream.number] = stream
@@ -266,6 +275,11 @@ class Streams:
             if stream is None:
                 return
             if source != stream.owner.address:
+                if stream.connected_at <= self.moving_until:
+                    # The manual promises no failover for a tunnel whose address has left before it opens.
+                    self.counts["opened on a previous holder"] += 1
+                    self.abandon(stream)
+                    return
                 self.load.history.problems.append(f"{stream} came to the backend from {source}")
             stream.established_at = self.load.clock.now
             await self.carry(stream, stream.backend, connection)
@@ -364,6 +378,9 @@ class Streams:
             self.counts["too young when their machine fell silent"] += 1
         else:
             self.load.history.problems.append(f"{stream} hangs since {SILENCE_SECONDS} s")
+        self.abandon(stream)
+
+    def abandon(self, stream):
         del self.open[stream.number]
         for end in (stream.client, stream.backend):
             end.is_reset = True

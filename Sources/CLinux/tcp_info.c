@@ -4,6 +4,7 @@
 #include <netinet/in.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
@@ -68,4 +69,20 @@ bool clinux_tcp_is_idle(int socket, struct clinux_tcp_idle_info *idle_info) {
         return false;
     *idle_info = summarize(&info);
     return true;
+}
+
+struct clinux_tcp_receive_info {
+    uint64_t transferred;
+    uint32_t data_segments, out_of_order, ack_age;
+};
+
+struct clinux_tcp_receive_info clinux_parse_tcp_info(const void *bytes, size_t count) {
+    struct tcp_info info = {0};
+    memcpy(&info, bytes, count < sizeof info ? count : sizeof info);
+    return (struct clinux_tcp_receive_info){
+        .transferred = info.tcpi_bytes_received + info.tcpi_bytes_acked,
+        .data_segments = info.tcpi_data_segs_in,
+        .out_of_order = info.tcpi_rcv_ooopack,
+        .ack_age = info.tcpi_last_ack_recv,
+    };
 }

@@ -168,7 +168,8 @@ final class ForwarderLoop {
             now: .now(), cluster: cluster, policy: policy, links: kernel.workingLinks,
             isFromThisMachine: kernel.isOffLink, listConnections: list,
             listNewConnections: { [self] address in newFlows?.filter { $0.local.ip == address } ?? list(address) },
-            isHalfOpen: { [self] in listing.halfOpen.contains($0) })
+            isHalfOpen: { [self] in listing.halfOpen.contains($0) },
+            receiveCounters: { flows in flows.isEmpty ? [:] : (try? SocketDiagnostics().counters(of: flows)) ?? [:] })
         let actions = forwarder.snapshot.withLock { snapshot in
             // While the snapshot refers to the sets of connections, each change would copy them.
             snapshot.plans = [:]

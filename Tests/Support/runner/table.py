@@ -214,6 +214,9 @@ SYSTEM = [
         cores=0.3,
     ),
     namespaced("second-failure", python("System/Moves/second_failure.py"), cores=0.3),
+    namespaced(
+        "lone-tunnels", python("System/Moves/without_quorum.py"), arguments=["forwarding", "stale-copies"], cores=0.3
+    ),
     namespaced("addresses", python("System/Addresses/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.5),
     namespaced("interfaces", python("System/Addresses/networks.py"), requires=NAMESPACE_TOOLS, cores=0.3),
     system("switching", python("System/Switching/main.py"), requires=[Requirement("curl", "setup-test")], cores=0.2),
@@ -239,10 +242,10 @@ SYSTEM = [
         arguments=["host-without-certificate blocked-port"],
         cores=0.2,
     ),
+    namespaced("shortage", python("System/Readiness/shortage.py"), cores=0.2),
     namespaced("exclusive", python("System/Addresses/exclusive.py"), cores=0.3),
     namespaced("storage", python("System/Storage/main.py"), cores=0.2),
     namespaced(
-    namespaced("shortage", python("System/Readiness/shortage.py"), cores=0.2),
         "mounts",
         python("System/Mounts/main.py"),
         requires=[*NAMESPACE_TOOLS, Requirement("bindfs", "setup-test")],
@@ -252,10 +255,10 @@ SYSTEM = [
     namespaced("stops", python("System/Stops/main.py"), cores=0.3),
     namespaced("clones", python("System/Clones/main.py"), cores=0.3),
     namespaced("reverts", python("System/Clones/reverts.py"), cores=0.3),
+    namespaced("recovery", python("System/Recovery/main.py"), cores=0.3),
     namespaced("lease", python("System/Lease/main.py"), cores=0.3),
     namespaced("dns-outage", python("System/DNSOutage/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.3),
     namespaced("routers", python("System/Routers/safety.py"), cores=0.2),
-    namespaced("recovery", python("System/Recovery/main.py"), cores=0.3),
     namespaced("anycast", python("System/Routers/anycast_safety.py"), cores=0.2),
     system(
         "tls",

@@ -59,6 +59,7 @@ struct OwnedConnections {
     private var flowsAtGain: Set<TCPFlow> = []
     /// The suspended connections that this holder has continued because it had heard of no successor.
     private var resumedFlows: Set<TCPFlow> = []
+    private var staleCopies: StaleCopyDetector = StaleCopyDetector()
     private var streams: [NodeID: Stream] = [:]
     private var nextListing = Instant.zero
     /// Whether peers are told to wait for this node if it falls silent.
@@ -189,6 +190,7 @@ struct OwnedConnections {
         prepareToGain(conditions, &actions)
         flowsAtGain = state == .owning ? flows : []
         resumedFlows = state == .suspended && successorSeenAt == nil ? flows : []
+        staleCopies = StaleCopyDetector(watching: resumedFlows, at: conditions.now)
         clear(entering: .holding, at: conditions.now, &actions)
         tenure &+= 1
     }
@@ -397,7 +399,10 @@ struct OwnedConnections {
         }
         switch state {
         case .none: break
-        case .holding: recordTerm(conditions.cluster.raft)
+        case .holding:
+            recordTerm(conditions.cluster.raft)
+            if let stale = staleCopies.turn(conditions) { actions.append(.drop(.rebuildable(address, among: stale))) }
+            deadline = staleCopies.deadline
         case .leaving, .handingOver:
             recordTerm(conditions.cluster.raft)
             if now >= stateSince + Self.leavingTimeout {

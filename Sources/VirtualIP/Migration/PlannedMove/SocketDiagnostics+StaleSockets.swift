@@ -21,12 +21,12 @@ extension SocketDiagnostics {
     private static let closingStates: Set<UInt8> = [4, 9, 11]
     /// A closing socket counts as stale after this long without an ACK. The client is sent TCP probes meanwhile, so it
     /// would have responded if it still used the connection.
-    private static let ackTimeoutMilliseconds: UInt32 = 500
+    private static let ackTimeout: Nanoseconds = .milliseconds(500)
 
     fileprivate struct SocketInfo {
         var message: inet_diag_msg
-        /// The time since the client's last ACK (`tcpi_last_ack_recv`), or nil if the kernel does not report it.
-        var millisecondsSinceLastAck: UInt32?
+        /// Nil if the kernel reports no `tcp_info`, as in TIME-WAIT.
+        var counters: TCPReceiveCounters?
     }
 
     /// Destroys the socket for `flow` with SOCK_DESTROY, unless it is open or is still closing with a responsive
@@ -34,15 +34,30 @@ extension SocketDiagnostics {
     package borrowing func destroyStaleSocket(_ flow: ConnectionRebuildRecord.Flow, _ fate: ConnectionFate)
         throws(SystemError)
     {
+        guard let info = try info(of: flow), Self.isStale(info, fate) else { return }
+        try destroy(info.message)
+    }
+
+    /// Returns the counters of those connections that a process still has.
+    borrowing func counters(of flows: Set<TCPFlow>) throws(SystemError) -> [TCPFlow: TCPReceiveCounters] {
+        var counters: [TCPFlow: TCPReceiveCounters] = [:]
+        for flow in flows {
+            // For a connection that has ended, the kernel returns its listener.
+            guard let info = try info(of: flow), info.message.idiag_inode != 0, TCPFlow(info.message) == flow else {
+                continue
+            }
+            counters[flow] = info.counters
+        }
+        return counters
+    }
+
+    private borrowing func info(of flow: TCPFlow) throws(SystemError) -> SocketInfo? {
         var request = inet_diag_req_v2()
         request.sdiag_family = UInt8(flow.local.family)
         request.sdiag_protocol = UInt8(IPPROTO_TCP)
         request.idiag_ext = 1 << UInt8(INET_DIAG_INFO - 1)
         request.id = inet_diag_sockid(flow)
-        guard let info = try response(to: request, SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST),
-            Self.isStale(info, fate)
-        else { return }
-        try destroy(info.message)
+        return try response(to: request, SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST)
     }
 
     /// Destroys the closing sockets that no process has. Those of an earlier proxy cannot send without their address, so
@@ -74,7 +89,7 @@ extension SocketDiagnostics {
         return switch fate {
         case .resuming: true
         case .hasEnded:
-            isUnresponsive(info.message) || info.millisecondsSinceLastAck.map { $0 > ackTimeoutMilliseconds } == true
+            isUnresponsive(info.message) || info.counters.map { $0.sinceLastAcceptedAck > ackTimeout } == true
         }
     }
 
@@ -100,20 +115,21 @@ extension SocketDiagnostics {
 }
 
 extension SocketDiagnostics.SocketInfo {
-    private static let lastAckOffset = MemoryLayout<tcp_info>.offset(of: \.tcpi_last_ack_recv)!
-
     /// Parses an `inet_diag_msg` and its attributes. Returns nil if the message is truncated.
     fileprivate init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= MemoryLayout<inet_diag_msg>.size else { return nil }
         message = bytes.loadUnaligned(as: inet_diag_msg.self)
-        var remaining = bytes.dropFirst(netlinkAligned(MemoryLayout<inet_diag_msg>.size))
-        while let attribute = remaining.read(rtattr.self), attribute.rta_len >= MemoryLayout<rtattr>.size {
-            if attribute.rta_type == INET_DIAG_INFO {
-                millisecondsSinceLastAck = remaining.prefix(Int(attribute.rta_len))
-                    .dropFirst(MemoryLayout<rtattr>.size + Self.lastAckOffset).read(UInt32.self)
-            }
-            remaining = remaining.dropFirst(netlinkAligned(Int(attribute.rta_len)))
-        }
+        counters = bytes.dropFirst(netlinkAligned(MemoryLayout<inet_diag_msg>.size)).attribute(UInt32(INET_DIAG_INFO))
+            .map { TCPReceiveCounters(tcpInfo: UnsafeRawBufferPointer(rebasing: $0)) }
+    }
+}
+
+extension TCPReceiveCounters {
+    fileprivate init(tcpInfo bytes: UnsafeRawBufferPointer) {
+        let info: clinux_tcp_receive_info = clinux_parse_tcp_info(bytes.baseAddress, bytes.count)
+        self.init()
+        (transferredBytes, dataSegments, outOfOrderSegments) = (info.transferred, info.data_segments, info.out_of_order)
+        sinceLastAcceptedAck = .milliseconds(UInt64(info.ack_age))
     }
 }
 

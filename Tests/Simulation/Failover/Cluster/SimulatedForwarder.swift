@@ -76,7 +76,8 @@ final class SimulatedForwarder {
             now: machine.now, cluster: view, policy: policy,
             links: Dictionary(uniqueKeysWithValues: cluster.addresses.map { ($0, mac) }),
             isFromThisMachine: { _ in false },
-            listConnections: flows, listNewConnections: acceptedFlows, isHalfOpen: { _ in false })
+            listConnections: flows, listNewConnections: acceptedFlows, isHalfOpen: { _ in false },
+            receiveCounters: { _ in [:] })
         let actions = forwarding.turn(events, conditions)
         if let broken = forwarding.brokenInvariant { cluster.fail("node \(machine.id): \(broken)") }
         perform(actions[...])

@@ -40,6 +40,8 @@ private let address = IPAddress("10.0.0.100")!
     private var withoutCarrier: Set<NodeID> = []
     private var leader: NodeID?
     private var losesFrames: Bool = false
+    private var holdsAlone = false
+    private var counters: [TCPFlow: TCPReceiveCounters] = [:]
 
     init() {
         for index in 0...1 { handle(.configured([address]), on: index) }
@@ -54,7 +56,7 @@ private let address = IPAddress("10.0.0.100")!
         let recovered = RecoveredRaftState(initialMembership: Membership(voters: ids + [NodeID(3)]))
         var raft = Raft(RaftSettings(id: ids[index], timing: .lan, seed: 1), recovered: recovered, at: .zero).status
         if let lastHeartbeat { raft.leaderContact = (ids[1 - index], lastHeartbeat) }
-        raft.leader = leader
+        (raft.leader, raft.holdsAlone) = (leader, holdsAlone)
         if hearsPeerUnderLongLease {
             raft.longLeaseEnd = now + .seconds(2)
             raft.peers = [.init(id: ids[1 - index], matched: .zero, lastContact: now, isReceivingSnapshot: false)]
@@ -70,7 +72,8 @@ private let address = IPAddress("10.0.0.100")!
         return ConnectionForwarding.Conditions(
             now: now, cluster: view, policy: policy, links: links,
             isFromThisMachine: offLink[index].contains, listConnections: { [sockets] _ in sockets[index] },
-            listNewConnections: { _ in [] }, isHalfOpen: halfOpen.contains)
+            listNewConnections: { _ in [] }, isHalfOpen: halfOpen.contains,
+            receiveCounters: { [counters] flows in counters.filter { flows.contains($0.key) } })
     }
 
     /// Delivers all messages and probes that follow from the event.
@@ -333,6 +336,28 @@ private let address = IPAddress("10.0.0.100")!
         handle(.held([]), on: 1)
         #expect(drops.contains(.rebuildable(address, among: sockets[0])))
         #expect(forwarded[0] == [])
+    }
+
+    enum Segment: CaseIterable { case acknowledgingUnsentBytes, outOfOrder, keepalive }
+
+    @Test(arguments: Segment.allCases, [true, false])
+    mutating func rejectedRetransmissionsRevealASuccessorToALoneHolder(segment: Segment, isAlone: Bool) {
+        let (sending, idle, working) = (Self.flow(1), Self.flow(2), Self.flow(3))
+        sockets[0] = [sending, idle, working]
+        for flow in sockets[0] { counters[flow] = TCPReceiveCounters() }
+        handle(.held([]), on: 0)
+        holdsAlone = isAlone
+        gain(on: 0)
+        pass(milliseconds: 20_000)
+        counters[working]?.transferredBytes = 1
+        for _ in 0..<3 {
+            #expect(drops == [])
+            counters[sending]?.dataSegments += 1
+            if segment == .outOfOrder { counters[sending]?.outOfOrderSegments += 1 }
+            if segment == .acknowledgingUnsentBytes { counters[sending]?.sinceLastAcceptedAck = .seconds(20) }
+            pass(milliseconds: 400)
+        }
+        #expect(drops == (isAlone && segment != .keepalive ? [.rebuildable(address, among: [sending, idle])] : []))
     }
 
     @Test mutating func aSuccessorThatReturnsMuchLaterEndsNoConnection() {

@@ -583,6 +583,8 @@ NIGHTLY = [
             "--variant two-machines --transfers 10 --restarts 1",
             *(f"--variant {name} --transfers 10 --drains 1" for name in ("dropping-switch", "no-forwarding")),
         ],
+        # Each run needs 0.7 cores. With less, its own clients take seconds for a handshake.
+        cores=0.7,
     ),
     mixed(
         "mix-released",

@@ -4,30 +4,34 @@ import Model
 import Posix
 import VirtualIP
 
-/// Reports that the kernel refuses sockets or ports. A node admits no more connections than it has descriptors for, so a
-/// lasting lack of sockets is its machine's fault, and moves its addresses. A lack of ports would move with the load.
+/// Reports that the kernel refuses sockets or ports. That moves the addresses only if the machine has lastingly taken
+/// descriptors away, because any other shortage may follow the load.
 package struct SocketShortageMonitor {
     private static let subject: String = "socket shortage"
     private static let reportDuration: Nanoseconds = .seconds(10)
     /// Refusals count as lasting after this time, unless they pause for as long.
     private static let minDuration: Nanoseconds = .seconds(3)
 
+    /// The limit of open files for which the node has planned its connections.
+    private let initialLimit: Int
     private var reportedUntil: Instant = .zero
     private var refusedSockets: (first: Instant, last: Instant)?
     private var isLastingUntil: Instant = .zero
 
-    package init() {}
+    package init(openFileLimit: Int) { initialLimit = openFileLimit }
 
     /// Returns the errno with which the kernel refuses a socket now. A standby has no clients that would show it.
     static func probe() -> Int32? {
         let descriptor: Int32 = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        if descriptor < 0 { return [EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(errno) ? errno : nil }
+        if descriptor < 0 { return errno == EMFILE || errno == ENFILE ? errno : nil }
         close(descriptor)
         return nil
     }
 
     /// - Parameter code: The errno of a refusal since the last call.
-    package mutating func update(_ report: LocalNodeReportExtension, refusal code: Int32?, at now: Instant) {
+    package mutating func update(
+        _ report: LocalNodeReportExtension, refusal code: Int32?, openFileLimit: Int, at now: Instant
+    ) {
         guard let code else {
             if now >= reportedUntil { report.record(.socketShortage, problems: [], replacing: Self.subject) }
             return
@@ -35,7 +39,7 @@ package struct SocketShortageMonitor {
         let (summary, command): (String, String) = Self.describe(code)
         if now >= reportedUntil { Log.warning("proxy: \(summary)") }
         reportedUntil = now + Self.reportDuration
-        if code != EADDRNOTAVAIL { recordRefusedSocket(at: now) }
+        if code == ENFILE || code == EMFILE && openFileLimit < initialLimit { recordRefusedSocket(at: now) }
         // Ports are counted for each backend, so another one may serve the request.
         let problem: ClusterProblem = ClusterProblem(
             Self.subject, code == EADDRNOTAVAIL ? .warning : .degraded, summary: summary,

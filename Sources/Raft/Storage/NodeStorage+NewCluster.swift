@@ -47,7 +47,8 @@ extension NodeStorage {
     /// The new incarnation is saved first. A crash after that leaves a node that cannot reach any peer or win an
     /// election, and the operation can be repeated.
     ///
-    /// - Parameter state: Replaces the state that the log leads to, for a change that no command can make.
+    /// - Parameter state: Replaces the state that the log leads to, for a change that no command can make. The node is
+    ///   the only voter as soon as that is saved.
     package mutating func forceNewCluster(
         after recovered: Recovered, from state: [UInt8]? = nil, running commands: [[UInt8]], boot: UInt64,
         cluster: ClusterIncarnation
@@ -55,16 +56,17 @@ extension NodeStorage {
         try save(PeerIncarnationFile(cluster: cluster))
         var last = recovered.entries.last?.index ?? recovered.snapshot?.index ?? .zero
         let term = recovered.hardState.term.next
+        let membership: Membership = Membership(voters: [identity.node])
         var snapshot: RaftSnapshot?
         if let state {
             last = last.next
-            snapshot = RaftSnapshot(index: last, term: term, membership: recovered.latestMembership, state: state)
+            snapshot = RaftSnapshot(index: last, term: term, membership: membership, state: state)
         }
         var payloads = commands.enumerated().map { sequence, command in
             let id = ProposalID(node: identity.node, boot: boot, sequence: UInt64(sequence) + 1)
             return LogEntry.Payload.command(id, command)
         }
-        payloads.append(.membership(Membership(voters: [identity.node])))
+        payloads.append(.membership(membership))
         let entries = payloads.map { payload in
             last = last.next
             return LogEntry(term: term, index: last, payload: payload)
@@ -73,14 +75,5 @@ extension NodeStorage {
             RaftDiskWrite(
                 id: RaftDiskWrite.ID(1), hardState: HardState(term: term), snapshot: snapshot, entries: entries)
         ])
-    }
-}
-
-extension NodeStorage.Recovered {
-    /// The last membership in the log, whether or not it is committed.
-    package var latestMembership: Membership {
-        entries.reduce(snapshot?.membership ?? Membership(voters: [])) { membership, entry in
-            if case .membership(let newer) = entry.payload { newer } else { membership }
-        }
     }
 }

@@ -33,9 +33,13 @@ package struct ForcedClusterPlan {
                 "\(directory): cannot read the state (\(error)); was it written by a newer version of gwnode?")
         }
         var state: ReplicatedState = log.state
-        let membership: Membership = recovered.latestMembership
+        var membership = recovered.snapshot?.membership ?? Membership(voters: [])
+        for entry in recovered.entries {
+            if case .membership(let newer) = entry.payload { membership = newer }
+        }
         if state.cluster.desiredRoles[node] == .removed {
-            guard membership.contains(node) else {
+            // The founders of a cluster that was set up by hand are only in the node file, until one is changed.
+            guard membership.contains(node) || membership.voters.isEmpty else {
                 throw CommandError(
                     .failure,
                     "node \(node) was removed from its cluster; choose another node. If none is left, start it, run "

@@ -75,6 +75,14 @@ import Testing
         #expect(second.stateSummary == first.stateSummary)
     }
 
+    @Test func leavingFounderCanStartAClusterWhoseLogHasNoMembership() throws {
+        let removal = ClusterStateCommand.member(.remove(NodeID(1))).encoded()
+        var recovered = NodeStorage<PosixFileSystem>.Recovered()
+        let id = ProposalID(node: NodeID(2), boot: 1, sequence: 1)
+        recovered.entries = [LogEntry(term: Term(1), index: LogIndex(1), payload: .command(id, removal))]
+        #expect(try ForcedClusterPlan(recovered, for: NodeID(1), in: node.directory).amendedState != nil)
+    }
+
     @Test func removedNodeCannotStartACluster() throws {
         try node.apply(.member(.remove(NodeID(1))))
         try restore(voters: [NodeID(2), NodeID(3)])

@@ -123,10 +123,10 @@ struct NewClusterTests {
         for disk in try crashedDisks(of: disk, forceNewCluster) {
             let found = try recovered(disk)
             states.insert(found.snapshot?.state)
-            if found.entries.isEmpty {
-                #expect(found.latestMembership == Self.snapshot.membership)
+            if found.snapshot == Self.snapshot {
+                #expect(found.entries.isEmpty)
             } else {
-                #expect(found.snapshot?.state == [42] && found.latestMembership == Membership(voters: [NodeID(2)]))
+                #expect(found.snapshot?.membership == Membership(voters: [NodeID(2)]))
             }
         }
         #expect(states == [Self.snapshot.state, [42]])

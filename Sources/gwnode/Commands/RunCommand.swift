@@ -82,8 +82,8 @@ struct RunCommand: Command {
                     + "\(path) and the contents of \(configuration.dataDirectory), and run `gwnode join`")
             return .removed
         }
-        do throws(CommandError) { if oldProcess == nil { try ForcedStartCheck(configuration).run() } } catch {
-            Log.error("not starting: \(error.lines.joined(separator: "; "))")
+        if oldProcess == nil, let refusal = ForcedStartCheck(configuration).refusal() {
+            Log.error("not starting: \(refusal)")
             return .removed
         }
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)

@@ -41,11 +41,15 @@ def only_one_of_two_forced_survivors_starts(first, second, lost):
     for machine in (first, second):
         machine.require("force-new-cluster", "--yes")
     log = second.folder / "second.log"
-    refused = spawn([*launcher(second.name), str(second.program), "run", "--config", str(second.node_file)], log)
+    command = [*launcher(second.name), str(second.program), "run", "--config", str(second.node_file)]
+    refused = spawn(command, log)
     first.start()
     check("the second refuses to start", holds=refused.wait(TIMEOUT) == REMOVED_STATUS)
-    check("it names the address", holds=f"{VIP} is in use" in log.read_text())
-    check("the first holds it", holds=VIP in addresses_of(first.name))
+    check("it names the first", holds=f"member at {first.address}:" in log.read_text())
+    first.stop()
+    check("it also refuses while that is stopped", holds=spawn(command, log).wait(TIMEOUT) == REMOVED_STATUS)
+    first.start()
+    wait_for("the address", lambda: VIP in addresses_of(first.name))
     second.set_up("join", first.address, first.new_token(), "--rejoin")
     check("the advice works", holds=second.name in first.require("members", "list"))
 

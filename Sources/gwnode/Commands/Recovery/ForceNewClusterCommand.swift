@@ -1,4 +1,3 @@
-import HTTP
 import Model
 import Node
 import Posix
@@ -42,15 +41,6 @@ struct ForceNewClusterCommand: Command {
             : "add new nodes (gwnode members add)"
     }
 
-    /// Only a node with a quorum looks up a join token. Asking that needs no credential, which may be outdated here.
-    private static func hasQuorum(_ member: MemberRecord) -> Bool {
-        let addresses = (try? HostPort(parsing: member.raft)?.resolved()) ?? []
-        return addresses.contains { address in
-            let channel = try? JoinChannel(connectingTo: address, deadline: .now() + .seconds(2))
-            return (try? channel?.present(.random())) == .unknownToken
-        }
-    }
-
     func run() throws(CommandError) {
         let client = try? AdminClientOptions(addresses: nil, configPath: configPath).makeClient(singleNode: true)
         let stopped = try OfflineDataDirectory(configPath: configPath)
@@ -71,10 +61,11 @@ struct ForceNewClusterCommand: Command {
             return try holder.run(isConfirmed: isConfirmed)
         }
         var report = ""
-        var forced: ForcedClusterPlan?
+        var former: (members: [MemberRecord], probe: RaftPortProbe)?
         try stopped.forceNewCluster { recovered throws(CommandError) in
             let plan = try ForcedClusterPlan(recovered, for: node.id, in: stopped.directory)
-            if let member = plan.otherMembers.first(where: Self.hasQuorum) {
+            let probe: RaftPortProbe = RaftPortProbe(plan.otherMembers.map(\.raft))
+            if let member = plan.otherMembers.first(where: { probe.hasQuorum($0.raft) }) {
                 throw CommandError(
                     .failure,
                     "\(member.name) at \(member.raft) is running and has a quorum, so nothing was changed; start this node "
@@ -101,12 +92,11 @@ struct ForceNewClusterCommand: Command {
                 Next: start this node, then \(Self.nextStep(for: stopped.configuration))
 
                 """
-            forced = plan
+            former = (plan.otherMembers, probe)
             return OfflineDataDirectory.ForcedClusterChange(plan, cluster: incarnation)
         }
-        if let forced, case .netlink = stopped.configuration.virtualAddress {
-            try ForcedStartCheck(stopped.configuration)
-                .schedule(for: ignoresConflicts ? [] : forced.virtualAddresses, formerMembers: forced.otherMembers)
+        if let (members, probe) = former {
+            try ForcedStartCheck(stopped.configuration).schedule(formerMembers: members, probe)
         }
         Terminal.write(report)
     }

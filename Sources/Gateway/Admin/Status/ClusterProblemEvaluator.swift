@@ -69,7 +69,10 @@ package enum ClusterProblemEvaluator {
             && status.virtualAddresses.allSatisfy { $0.holder != nil }
         let mayHoldAlone: Bool = status.withoutQuorum != nil || needsNoQuorum
         let effect =
-            if isServed {
+            if isServed, missing.isEmpty, !status.loneHolders.isEmpty {
+                "changes are refused. All voters run, so check their disks and network. Two voters with hold keep the "
+                    + "short lease, and need a timing that suits their round trip"
+            } else if isServed {
                 "changes are refused"
             } else if mayHoldAlone {
                 "changes are refused, and a virtual address has no holder among the reachable nodes"
@@ -94,14 +97,16 @@ package enum ClusterProblemEvaluator {
     @Sendable private static func loneHolders(_ status: StatusDocument) -> [Finding] {
         let firstExpiry = (status.certificates ?? []).compactMap(\.expiresAt).min()
         let expiry = firstExpiry.map { "; the first certificate expires on \($0.prefix(10))" } ?? ""
+        let lacksVoter: Bool = status.nodes.contains { $0.member == .voter && !$0.alive }
+        let remedy: String = lacksVoter ? ". If the other nodes are lost for good, make it a cluster of one" : ""
         return status.loneHolders.map { node in
             Finding(
                 subject: "lone holder \(node.name)", severity: .degraded,
                 summary: "\(node.name) has held virtual addresses alone since \(node.holdsAloneSince ?? "")",
                 effect:
                     "it serves configuration \(status.revision); consumers, tokens, registrations, ACME renewals and "
-                    + "TLS ticket keys are frozen\(expiry). If the other nodes are lost for good, make it a cluster of one",
-                command: node.commandWithNodeFile("force-new-cluster"))
+                    + "TLS ticket keys are frozen\(expiry)\(remedy)",
+                command: lacksVoter ? node.commandWithNodeFile("force-new-cluster") : "gwnode status --stale")
         }
     }
 

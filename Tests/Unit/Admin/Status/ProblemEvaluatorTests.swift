@@ -250,6 +250,15 @@ import VirtualIP
         #expect(problem.effect.contains("force-new-cluster") == hasLasted)
     }
 
+    @Test(arguments: [false, true]) func aLoneHolderIsToldToForceOnlyIfAVoterIsMissing(allRun: Bool) {
+        var status = Self.healthy.document()
+        (status.quorum, status.nodes[0].holdsAloneSince) = (false, "2027-01-01T00:00:00Z")
+        status.nodes[1].alive = allRun
+        let problems = ClusterProblemEvaluator.problems(of: status, at: .now())
+        #expect(problems.contains { $0.command?.contains("force-new-cluster") == true } == !allRun)
+        #expect(problems.contains { $0.effect.contains("round trip") } == allRun)
+    }
+
     @Test func aLearnerWithoutVotersIsNotToldToHold() throws {
         var status = Self.healthy.document()
         status.quorum = false

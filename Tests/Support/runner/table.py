@@ -215,7 +215,10 @@ SYSTEM = [
     ),
     namespaced("second-failure", python("System/Moves/second_failure.py"), cores=0.3),
     namespaced(
-        "lone-tunnels", python("System/Moves/without_quorum.py"), arguments=["forwarding", "stale-copies"], cores=0.3
+        "lone-tunnels",
+        python("System/Moves/without_quorum.py"),
+        arguments=["forwarding", "successor-dies", "successor-reboots"],
+        cores=0.3,
     ),
     namespaced("addresses", python("System/Addresses/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.5),
     namespaced("interfaces", python("System/Addresses/networks.py"), requires=NAMESPACE_TOOLS, cores=0.3),

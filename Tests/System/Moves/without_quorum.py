@@ -3,11 +3,12 @@
 import argparse
 import socket
 import tempfile
+from functools import partial
 from pathlib import Path
 
 import testbed
 from lab.checks import check
-from lab.network import VIP, addresses_of, enter_namespaces
+from lab.network import VIP, enter_namespaces
 from lab.process import ending_descendants
 from lab.troubles import links
 from probation import GATEWAY, accept_tunnel, has_socket, is_reset
@@ -41,8 +42,8 @@ def check_forwarding(binary, folder):
     check("the previous holder's tunnel carries data", holds=carries(*tunnel))
 
 
-def check_stale_copies(binary, folder):
-    """Only the backend sends, so the client must be reset without a word."""
+def check_stale_copies(binary, folder, *, successor_reboots):
+    """The stale copy moves once more. Only the backend sends, but the client must be reset too."""
     network = testbed.DualStackNetwork(2)
     listener = socket.create_server(testbed.BACKEND, backlog=4096)
     cluster = testbed.Nodes(network, folder, binary, GATEWAY)
@@ -57,14 +58,28 @@ def check_stale_copies(binary, folder):
     cluster.wait_until("the tunnel is rebuilt", lambda: has_socket(successor, client))
     check("the successor continues the tunnel", holds=carries(client, backend))
     cluster.crash(successor)
+    if successor_reboots:
+        cluster.network.replace(successor)
+        other_cable = links.cut_cable(f"gw{successor}")
+        cluster.start(successor)
+        other_cable.repair()
     cable.repair()
-    cluster.wait_until("the address returns", lambda: VIP in addresses_of(f"gw{former}"))
+    cluster.wait_until("the address returns", cluster.holders)
+    if successor_reboots:
+        cluster.wait_until_well()
+        cluster.order(former, "leader", "transfer")
+    else:
+        cluster.upgrade(former)
     backend.sendall(b"x")
     check("both ends are reset", holds=is_reset(backend) and is_reset(client))
 
 
 def main():
-    cases = {"forwarding": check_forwarding, "stale-copies": check_stale_copies}
+    cases = {
+        "forwarding": check_forwarding,
+        "successor-dies": partial(check_stale_copies, successor_reboots=False),
+        "successor-reboots": partial(check_stale_copies, successor_reboots=True),
+    }
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
     parser.add_argument("case", choices=cases)

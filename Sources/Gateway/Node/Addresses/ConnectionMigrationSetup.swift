@@ -131,6 +131,7 @@ struct ConnectionMigrationSetup {
                 pauseTolerance: view?.state.pauseTolerance(isOmittedFromFile: isOmitted) ?? .zero,
                 ownerTimeout: timeout,
                 stopTimeout: stopTimeout, isStale: view?.isStale == true)
+            policy.holdsWithoutQuorum = dataPlane.holdsWithoutQuorum.load(ordering: .relaxed)
             guard let view, let configuration = view.state.configuration else { return policy }
             policy.lendsAddresses = configuration.spreadsAddresses || configuration.hasAddressRules
             for (node, report) in view.lastReports {

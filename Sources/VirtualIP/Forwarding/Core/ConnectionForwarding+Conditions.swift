@@ -14,6 +14,7 @@ extension ConnectionForwarding {
         package var isStale: Bool
         /// Whether followers can borrow addresses, so that the holder can change within a term.
         package var lendsAddresses = true
+        package var holdsWithoutQuorum: Bool = false
         package var witnesses: Set<NodeID> = []
         /// The peers whose last status report says that they can forward.
         package var forwardingPeers: Set<NodeID> = []
@@ -236,11 +237,13 @@ package enum ConnectionSelection: Equatable, Sendable {
     /// The connections that another node could have rebuilt from their records.
     case rebuildable(IPAddress, among: Set<TCPFlow>)
     case flows(IPAddress, Set<TCPFlow>)
+    /// Sockets that are behind their peers. One may be either end of a tunnel, whose other end is then `unproven`.
+    case stale(IPAddress, Set<TCPFlow>, unproven: Set<TCPFlow>)
 
     package var addresses: Set<IPAddress> {
         switch self {
         case .all(let addresses): addresses
-        case .rebuildable(let address, _), .flows(let address, _): [address]
+        case .rebuildable(let address, _), .flows(let address, _), .stale(let address, _, _): [address]
         }
     }
 
@@ -248,7 +251,7 @@ package enum ConnectionSelection: Equatable, Sendable {
         switch self {
         case .all(let addresses): addresses.contains(flow.local.ip)
         case .rebuildable(_, let flows): isRebuildable && flows.contains(flow)
-        case .flows(_, let flows): flows.contains(flow)
+        case .flows(_, let flows), .stale(_, let flows, _): flows.contains(flow)
         }
     }
 }

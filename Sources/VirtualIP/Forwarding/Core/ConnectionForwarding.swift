@@ -310,7 +310,7 @@ package struct ConnectionForwarding {
             else { return }
             actions += [.adopt(commit.batch, onlyTLS: commit.wasAddressLost), .send(.batchAdopted(id), to: node)]
             forwarded[index].didImport(commit.flows, from: node, &actions)
-            owned[index].add(commit.flows)
+            owned[index].didImport(commit.flows, conditions)
         case .batchAdopted(let id):
             guard let batch = batches.handleAdopted(id, by: node) else { return }
             actions.append(.finishExport(batch, relayingTo: macs[batch.address]?[node]))

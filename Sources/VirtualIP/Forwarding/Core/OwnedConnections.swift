@@ -59,7 +59,7 @@ struct OwnedConnections {
     private var flowsAtGain: Set<TCPFlow> = []
     /// The suspended connections that this holder has continued because it had heard of no successor.
     private var resumedFlows: Set<TCPFlow> = []
-    private var staleCopies: StaleCopyDetector = StaleCopyDetector()
+    private var staleCopies: StaleCopyDetector
     private var streams: [NodeID: Stream] = [:]
     private var nextListing = Instant.zero
     /// Whether peers are told to wait for this node if it falls silent.
@@ -91,6 +91,7 @@ struct OwnedConnections {
     init(_ address: IPAddress, tenure: UInt64, grantDuration: Nanoseconds) {
         self.address = address
         self.tenure = tenure
+        staleCopies = StaleCopyDetector(address)
         self.grantDuration = GrantDuration(short: grantDuration)
     }
 
@@ -190,7 +191,7 @@ struct OwnedConnections {
         prepareToGain(conditions, &actions)
         flowsAtGain = state == .owning ? flows : []
         resumedFlows = state == .suspended && successorSeenAt == nil ? flows : []
-        staleCopies = StaleCopyDetector(watching: resumedFlows, at: conditions.now)
+        staleCopies.didGain(at: conditions.now)
         clear(entering: .holding, at: conditions.now, &actions)
         tenure &+= 1
     }
@@ -280,10 +281,15 @@ struct OwnedConnections {
     }
 
     /// Adds the connections that have arrived since the move was announced, or since the address left.
-    mutating func add(_ new: some Sequence<TCPFlow>) {
+    private mutating func add(_ new: some Sequence<TCPFlow>) {
         guard needsGrant else { return }
         let room = max(Self.maxConnections - flows.count, 0)
         change(added: Array(new.filter { !flows.contains($0) && !refused.contains($0) }.prefix(room)), removed: [])
+    }
+
+    mutating func didImport(_ imported: [TCPFlow], _ conditions: Conditions) {
+        add(imported)
+        staleCopies.didImport(imported, conditions)
     }
 
     mutating func stay(at now: Instant, _ actions: inout [Action]) {
@@ -401,7 +407,7 @@ struct OwnedConnections {
         case .none: break
         case .holding:
             recordTerm(conditions.cluster.raft)
-            if let stale = staleCopies.turn(conditions) { actions.append(.drop(.rebuildable(address, among: stale))) }
+            if let stale = staleCopies.turn(conditions) { actions.append(.drop(stale)) }
             deadline = staleCopies.deadline
         case .leaving, .handingOver:
             recordTerm(conditions.cluster.raft)

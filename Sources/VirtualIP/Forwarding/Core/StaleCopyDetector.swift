@@ -13,58 +13,81 @@ package struct TCPReceiveCounters: Equatable, Sendable {
     package init() {}
 }
 
-/// Notices that another node has continued the connections that a lone holder has resumed. No peer may be left to say so,
-/// but the sockets are then behind their peers, and cannot accept any of their retransmissions.
+/// Finds the connections of which a lone holder has continued another copy. No log records such a tenure, and no peer may be
+/// left to report it. But these sockets are behind their peers, and so cannot accept any retransmission.
 struct StaleCopyDetector {
     private struct Sample {
         var counters: TCPReceiveCounters
+        var takenAt: Instant
         var rejections: Int = 0
     }
 
-    /// By then, the view shows whether the node holds the address alone.
-    private static let firstDelay: Nanoseconds = .milliseconds(100)
-    private static let minInterval: Nanoseconds = .milliseconds(250)
-    /// This is about a hundred times what a lookup takes.
-    private static let intervalPerFlow: Nanoseconds = .microseconds(300)
-    /// A working socket also rejects a retransmission of bytes that it has, but its ACK prevents the next one.
-    private static let maxRejections: Int = 3
+    private static let interval: Nanoseconds = .milliseconds(250)
+    /// These take a few milliseconds, for which grants wait.
+    private static let lookupsPerTurn: Int = 1024
+    /// A working socket also rejects retransmissions of bytes that it has, but only until one of its ACKs arrives.
+    private static let maxRejections: Int = 4
 
-    /// The connections that have transferred nothing since they were resumed.
-    private var unproven: Set<TCPFlow> = []
+    private let address: IPAddress
+    /// The connections that have transferred nothing since they came to this holder, in the order of their next lookup.
+    private var unproven: ArraySlice<TCPFlow> = []
     private var samples: [TCPFlow: Sample] = [:]
-    private var sampledAt: Instant?
+    private var needsListing: Bool = false
     private(set) var deadline: Instant = .distantFuture
 
-    init() {}
+    init(_ address: IPAddress) { self.address = address }
 
-    init(watching flows: Set<TCPFlow>, at now: Instant) {
-        if !flows.isEmpty { (unproven, deadline) = (flows, now + Self.firstDelay) }
+    /// By the first turn, the connections of a move, a kill or an upgrade have arrived too.
+    mutating func didGain(at now: Instant) {
+        (unproven, samples, needsListing, deadline) = ([], [:], true, now + Self.interval)
     }
 
-    /// Returns the connections that may be stale, once one of them certainly is.
-    mutating func turn(_ conditions: ConnectionForwarding.Conditions) -> Set<TCPFlow>? {
-        let now: Instant = conditions.now
-        guard now >= deadline else { return nil }
-        // With a quorum, the log has told this node of any successor.
-        if sampledAt == nil, !conditions.cluster.raft.holdsAlone { unproven = [] }
-        var current: [TCPFlow: Sample] = [:]
-        for (flow, counters) in conditions.receiveCounters(unproven) {
-            current[flow] = next(after: samples[flow], counters, elapsed: now - (sampledAt ?? now))
+    mutating func didImport(_ flows: [TCPFlow], _ conditions: ConnectionForwarding.Conditions) {
+        guard Self.allowsLoneHolders(conditions), !needsListing else { return }
+        unproven += flows.prefix(OwnedConnections.maxConnections - unproven.count)
+        deadline = min(deadline, conditions.now + Self.interval)
+    }
+
+    private static func allowsLoneHolders(_ conditions: ConnectionForwarding.Conditions) -> Bool {
+        conditions.policy.holdsWithoutQuorum || conditions.cluster.raft.holdsAlone
+    }
+
+    /// Returns the connections to drop, if any.
+    mutating func turn(_ conditions: ConnectionForwarding.Conditions) -> ConnectionSelection? {
+        guard conditions.now >= deadline else { return nil }
+        if needsListing, Self.allowsLoneHolders(conditions) {
+            unproven = ArraySlice(conditions.listConnections(address).prefix(OwnedConnections.maxConnections))
         }
-        (unproven, samples, sampledAt) = (Set(current.keys), current, now)
-        deadline = now + max(Self.minInterval, Self.intervalPerFlow * UInt64(unproven.count))
-        let isStale: Bool = current.values.contains { $0.rejections >= Self.maxRejections }
-        defer { if isStale || unproven.isEmpty { self = StaleCopyDetector() } }
-        return isStale ? unproven : nil
+        needsListing = false
+        let due: Set<TCPFlow> = Set(unproven.prefix(Self.lookupsPerTurn))
+        unproven = unproven.dropFirst(Self.lookupsPerTurn)
+        let counters: [TCPFlow: TCPReceiveCounters] = due.isEmpty ? [:] : conditions.receiveCounters(due)
+        var stale: Set<TCPFlow> = []
+        for flow in due {
+            let previous: Sample? = samples.removeValue(forKey: flow)
+            guard let sample = counters[flow].flatMap({ Self.sample($0, after: previous, at: conditions.now) }) else {
+                continue
+            }
+            if sample.rejections >= Self.maxRejections {
+                stale.insert(flow)
+            } else {
+                samples[flow] = sample
+                unproven.append(flow)
+            }
+        }
+        deadline = unproven.isEmpty ? .distantFuture : conditions.now + Self.interval
+        if unproven.isEmpty { (unproven, samples) = ([], [:]) }
+        return stale.isEmpty ? nil : .stale(address, stale, unproven: Set(unproven))
     }
 
     /// Returns nil if the connection works. Keepalive probes with a byte are no rejections, because their ACK is accepted.
-    private func next(after previous: Sample?, _ counters: TCPReceiveCounters, elapsed: Nanoseconds) -> Sample? {
-        guard let previous else { return Sample(counters: counters) }
+    private static func sample(_ counters: TCPReceiveCounters, after previous: Sample?, at now: Instant) -> Sample? {
+        guard let previous else { return Sample(counters: counters, takenAt: now) }
         guard counters.transferredBytes == previous.counters.transferredBytes else { return nil }
+        let hasAcceptedAck: Bool = counters.sinceLastAcceptedAck <= now - previous.takenAt + interval
         let isRejected: Bool =
             counters.outOfOrderSegments != previous.counters.outOfOrderSegments
-            || counters.dataSegments != previous.counters.dataSegments && counters.sinceLastAcceptedAck > elapsed * 2
-        return Sample(counters: counters, rejections: previous.rejections + (isRejected ? 1 : 0))
+            || counters.dataSegments != previous.counters.dataSegments && !hasAcceptedAck
+        return Sample(counters: counters, takenAt: now, rejections: previous.rejections + (isRejected ? 1 : 0))
     }
 }

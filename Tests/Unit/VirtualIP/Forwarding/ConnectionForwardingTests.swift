@@ -40,7 +40,7 @@ private let address = IPAddress("10.0.0.100")!
     private var withoutCarrier: Set<NodeID> = []
     private var leader: NodeID?
     private var losesFrames: Bool = false
-    private var holdsAlone = false
+    private var holdsWithoutQuorum = false
     private var counters: [TCPFlow: TCPReceiveCounters] = [:]
 
     init() {
@@ -56,7 +56,7 @@ private let address = IPAddress("10.0.0.100")!
         let recovered = RecoveredRaftState(initialMembership: Membership(voters: ids + [NodeID(3)]))
         var raft = Raft(RaftSettings(id: ids[index], timing: .lan, seed: 1), recovered: recovered, at: .zero).status
         if let lastHeartbeat { raft.leaderContact = (ids[1 - index], lastHeartbeat) }
-        (raft.leader, raft.holdsAlone) = (leader, holdsAlone)
+        raft.leader = leader
         if hearsPeerUnderLongLease {
             raft.longLeaseEnd = now + .seconds(2)
             raft.peers = [.init(id: ids[1 - index], matched: .zero, lastContact: now, isReceivingSnapshot: false)]
@@ -67,6 +67,7 @@ private let address = IPAddress("10.0.0.100")!
         var policy = ConnectionForwarding.Policy(
             pauseTolerance: tolerance, ownerTimeout: .seconds(60), stopTimeout: .seconds(10), isStale: false)
         (policy.lendsAddresses, policy.forwardingPeers) = (lendsAddresses, Set(ids).subtracting(withoutCarrier))
+        policy.holdsWithoutQuorum = holdsWithoutQuorum
         let links: [IPAddress: EthernetAddress] =
             withoutCarrier.contains(ids[index]) ? [:] : [address: EthernetAddress([UInt8(index)])]
         return ConnectionForwarding.Conditions(
@@ -341,23 +342,37 @@ private let address = IPAddress("10.0.0.100")!
     enum Segment: CaseIterable { case acknowledgingUnsentBytes, outOfOrder, keepalive }
 
     @Test(arguments: Segment.allCases, [true, false])
-    mutating func rejectedRetransmissionsRevealASuccessorToALoneHolder(segment: Segment, isAlone: Bool) {
+    mutating func rejectedRetransmissionsRevealAStaleCopy(segment: Segment, holds: Bool) {
         let (sending, idle, working) = (Self.flow(1), Self.flow(2), Self.flow(3))
         sockets[0] = [sending, idle, working]
         for flow in sockets[0] { counters[flow] = TCPReceiveCounters() }
         handle(.held([]), on: 0)
-        holdsAlone = isAlone
+        holdsWithoutQuorum = holds
         gain(on: 0)
         pass(milliseconds: 20_000)
         counters[working]?.transferredBytes = 1
-        for _ in 0..<3 {
+        for _ in 0..<4 {
             #expect(drops == [])
             counters[sending]?.dataSegments += 1
             if segment == .outOfOrder { counters[sending]?.outOfOrderSegments += 1 }
             if segment == .acknowledgingUnsentBytes { counters[sending]?.sinceLastAcceptedAck = .seconds(20) }
             pass(milliseconds: 400)
         }
-        #expect(drops == (isAlone && segment != .keepalive ? [.rebuildable(address, among: [sending, idle])] : []))
+        #expect(drops == (holds && segment != .keepalive ? [.stale(address, [sending], unproven: [idle])] : []))
+    }
+
+    @Test mutating func aStaleCopyIsFoundAfterItHasMigrated() {
+        (sockets[0], counters[Self.flow(1)], holdsWithoutQuorum) = ([Self.flow(1)], TCPReceiveCounters(), true)
+        move(from: 0)
+        handle(.held([]), on: 0)
+        gain(on: 1)
+        pass(milliseconds: 1000)
+        handle(.released(address), on: 0)
+        for _ in 0..<5 {
+            pass(milliseconds: 400)
+            counters[Self.flow(1)]?.outOfOrderSegments += 1
+        }
+        #expect(drops == [.stale(address, [Self.flow(1)], unproven: [])])
     }
 
     @Test mutating func aSuccessorThatReturnsMuchLaterEndsNoConnection() {

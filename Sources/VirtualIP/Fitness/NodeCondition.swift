@@ -11,7 +11,6 @@ package enum NodeCondition: String, CaseIterable, Sendable {
     case closedPort = "closed-port"
     case blockedPort = "blocked-port"
     case unreachableRouter = "unreachable-router"
-    case socketShortage = "socket-shortage"
     case missingEncryptionKey = "missing-encryption-key"
     case unusableCertificate = "unusable-certificate"
     case hostWithoutCertificate = "host-without-certificate"
@@ -41,7 +40,6 @@ package enum NodeCondition: String, CaseIterable, Sendable {
         case .blockedPort: ConditionRule(rank: 40, prevents: .connections)
         case .unusableInterface: ConditionRule(rank: 40, prevents: .connections)
         case .unreachableRouter: ConditionRule(rank: 50, prevents: .someRequests)
-        case .socketShortage: ConditionRule(rank: 55, prevents: .someRequests)
         case .missingEncryptionKey: ConditionRule(rank: 60, prevents: .someRequests)
         case .unusableCertificate: ConditionRule(rank: 70, prevents: .someRequests)
         case .hostWithoutCertificate: ConditionRule(rank: 70, prevents: .someRequests)
@@ -74,7 +72,6 @@ package enum NodeCondition: String, CaseIterable, Sendable {
         case .closedPort: "cannot listen on \(counted(count, "port"))"
         case .blockedPort: "is unreachable on \(counted(count, "client port"))"
         case .unreachableRouter: "cannot reach its router"
-        case .socketShortage: "cannot open sockets"
         case .missingEncryptionKey: "lacks the encryption key"
         case .unusableCertificate: "cannot use \(counted(count, "certificate"))"
         case .hostWithoutCertificate: "has no certificate for \(counted(count, "host"))"

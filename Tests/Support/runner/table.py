@@ -245,7 +245,6 @@ SYSTEM = [
         arguments=["host-without-certificate blocked-port"],
         cores=0.2,
     ),
-    namespaced("shortage", python("System/Readiness/shortage.py"), cores=0.2),
     namespaced("exclusive", python("System/Addresses/exclusive.py"), cores=0.3),
     namespaced("storage", python("System/Storage/main.py"), cores=0.2),
     namespaced(

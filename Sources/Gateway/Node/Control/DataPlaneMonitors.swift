@@ -9,7 +9,7 @@ struct DataPlaneMonitors {
     private let isWitness: Bool
     private let workers: WorkerPool
     private let report: LocalNodeReportExtension
-    private var sockets: SocketShortageMonitor = SocketShortageMonitor(openFileLimit: openFileLimit())
+    private var sockets: SocketShortageMonitor = SocketShortageMonitor()
     private var authProviders: AuthProviderMonitor
     private var buffering: BufferingMonitor
     private let fileRoots: FileRootMonitor
@@ -45,8 +45,7 @@ struct DataPlaneMonitors {
         buffering.update()
         overload.update()
         workers.deferredResets.update()
-        let refusal: Int32? = workers.takeShortage() ?? SocketShortageMonitor.probe()
-        sockets.update(report, refusal: refusal, openFileLimit: openFileLimit(), at: .now())
+        sockets.update(report, refusal: workers.takeShortage(), at: .now())
         traceExport.update()
         unavailableFiles.update()
     }

@@ -54,6 +54,17 @@ def only_one_of_two_forced_survivors_starts(first, second, lost):
     check("the advice works", holds=second.name in first.require("members", "list"))
 
 
+def an_unrelated_cluster_is_no_obstacle(survivor, reused):
+    for machine in (survivor, reused):
+        machine.stop()
+    survivor.require("force-new-cluster", "--yes")
+    reused.erase()
+    reused.set_up("init", "--address", "10.78.0.101", "--timing", "cautious")
+    wait_for("its quorum", lambda: reused.status().get("quorum"))
+    survivor.start()
+    wait_for("the address", lambda: VIP in addresses_of(survivor.name))
+
+
 def main():
     enter_namespaces(or_skip="recovery")
     folder = Path(tempfile.mkdtemp(dir="/run"))
@@ -67,6 +78,7 @@ def main():
     first.require("keys", "put", "key", "value")
     a_leaving_voter_can_be_forced(first, second, third)
     only_one_of_two_forced_survivors_starts(second, first, third)
+    an_unrelated_cluster_is_no_obstacle(second, first)
     for machine in machines:
         machine.exits.check()
 

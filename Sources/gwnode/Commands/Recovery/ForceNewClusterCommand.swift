@@ -61,7 +61,7 @@ struct ForceNewClusterCommand: Command {
             return try holder.run(isConfirmed: isConfirmed)
         }
         var report = ""
-        var former: (members: [MemberRecord], probe: RaftPortProbe)?
+        var forced: (plan: ForcedClusterPlan, probe: RaftPortProbe)?
         try stopped.forceNewCluster { recovered throws(CommandError) in
             let plan = try ForcedClusterPlan(recovered, for: node.id, in: stopped.directory)
             let probe: RaftPortProbe = RaftPortProbe(plan.otherMembers.map(\.raft))
@@ -92,11 +92,11 @@ struct ForceNewClusterCommand: Command {
                 Next: start this node, then \(Self.nextStep(for: stopped.configuration))
 
                 """
-            former = (plan.otherMembers, probe)
+            forced = (plan, probe)
             return OfflineDataDirectory.ForcedClusterChange(plan, cluster: incarnation)
         }
-        if let (members, probe) = former {
-            try ForcedStartCheck(stopped.configuration).schedule(formerMembers: members, probe)
+        if let (plan, probe) = forced {
+            try ForcedStartCheck(stopped.configuration).schedule(after: plan, probe)
         }
         Terminal.write(report)
     }

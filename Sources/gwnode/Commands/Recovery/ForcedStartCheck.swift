@@ -15,6 +15,8 @@ struct ForcedStartCheck {
         case earlier
         /// The same for one that had a quorum. The node stays refused while that one is stopped.
         case conflict
+        /// A virtual address.
+        case address
     }
 
     private static let name: String = "forced"
@@ -28,17 +30,18 @@ struct ForcedStartCheck {
 
     init(_ node: NodeConfiguration) { self.node = node }
 
-    func schedule(formerMembers: [MemberRecord], _ probe: RaftPortProbe) throws(CommandError) {
-        try save(
-            formerMembers.map { ($0.id < node.node.id && probe.isMachineUp($0.raft) ? .earlier : .member, $0.raft) })
+    func schedule(after plan: ForcedClusterPlan, _ probe: RaftPortProbe) throws(CommandError) {
+        let members: [(Key, String)] = plan.otherMembers.map { member in
+            (member.id < node.node.id && probe.isMachineUp(member.raft) ? .earlier : .member, member.raft)
+        }
+        try save(members + plan.virtualAddresses.map { (.address, "\($0)") })
     }
 
     /// Returns why the node must not start, or nil if it may.
     func refusal() -> String? {
         guard let bytes = try? readFile(path, limit: 1 << 16) else { return nil }
         let lines: [ChecksummedTextFile.Line] = (try? ChecksummedTextFile.decode(bytes, title: Self.title))?.lines ?? []
-        guard let other = lines.first(where: { $0.key == Key.conflict.rawValue })?.value ?? findQuorum(among: lines)
-        else {
+        guard let other = Self.values(of: .conflict, in: lines).first ?? findConflict(lines) else {
             unlink(path)
             return nil
         }
@@ -46,19 +49,29 @@ struct ForcedStartCheck {
         return "the former member at \(other) has had a quorum since `gwnode force-new-cluster` ran here, probably "
             + "because it was forced too. Keep that cluster, and "
             + (node.peers.isEmpty ? "join it with --rejoin" : "add this machine to it with a new id")
-            + ". To keep this one instead, stop that node for good, and delete \(path)"
+            + ". If that node is unrelated, or you stop it for good, delete \(path) instead"
     }
 
-    private func findQuorum(among lines: [ChecksummedTextFile.Line]) -> String? {
-        let earlierCount: Int = lines.count { $0.key == Key.earlier.rawValue }
-        sleep(for: min(Self.delayPerEarlierMember * UInt64(earlierCount), Self.maxDelay))
-        let members: [String] = lines.map(\.value)
-        return members.first(where: RaftPortProbe(members, timeout: .milliseconds(500)).hasQuorum)
+    private static func values(of key: Key, in lines: [ChecksummedTextFile.Line]) -> [String] {
+        lines.filter { $0.key == key.rawValue }.map(\.value)
     }
 
-    private func save(_ lines: [(key: Key, member: String)]) throws(CommandError) {
+    private func findConflict(_ lines: [ChecksummedTextFile.Line]) -> String? {
+        let earlier: [String] = Self.values(of: .earlier, in: lines)
+        sleep(for: min(Self.delayPerEarlierMember * UInt64(earlier.count), Self.maxDelay))
+        let members: [String] = earlier + Self.values(of: .member, in: lines)
+        guard let other = members.first(where: RaftPortProbe(members, timeout: .milliseconds(500)).hasQuorum) else {
+            return nil
+        }
+        // An unrelated cluster may have got a lost member's address. Only on an Ethernet can ARP tell the difference.
+        guard case .netlink(let interface, _) = node.virtualAddress else { return other }
+        let addresses: [IPAddress] = Self.values(of: .address, in: lines).compactMap { IPAddress($0) }
+        return (try? MachineNetwork.requireUnused(addresses, on: interface, advice: "")) == nil ? other : nil
+    }
+
+    private func save(_ lines: [(key: Key, value: String)]) throws(CommandError) {
         let file: ChecksummedTextFile = ChecksummedTextFile(
-            title: Self.title, lines: lines.map { .init(key: $0.key.rawValue, value: $0.member) })
+            title: Self.title, lines: lines.map { .init(key: $0.key.rawValue, value: $0.value) })
         try OfflineDataDirectory.asOwner(of: node.dataDirectory) {
             try replaceFile("\($0)/\(Self.name)", with: file.encoded())
         }

@@ -9,6 +9,7 @@ package struct TCPReceiveCounters: Equatable, Sendable {
     package var dataSegments: UInt32 = 0
     package var outOfOrderSegments: UInt32 = 0
     package var sinceLastAcceptedAck: Nanoseconds = .zero
+    package var hasUnreadBytes: Bool = false
 
     package init() {}
 }
@@ -84,6 +85,8 @@ struct StaleCopyDetector {
     private static func sample(_ counters: TCPReceiveCounters, after previous: Sample?, at now: Instant) -> Sample? {
         guard let previous else { return Sample(counters: counters, takenAt: now) }
         guard counters.transferredBytes == previous.counters.transferredBytes else { return nil }
+        // A closed window rejects the zero-window probes that carry a byte.
+        if counters.hasUnreadBytes { return Sample(counters: counters, takenAt: now) }
         let hasAcceptedAck: Bool = counters.sinceLastAcceptedAck <= now - previous.takenAt + interval
         let isRejected: Bool =
             counters.outOfOrderSegments != previous.counters.outOfOrderSegments

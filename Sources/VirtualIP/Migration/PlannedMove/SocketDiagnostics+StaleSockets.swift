@@ -121,6 +121,7 @@ extension SocketDiagnostics.SocketInfo {
         message = bytes.loadUnaligned(as: inet_diag_msg.self)
         counters = bytes.dropFirst(netlinkAligned(MemoryLayout<inet_diag_msg>.size)).attribute(UInt32(INET_DIAG_INFO))
             .map { TCPReceiveCounters(tcpInfo: UnsafeRawBufferPointer(rebasing: $0)) }
+        counters?.hasUnreadBytes = message.idiag_rqueue > 0
     }
 }
 

@@ -339,7 +339,7 @@ private let address = IPAddress("10.0.0.100")!
         #expect(forwarded[0] == [])
     }
 
-    enum Segment: CaseIterable { case acknowledgingUnsentBytes, outOfOrder, keepalive }
+    enum Segment: CaseIterable { case acknowledgingUnsentBytes, outOfOrder, keepalive, zeroWindowProbe }
 
     @Test(arguments: Segment.allCases, [true, false])
     mutating func rejectedRetransmissionsRevealAStaleCopy(segment: Segment, holds: Bool) {
@@ -355,10 +355,12 @@ private let address = IPAddress("10.0.0.100")!
             #expect(drops == [])
             counters[sending]?.dataSegments += 1
             if segment == .outOfOrder { counters[sending]?.outOfOrderSegments += 1 }
-            if segment == .acknowledgingUnsentBytes { counters[sending]?.sinceLastAcceptedAck = .seconds(20) }
+            if segment != .keepalive, segment != .outOfOrder { counters[sending]?.sinceLastAcceptedAck = .seconds(20) }
+            counters[sending]?.hasUnreadBytes = segment == .zeroWindowProbe
             pass(milliseconds: 400)
         }
-        #expect(drops == (holds && segment != .keepalive ? [.stale(address, [sending], unproven: [idle])] : []))
+        let isStale = holds && segment != .keepalive && segment != .zeroWindowProbe
+        #expect(drops == (isStale ? [.stale(address, [sending], unproven: [idle])] : []))
     }
 
     @Test mutating func aStaleCopyIsFoundAfterItHasMigrated() {

@@ -300,6 +300,11 @@ def address_is_removed(day: Day) -> None:
     day.cause(links.removed_address(day.holder().name, VIP))
 
 
+@scenario("readiness", seconds=18)
+def holder_runs_out_of_descriptors(day: Day) -> None:
+    day.cause(processes.without_descriptors(day.side.proxy(day.holder())))
+
+
 @scenario("readiness", Setup(second_network=True), seconds=18)
 def cables_fail_in_turn(day: Day) -> None:
     for _ in day.machines:

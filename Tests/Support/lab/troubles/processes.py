@@ -4,6 +4,7 @@ import contextlib
 import os
 import random
 import re
+import resource
 import signal
 import uuid
 from collections.abc import Sequence
@@ -75,6 +76,19 @@ def cpu_quota(machine: str, processors: float) -> Trouble:
                 os.sched_setscheduler(int(thread.name), os.SCHED_OTHER, os.sched_param(0))
         move(pid, group)
     return Trouble(f"CPU quota of {machine}", repair, lambda: "nr_throttled 0" not in (group / "cpu.stat").read_text())
+
+
+def without_descriptors(processes: Sequence[int]) -> Trouble:
+    """Keeps the processes from opening anything, as a full machine does to all but those of root."""
+    limits = {pid: resource.prlimit(pid, resource.RLIMIT_NOFILE) for pid in processes}
+
+    def set_limits(soft: int | None = None) -> None:
+        for pid, (usual, hard) in limits.items():
+            with contextlib.suppress(ProcessLookupError):
+                resource.prlimit(pid, resource.RLIMIT_NOFILE, (soft or usual, hard))
+
+    set_limits(3)
+    return Trouble("no descriptors", set_limits, lambda: bool(limits))
 
 
 def show_memory_size(folder: Path, megabytes: int) -> None:

@@ -173,3 +173,11 @@ struct BackendConnection {
         }
     }
 }
+
+extension Slab<BackendConnection, ConnectionSlot> {
+    /// Returns the request's connection if that comes from a virtual address.
+    func virtualConnection(of request: UnsafeMutablePointer<Request>?) -> ConnectionSlot? {
+        guard let slot = request?.pointee.backendConnection, slot != .none else { return nil }
+        return self[slot].pointee.isFromVirtualAddress ? slot : nil
+    }
+}

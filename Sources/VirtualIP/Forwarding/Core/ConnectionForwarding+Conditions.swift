@@ -247,11 +247,13 @@ package enum ConnectionSelection: Equatable, Sendable {
         }
     }
 
-    package func includes(_ flow: TCPFlow, isRebuildable: Bool) -> Bool {
+    /// - Parameter backend: The other connection of a tunnel that uses the virtual address for both.
+    package func includes(_ flow: TCPFlow, backend: TCPFlow? = nil, isRebuildable: Bool) -> Bool {
         switch self {
         case .all(let addresses): addresses.contains(flow.local.ip)
         case .rebuildable(_, let flows): isRebuildable && flows.contains(flow)
-        case .flows(_, let flows), .stale(_, let flows, _): flows.contains(flow)
+        case .flows(_, let flows): flows.contains(flow)
+        case .stale(_, let flows, _): flows.contains(flow) || backend.map(flows.contains) == true
         }
     }
 }

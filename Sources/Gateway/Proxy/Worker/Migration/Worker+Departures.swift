@@ -99,20 +99,18 @@ extension Worker where E: ~Copyable {
     mutating func dropConnections(_ selection: ConnectionSelection) {
         let slots = clients.liveSlots.filter { slot in
             let client = clients[slot].pointee
-            guard isServed(slot) else { return false }
-            if case .stale(_, let flows, _) = selection, let backend = virtualBackendConnection(of: slot),
-                flow(of: backend).map(flows.contains) == true
-            {
-                return true
-            }
+            guard isServed(slot), let own = flow(of: slot) else { return false }
             let isPlain = client.isMigratable && !client.isStream
             let isRebuildable = isPlain && !hasDeliveredPartOfResponse(slot) || client.tunnelMobility == .movable
-            return flow(of: slot).map { selection.includes($0, isRebuildable: isRebuildable) } == true
+            let backend: ConnectionSlot? = backendConnections.virtualConnection(of: request(on: clients[slot]))
+            return selection.includes(own, backend: backend.flatMap { flow(of: $0) }, isRebuildable: isRebuildable)
         }
         let connections = slots.filter { !clients[$0].pointee.isStream }
         for slot in connections {
             TCPRepairSocket.abandon(engine.descriptor(slot))
-            if let backend = virtualBackendConnection(of: slot) { TCPRepairSocket.abandon(engine.descriptor(backend)) }
+            if let backend = backendConnections.virtualConnection(of: request(on: clients[slot])) {
+                TCPRepairSocket.abandon(engine.descriptor(backend))
+            }
         }
         // If these requests counted as ones whose clients gave up, the node would report an outage of their upstream.
         for slot in slots where clients[slot].pointee.state == .open {
@@ -120,13 +118,6 @@ extension Worker where E: ~Copyable {
             perform(request.pointee.exchange.abandonForMove(), request)
         }
         for slot in connections where clients[slot].pointee.isActive { handleClientLost(slot) }
-    }
-
-    private func virtualBackendConnection(of client: ConnectionSlot) -> ConnectionSlot? {
-        guard let backend = request(on: clients[client])?.pointee.backendConnection, backend != .none,
-            backendConnections[backend].pointee.isFromVirtualAddress
-        else { return nil }
-        return backend
     }
 
     /// Such a client matches no record of an idle connection, so no other node can have rebuilt it.

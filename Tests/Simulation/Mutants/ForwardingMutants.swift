@@ -43,8 +43,8 @@ let forwardingMutants = [
         mutated: "replaysPackets: !MUTANT && mayReceive(", firstSeed: 49),
     Mutant(
         name: "a batch that arrives during a move is listed late", source: "no request waits for a retransmission",
-        file: "ConnectionForwarding.swift", original: "owned[index].add(commit.flows)",
-        mutated: "if !MUTANT { owned[index].add(commit.flows) }", firstSeed: 170),
+        file: "ConnectionForwarding.swift", original: "owned[index].didImport(commit.flows, conditions)",
+        mutated: "if !MUTANT { owned[index].didImport(commit.flows, conditions) }", firstSeed: 170),
     Mutant(
         name: "a pause discards the batch that awaits its commit", source: "pauseTolerance",
         file: "ConnectionForwarding.swift", original: "owned.filter { $0.state != .none }",

@@ -57,8 +57,9 @@ package final class DataPlaneState: Sendable {
     private let state: Lock<Storage>
     /// Has a lock of its own, because the renewal of a grant cannot wait for a new routing table.
     let replacedProcesses = Lock(ReplacedProcesses())
-    /// Whether the gateway file lacks `pauseTolerance`. It is outside `state` for the same reason, as is the next.
+    /// Whether the gateway file lacks `pauseTolerance`. It is outside `state` for the same reason.
     let omitsPauseTolerance = Atomic(false)
+    /// Every turn of the forwarder reads this too.
     let holdsWithoutQuorum: Atomic<Bool> = Atomic(false)
     /// Whether the wall clock of a reachable peer differs from this one.
     let hasClockSkew: Atomic<Bool> = Atomic(false)

@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// What the kernel has counted for one TCP socket.
+/// The receive counters of a TCP socket, from sock_diag and its `tcp_info`.
 package struct TCPReceiveCounters: Equatable, Sendable {
     /// The bytes that were received in order, plus those that the peer has acknowledged.
     package var transferredBytes: UInt64 = 0
@@ -14,8 +14,8 @@ package struct TCPReceiveCounters: Equatable, Sendable {
     package init() {}
 }
 
-/// Finds the connections of which a lone holder has continued another copy. No log records such a tenure, and no peer may be
-/// left to report it. But these sockets are behind their peers, and so cannot accept any retransmission.
+/// Finds stale sockets, whose connections a lone holder has rebuilt and continued. The Raft log does not record such a
+/// holder, but a stale socket has outdated sequence numbers, and so rejects every retransmission.
 struct StaleCopyDetector {
     private struct Sample {
         var counters: TCPReceiveCounters

@@ -6,7 +6,7 @@ import Posix
 import State
 import VirtualIP
 
-/// What a node that is not running can find out about other members, which it names by their Raft addresses.
+/// Probes the members' Raft ports for reachability and a quorum, without a running node. A member is named by its Raft address.
 struct RaftPortProbe {
     private let endpoints: [String: [SocketAddress]]
     private let failures: [SocketAddress: Int32]

@@ -366,11 +366,15 @@ package struct ConnectionForwarding {
         let indices = owned.indices.filter { move.addresses.contains(owned[$0].address) }
         // An address that has lapsed and returned is no obstacle. The move times out, and announces it again.
         if indices.contains(where: { owned[$0].state == .holding }) { return }
-        let obstacle =
+        var obstacle: MoveObstacle? =
             !paths.open.contains(move.recipient) || indices.count < move.addresses.count
             ? .noPath(move.recipient)
             : indices.compactMap { owned[$0].obstacle(toMovingTo: move.recipient) }.first
         guard obstacle != nil || indices.allSatisfy({ owned[$0].isStored(by: move.recipient) }) else { return }
+        // The fallback lets the requests of local clients finish, but it would cut the streams of all addresses.
+        if obstacle == nil, indices.allSatisfy({ owned[$0].flows.isEmpty }) {
+            obstacle = indices.compactMap { owned[$0].unforwardableClient }.first.map { .localClient($0) }
+        }
         self.move?.isReported = true
         for index in indices where obstacle == nil { owned[index].handOverIfFinal(at: conditions.now, &actions) }
         actions.append(.reportMove(move.id, obstacle))

@@ -312,12 +312,14 @@ struct OwnedConnections {
 
     func obstacle(toMovingTo node: NodeID) -> ConnectionForwarding.MoveObstacle? {
         guard case .leaving(let isFinal) = state else { return .addressLost }
-        guard !isFinal, isStored(by: node) else { return nil }
-        if flows.count >= Self.maxConnections { return .tooManyConnections }
-        // The fallback lets the requests of such clients finish, but it would cut the streams of all others.
-        guard flows.isEmpty else { return nil }
+        return !isFinal && isStored(by: node) && flows.count >= Self.maxConnections ? .tooManyConnections : nil
+    }
+
+    /// A client whose packets cannot be forwarded, while the move can still fall back on migration.
+    var unforwardableClient: SocketAddress? {
+        guard state == .leaving(isFinal: false) else { return nil }
         // The kernel lists both ends of a local connection, and the client's port is usually the higher one.
-        return unforwardable.map(\.peer).max { $0.port < $1.port }.map { .localClient($0) }
+        return unforwardable.map(\.peer).max { $0.port < $1.port }
     }
 
     mutating func didMigrate(_ migrated: [TCPFlow], at now: Instant) {

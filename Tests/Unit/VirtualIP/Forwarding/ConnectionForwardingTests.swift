@@ -4,6 +4,7 @@ import Testing
 import VirtualIP
 
 private let address = IPAddress("10.0.0.100")!
+private let secondAddress = IPAddress("10.0.0.101")!
 
 /// The simulator covers faults and timing. It has no half-open sockets and no firewalls.
 @Suite struct ConnectionForwardingTests {
@@ -48,7 +49,7 @@ private let address = IPAddress("10.0.0.100")!
         gain(on: 0)
     }
 
-    private static func flow(_ port: UInt16) -> TCPFlow {
+    private static func flow(_ port: UInt16, to address: IPAddress = address) -> TCPFlow {
         TCPFlow(local: SocketAddress(ip: address, port: 443), peer: SocketAddress(ip: IPAddress(v4: 1), port: port))
     }
 
@@ -68,11 +69,13 @@ private let address = IPAddress("10.0.0.100")!
             pauseTolerance: tolerance, ownerTimeout: .seconds(60), stopTimeout: .seconds(10), isStale: false)
         (policy.lendsAddresses, policy.forwardingPeers) = (lendsAddresses, Set(ids).subtracting(withoutCarrier))
         policy.holdsWithoutQuorum = holdsWithoutQuorum
+        let mac = EthernetAddress([UInt8(index)])
         let links: [IPAddress: EthernetAddress] =
-            withoutCarrier.contains(ids[index]) ? [:] : [address: EthernetAddress([UInt8(index)])]
+            withoutCarrier.contains(ids[index]) ? [:] : [address: mac, secondAddress: mac]
         return ConnectionForwarding.Conditions(
             now: now, cluster: view, policy: policy, links: links,
-            isFromThisMachine: offLink[index].contains, listConnections: { [sockets] _ in sockets[index] },
+            isFromThisMachine: offLink[index].contains,
+            listConnections: { [sockets] address in sockets[index].filter { $0.local.ip == address } },
             listNewConnections: { _ in [] }, isHalfOpen: halfOpen.contains,
             receiveCounters: { [counters] flows in counters.filter { flows.contains($0.key) } })
     }
@@ -103,7 +106,8 @@ private let address = IPAddress("10.0.0.100")!
                 case .adopt(_, let onlyTLS): adoptions.append(onlyTLS)
                 case .send(let message, _): pending.append((.message(message, from: ids[index]), 1 - index))
                 case .sendProbes where losesFrames: break
-                case .sendProbes(let nonce, _): pending.append((.probeArrived(nonce: nonce, for: address), 1 - index))
+                case .sendProbes(let nonce, let targets):
+                    pending += targets.keys.map { (.probeArrived(nonce: nonce, for: $0), 1 - index) }
                 case .changeFlows(_, _, let added, let removed):
                     forwarded[index] = forwarded[index].subtracting(removed).union(added)
                 case .reportMove(_, let obstacle): obstacles.append(obstacle)
@@ -306,6 +310,19 @@ private let address = IPAddress("10.0.0.100")!
         #expect(obstacles == [nil, nil] && aborted == [], "it may still migrate")
         pass(milliseconds: 600)
         #expect(aborted == [Self.flow(2)] && forwarded[1] == [Self.flow(1)] && grantEnd > now)
+    }
+
+    @Test(arguments: [0, 1], [false, true])
+    mutating func localClientOfOneAddressCausesTheFallbackOnlyIfNoOtherHasConnections(machine: Int, isAlone: Bool) {
+        for index in 0...1 { handle(.configured([address, secondAddress]), on: index) }
+        handle(.held([address, secondAddress]), on: 0)
+        handle(.rebuilt(secondAddress, restored: [], remaining: []), on: 0)
+        pass(milliseconds: 2000)
+        let local = Self.flow(2, to: secondAddress)
+        (sockets[0], offLink[machine]) = (isAlone ? [local] : [Self.flow(1), local], [local])
+        handle(.move(.announce(move: 7, [address, secondAddress], to: ids[1])), on: 0)
+        pass(milliseconds: 100)
+        #expect(obstacles == [isAlone ? .localClient(local.peer) : nil])
     }
 
     @Test mutating func lapseWithoutASuccessorOnlySuspendsTheConnections() {

@@ -17,7 +17,7 @@ package final class ClientConnectionLimiter: Sendable {
         deinit { limiter.reserved.subtract(count, ordering: .sequentiallyConsistent) }
     }
 
-    enum Occupancy {
+    package enum Occupancy: Sendable {
         case low, high, full
     }
 
@@ -31,9 +31,9 @@ package final class ClientConnectionLimiter: Sendable {
         addresses = ConnectionsPerClientIPSketch(seed: seed)
     }
 
-    var occupancy: Occupancy {
+    package var occupancy: Occupancy {
         let free: Int = limit - total.load(ordering: .relaxed)
-        return free < min(limit / 32, 4 + limit / 512) ? .full : free < limit / 16 ? .high : .low
+        return free < min(limit / 32, 4 + limit / 512) ? .full : free < limit / 32 ? .high : .low
     }
 
     /// Counts a new connection against the total limit. Returns false if the limit is reached.

@@ -54,13 +54,25 @@ def only_one_of_two_forced_survivors_starts(first, second, lost):
     check("the advice works", holds=second.name in first.require("members", "list"))
 
 
+def a_node_forced_beside_its_quorum_does_not_start(forced, other):
+    wait_for_failover(other)
+    forced.stop()
+    forced.require("force-new-cluster", "--yes", "--ignore-conflicts")
+    command = [*launcher(forced.name), str(forced.program), "run", "--config", str(forced.node_file)]
+    check("it refuses to start", holds=spawn(command, forced.folder / "forced.log").wait(TIMEOUT) == REMOVED_STATUS)
+    forced.set_up("join", other.address, other.new_token(), "--rejoin")
+    wait_for_failover(other)
+
+
 def an_unrelated_cluster_is_no_obstacle(survivor, reused):
     for machine in (survivor, reused):
         machine.stop()
-    survivor.require("force-new-cluster", "--yes")
     reused.erase()
     reused.set_up("init", "--address", "10.78.0.101", "--timing", "cautious")
     wait_for("its quorum", lambda: reused.status().get("quorum"))
+    refusal = survivor.execute("force-new-cluster", "--yes").stderr
+    check("the refusal names the way out", holds="unrelated cluster, add --ignore-conflicts" in refusal)
+    survivor.require("force-new-cluster", "--yes", "--ignore-conflicts")
     survivor.start()
     wait_for("the address", lambda: VIP in addresses_of(survivor.name))
 
@@ -77,6 +89,7 @@ def main():
     wait_for_failover(first)
     first.require("keys", "put", "key", "value")
     a_leaving_voter_can_be_forced(first, second, third)
+    a_node_forced_beside_its_quorum_does_not_start(third, second)
     only_one_of_two_forced_survivors_starts(second, first, third)
     an_unrelated_cluster_is_no_obstacle(second, first)
     for machine in machines:

@@ -9,7 +9,7 @@ struct ForceNewClusterCommand: Command {
         name: "force-new-cluster", section: .recover,
         options: [
             .value("--config", "FILE", "Node file of the surviving node."), .proceed,
-            .flag("--ignore-conflicts", "Proceed although a virtual address is in use."),
+            .flag("--ignore-conflicts", "Proceed although another cluster seems to be running."),
         ],
         summary: "Recovers from permanent loss of quorum using one node.",
         details: """
@@ -65,11 +65,12 @@ struct ForceNewClusterCommand: Command {
         try stopped.forceNewCluster { recovered throws(CommandError) in
             let plan = try ForcedClusterPlan(recovered, for: node.id, in: stopped.directory)
             let probe: RaftPortProbe = RaftPortProbe(plan.otherMembers.map(\.raft))
-            if let member = plan.otherMembers.first(where: { probe.hasQuorum($0.raft) }) {
+            if !ignoresConflicts, let member = plan.otherMembers.first(where: { probe.hasQuorum($0.raft) }) {
                 throw CommandError(
                     .failure,
                     "\(member.name) at \(member.raft) is running and has a quorum, so nothing was changed; start this node "
-                        + "to let it catch up, or stop the other nodes first if you mean to discard their data")
+                        + "to let it catch up, or stop the other nodes first if you mean to discard their data. If that "
+                        + "address now belongs to an unrelated cluster, add --ignore-conflicts")
             }
             if case .netlink(let interface, _) = stopped.configuration.virtualAddress, !ignoresConflicts {
                 try MachineNetwork.requireUnused(

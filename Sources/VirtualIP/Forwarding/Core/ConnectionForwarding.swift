@@ -323,12 +323,14 @@ package struct ConnectionForwarding {
     private mutating func handle(_ request: MoveRequest, _ conditions: Conditions, _ actions: inout [Action]) {
         switch request {
         case .announce(let id, let addresses, let recipient):
-            guard paths.open.contains(recipient), addresses.allSatisfy({ conditions.links[$0] != nil }) else {
-                return actions.append(.reportMove(id, isInputFiltered ? .firewall : .noPath(recipient)))
-            }
+            // An address without a carrier moves as in a failover if the fallback would cut the streams of another.
+            let linked: Set<IPAddress> = addresses.filter { conditions.links[$0] != nil }
+            guard paths.open.contains(recipient),
+                linked == addresses || linked.contains(where: { !isIdle($0, conditions) })
+            else { return actions.append(.reportMove(id, isInputFiltered ? .firewall : .noPath(recipient))) }
             let idle: Set<IPAddress> =
-                addresses.count > Self.maxAddressesPerMove ? addresses.filter { isIdle($0, conditions) } : []
-            let addresses = addresses.subtracting(idle)
+                linked.count > Self.maxAddressesPerMove ? linked.filter { isIdle($0, conditions) } : []
+            let addresses = linked.subtracting(idle)
             if addresses.count > Self.maxAddressesPerMove { return actions.append(.reportMove(id, .tooManyAddresses)) }
             paths.probeNow(recipient)
             move = Move(id: id, addresses: addresses, idle: idle, recipient: recipient)

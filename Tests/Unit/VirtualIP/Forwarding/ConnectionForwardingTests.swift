@@ -39,6 +39,7 @@ private let secondAddress = IPAddress("10.0.0.101")!
     private var hearsPeerUnderLongLease = false
     private var lastHeartbeat: Instant?
     private var withoutCarrier: Set<NodeID> = []
+    private var secondLinkIsDown: Set<NodeID> = []
     private var leader: NodeID?
     private var losesFrames: Bool = false
     private var holdsWithoutQuorum = false
@@ -70,8 +71,9 @@ private let secondAddress = IPAddress("10.0.0.101")!
         (policy.lendsAddresses, policy.forwardingPeers) = (lendsAddresses, Set(ids).subtracting(withoutCarrier))
         policy.holdsWithoutQuorum = holdsWithoutQuorum
         let mac = EthernetAddress([UInt8(index)])
-        let links: [IPAddress: EthernetAddress] =
+        var links: [IPAddress: EthernetAddress] =
             withoutCarrier.contains(ids[index]) ? [:] : [address: mac, secondAddress: mac]
+        if secondLinkIsDown.contains(ids[index]) { links[secondAddress] = nil }
         return ConnectionForwarding.Conditions(
             now: now, cluster: view, policy: policy, links: links,
             isFromThisMachine: offLink[index].contains,
@@ -117,6 +119,13 @@ private let secondAddress = IPAddress("10.0.0.101")!
                 }
             }
         }
+    }
+
+    private mutating func gainSecondAddress() {
+        for index in 0...1 { handle(.configured([address, secondAddress]), on: index) }
+        handle(.held([address, secondAddress]), on: 0)
+        handle(.rebuilt(secondAddress, restored: [], remaining: []), on: 0)
+        pass(milliseconds: 2000)
     }
 
     private mutating func move(from index: Int) {
@@ -314,15 +323,23 @@ private let secondAddress = IPAddress("10.0.0.101")!
 
     @Test(arguments: [0, 1], [false, true])
     mutating func localClientOfOneAddressCausesTheFallbackOnlyIfNoOtherHasConnections(machine: Int, isAlone: Bool) {
-        for index in 0...1 { handle(.configured([address, secondAddress]), on: index) }
-        handle(.held([address, secondAddress]), on: 0)
-        handle(.rebuilt(secondAddress, restored: [], remaining: []), on: 0)
-        pass(milliseconds: 2000)
+        gainSecondAddress()
         let local = Self.flow(2, to: secondAddress)
         (sockets[0], offLink[machine]) = (isAlone ? [local] : [Self.flow(1), local], [local])
         handle(.move(.announce(move: 7, [address, secondAddress], to: ids[1])), on: 0)
         pass(milliseconds: 100)
         #expect(obstacles == [isAlone ? .localClient(local.peer) : nil])
+    }
+
+    @Test(arguments: [false, true])
+    mutating func addressWithoutACarrierCausesTheFallbackOnlyIfNoOtherHasConnections(isAlone: Bool) {
+        gainSecondAddress()
+        sockets[0] = isAlone ? [Self.flow(2, to: secondAddress)] : [Self.flow(1), Self.flow(2, to: secondAddress)]
+        secondLinkIsDown = [ids[0]]
+        pass(milliseconds: 3000)
+        handle(.move(.announce(move: 7, [address, secondAddress], to: ids[1])), on: 0)
+        pass(milliseconds: 100)
+        #expect(obstacles == [isAlone ? .noPath(ids[1]) : nil])
     }
 
     @Test mutating func lapseWithoutASuccessorOnlySuspendsTheConnections() {

@@ -47,19 +47,30 @@ def only_one_of_two_forced_survivors_starts(first, second, lost):
     check("the second refuses to start", holds=refused.wait(TIMEOUT) == REMOVED_STATUS)
     check("it names the first", holds=f"member at {first.address}:" in log.read_text())
     first.stop()
-    check("it also refuses while that is stopped", holds=spawn(command, log).wait(TIMEOUT) == REMOVED_STATUS)
+    check("it also refuses while that is stopped", holds=refuses_to_start(second))
     first.start()
     wait_for("the address", lambda: VIP in addresses_of(first.name))
     second.set_up("join", first.address, first.new_token(), "--rejoin")
     check("the advice works", holds=second.name in first.require("members", "list"))
 
 
-def a_node_forced_beside_its_quorum_does_not_start(forced, other):
+def refuses_to_start(machine):
+    command = [*launcher(machine.name), str(machine.program), "run", "--config", str(machine.node_file)]
+    return spawn(command, machine.folder / "forced.log").wait(TIMEOUT) == REMOVED_STATUS
+
+
+def a_node_forced_beside_its_quorum_does_not_start(forced, *others):
+    other = others[0]
     wait_for_failover(other)
     forced.stop()
-    forced.require("force-new-cluster", "--yes", "--ignore-conflicts")
-    command = [*launcher(forced.name), str(forced.program), "run", "--config", str(forced.node_file)]
-    check("it refuses to start", holds=spawn(command, forced.folder / "forced.log").wait(TIMEOUT) == REMOVED_STATUS)
+    report = forced.require("force-new-cluster", "--yes", "--ignore-conflicts")
+    check("the command announces the refusal", holds="will not start" in report)
+    for machine in others:
+        machine.stop()
+    check("it refuses to start, even while the others are stopped", holds=refuses_to_start(forced))
+    for machine in others:
+        machine.start()
+    wait_for("a quorum", lambda: other.status().get("quorum"))
     forced.set_up("join", other.address, other.new_token(), "--rejoin")
     wait_for_failover(other)
 
@@ -73,6 +84,8 @@ def an_unrelated_cluster_is_no_obstacle(survivor, reused):
     refusal = survivor.execute("force-new-cluster", "--yes").stderr
     check("the refusal names the way out", holds="unrelated cluster, add --ignore-conflicts" in refusal)
     survivor.require("force-new-cluster", "--yes", "--ignore-conflicts")
+    check("a quorum counts although it has none of the addresses", holds=refuses_to_start(survivor))
+    (survivor.data / "forced").unlink()
     survivor.start()
     wait_for("the address", lambda: VIP in addresses_of(survivor.name))
 
@@ -89,7 +102,7 @@ def main():
     wait_for_failover(first)
     first.require("keys", "put", "key", "value")
     a_leaving_voter_can_be_forced(first, second, third)
-    a_node_forced_beside_its_quorum_does_not_start(third, second)
+    a_node_forced_beside_its_quorum_does_not_start(third, second, first)
     only_one_of_two_forced_survivors_starts(second, first, third)
     an_unrelated_cluster_is_no_obstacle(second, first)
     for machine in machines:

@@ -61,11 +61,13 @@ struct ForceNewClusterCommand: Command {
             return try holder.run(isConfirmed: isConfirmed)
         }
         var report = ""
-        var forced: (plan: ForcedClusterPlan, probe: RaftPortProbe)?
+        let check: ForcedStartCheck = ForcedStartCheck(stopped.configuration)
+        var forced: (plan: ForcedClusterPlan, probe: RaftPortProbe, conflict: String?)?
         try stopped.forceNewCluster { recovered throws(CommandError) in
             let plan = try ForcedClusterPlan(recovered, for: node.id, in: stopped.directory)
             let probe: RaftPortProbe = RaftPortProbe(plan.otherMembers.map(\.raft))
-            if !ignoresConflicts, let member = plan.otherMembers.first(where: { probe.hasQuorum($0.raft) }) {
+            let conflict: MemberRecord? = plan.otherMembers.first { probe.hasQuorum($0.raft) }
+            if let member = conflict, !ignoresConflicts {
                 throw CommandError(
                     .failure,
                     "\(member.name) at \(member.raft) is running and has a quorum, so nothing was changed; start this node "
@@ -87,18 +89,19 @@ struct ForceNewClusterCommand: Command {
                         + "Changes that only they had are lost, and they must never run again. Add --yes to confirm")
             }
             let incarnation = ClusterIncarnation.random()
+            let next: String =
+                conflict.map { "this node will not start yet, because \(check.explanation(of: $0.raft))" }
+                ?? "start this node, then \(Self.nextStep(for: stopped.configuration))"
             report = """
                 node \(node.id) (\(node.name)) is the only member of cluster \(stopped.configuration.cluster), \
                 with \(plan.stateSummary), incarnation \(incarnation); \(plan.removedNodes) removed
-                Next: start this node, then \(Self.nextStep(for: stopped.configuration))
+                Next: \(next)
 
                 """
-            forced = (plan, probe)
+            forced = (plan, probe, conflict?.raft)
             return OfflineDataDirectory.ForcedClusterChange(plan, cluster: incarnation)
         }
-        if let (plan, probe) = forced {
-            try ForcedStartCheck(stopped.configuration).schedule(after: plan, probe)
-        }
+        if let (plan, probe, conflict) = forced { try check.schedule(after: plan, probe, conflict: conflict) }
         Terminal.write(report)
     }
 }

@@ -6,7 +6,7 @@ import Raft
 import State
 
 /// Looks for another quorum when a node first starts after `force-new-cluster`. The command cannot notice a survivor that
-/// was forced too, as long as that has not started.
+/// was forced too, as long as that has not started. Only the operator can tell that a quorum belongs to an unrelated cluster.
 struct ForcedStartCheck {
     private enum Key: String {
         /// The Raft address of a former member.
@@ -15,8 +15,6 @@ struct ForcedStartCheck {
         case earlier
         /// The same for one that had a quorum. The node stays refused while that one is stopped.
         case conflict
-        /// A virtual address.
-        case address
     }
 
     private static let name: String = "forced"
@@ -30,11 +28,13 @@ struct ForcedStartCheck {
 
     init(_ node: NodeConfiguration) { self.node = node }
 
-    func schedule(after plan: ForcedClusterPlan, _ probe: RaftPortProbe) throws(CommandError) {
+    /// - Parameter conflict: The Raft address at which the command has found a quorum.
+    func schedule(after plan: ForcedClusterPlan, _ probe: RaftPortProbe, conflict: String?) throws(CommandError) {
+        if let conflict { return try save([(.conflict, conflict)]) }
         let members: [(Key, String)] = plan.otherMembers.map { member in
             (member.id < node.node.id && probe.isMachineUp(member.raft) ? .earlier : .member, member.raft)
         }
-        try save(members + plan.virtualAddresses.map { (.address, "\($0)") })
+        try save(members)
     }
 
     /// Returns why the node must not start, or nil if it may.
@@ -46,10 +46,14 @@ struct ForcedStartCheck {
             return nil
         }
         try? save([(.conflict, other)])
-        return "the former member at \(other) has had a quorum since `gwnode force-new-cluster` ran here, probably "
-            + "because it was forced too. Keep that cluster, and "
+        return explanation(of: other)
+    }
+
+    func explanation(of conflict: String) -> String {
+        "the former member at \(conflict) has had a quorum since "
+            + "`gwnode force-new-cluster` ran here. Keep that cluster, and "
             + (node.peers.isEmpty ? "join it with --rejoin" : "add this machine to it with a new id")
-            + ". If that node is unrelated, or you stop it for good, delete \(path) instead"
+            + ". If that node belongs to an unrelated cluster, or you stop it for good, delete \(path) instead"
     }
 
     private static func values(of key: Key, in lines: [ChecksummedTextFile.Line]) -> [String] {
@@ -60,13 +64,7 @@ struct ForcedStartCheck {
         let earlier: [String] = Self.values(of: .earlier, in: lines)
         sleep(for: min(Self.delayPerEarlierMember * UInt64(earlier.count), Self.maxDelay))
         let members: [String] = earlier + Self.values(of: .member, in: lines)
-        guard let other = members.first(where: RaftPortProbe(members, timeout: .milliseconds(500)).hasQuorum) else {
-            return nil
-        }
-        // An unrelated cluster may have got a lost member's address. Only on an Ethernet can ARP tell the difference.
-        guard case .netlink(let interface, _) = node.virtualAddress else { return other }
-        let addresses: [IPAddress] = Self.values(of: .address, in: lines).compactMap { IPAddress($0) }
-        return (try? MachineNetwork.requireUnused(addresses, on: interface, advice: "")) == nil ? other : nil
+        return members.first(where: RaftPortProbe(members, timeout: .milliseconds(500)).hasQuorum)
     }
 
     private func save(_ lines: [(key: Key, value: String)]) throws(CommandError) {

@@ -136,6 +136,7 @@ struct ConnectionMigrationSetup {
             policy.lendsAddresses = configuration.spreadsAddresses || configuration.hasAddressRules
             for (node, report) in view.lastReports {
                 if report.reportExtension.isWitness { policy.witnesses.insert(node) }
+                policy.unusableInterfaces[node] = report.reportExtension.impairments[.unusableInterface]
                 guard let forwarding = report.reportExtension.forwarding, forwarding.obstacle == nil else { continue }
                 if !report.reportExtension.impairments.contains(.noCarrier) { policy.forwardingPeers.insert(node) }
             }

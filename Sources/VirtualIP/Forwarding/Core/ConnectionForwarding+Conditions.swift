@@ -18,6 +18,7 @@ extension ConnectionForwarding {
         package var witnesses: Set<NodeID> = []
         /// The peers whose last status report says that they can forward.
         package var forwardingPeers: Set<NodeID> = []
+        package var unusableInterfaces: [NodeID: NodeImpairment] = [:]
 
         package init(pauseTolerance: Nanoseconds, ownerTimeout: Nanoseconds, stopTimeout: Nanoseconds, isStale: Bool) {
             self.pauseTolerance = pauseTolerance

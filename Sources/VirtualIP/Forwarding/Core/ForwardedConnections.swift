@@ -330,7 +330,7 @@ struct ForwardedConnections {
                     : peer.isAwaited
                         ? endOfPause(of: node, heardAt: peer.heardAt, heldSince: heldSince, conditions)
                         : .distantFuture
-                end = Self.extend(usualEnd, whileHearing: node, conditions)
+                end = extend(usualEnd, whileHearing: node, conditions)
             } else {
                 let isHeldByAnother = peers.contains {
                     $0.key != node && $0.value.role == .holder && $0.value.heardAt > peer.heardAt + maxSilence
@@ -374,14 +374,15 @@ struct ForwardedConnections {
 
     /// A lossy link can hold reports up for seconds. While the lease is long, an answer to a heartbeat counts too,
     /// unless the peer has no carrier on the clients' network.
-    private static func extend(_ end: Instant, whileHearing node: NodeID, _ conditions: Conditions) -> Instant {
+    private func extend(_ end: Instant, whileHearing node: NodeID, _ conditions: Conditions) -> Instant {
         let raft = conditions.cluster.raft
         guard end != .distantFuture, conditions.now < raft.longLeaseEnd ?? .zero,
             conditions.policy.forwardingPeers.contains(node),
+            conditions.policy.unusableInterfaces[node]?.affects(address) != true,
             let contact = raft.peers.first(where: { $0.id == node })?.lastContact
         else { return end }
-        return max(
-            end, min(contact + min(shortWait, conditions.policy.pauseTolerance), end + OwnedConnections.grantTimeout))
+        let wait: Nanoseconds = min(Self.shortWait, conditions.policy.pauseTolerance)
+        return max(end, min(contact + wait, end + OwnedConnections.grantTimeout))
     }
 
     private mutating func resetRemaining(_ actions: inout [Action]) {

@@ -39,7 +39,8 @@ private let secondAddress = IPAddress("10.0.0.101")!
     private var hearsPeerUnderLongLease = false
     private var lastHeartbeat: Instant?
     private var withoutCarrier: Set<NodeID> = []
-    private var secondLinkIsDown: Set<NodeID> = []
+    /// The addresses whose interface has no carrier on the first node.
+    private var unplugged: [IPAddress] = []
     private var leader: NodeID?
     private var losesFrames: Bool = false
     private var holdsWithoutQuorum = false
@@ -70,10 +71,12 @@ private let secondAddress = IPAddress("10.0.0.101")!
             pauseTolerance: tolerance, ownerTimeout: .seconds(60), stopTimeout: .seconds(10), isStale: false)
         (policy.lendsAddresses, policy.forwardingPeers) = (lendsAddresses, Set(ids).subtracting(withoutCarrier))
         policy.holdsWithoutQuorum = holdsWithoutQuorum
+        policy.unusableInterfaces[ids[0]] =
+            unplugged.isEmpty ? nil : NodeImpairment(.unusableInterface, addresses: unplugged)
         let mac = EthernetAddress([UInt8(index)])
         var links: [IPAddress: EthernetAddress] =
             withoutCarrier.contains(ids[index]) ? [:] : [address: mac, secondAddress: mac]
-        if secondLinkIsDown.contains(ids[index]) { links[secondAddress] = nil }
+        for address in unplugged where index == 0 { links[address] = nil }
         return ConnectionForwarding.Conditions(
             now: now, cluster: view, policy: policy, links: links,
             isFromThisMachine: offLink[index].contains,
@@ -335,7 +338,7 @@ private let secondAddress = IPAddress("10.0.0.101")!
     mutating func addressWithoutACarrierCausesTheFallbackOnlyIfNoOtherHasConnections(isAlone: Bool) {
         gainSecondAddress()
         sockets[0] = isAlone ? [Self.flow(2, to: secondAddress)] : [Self.flow(1), Self.flow(2, to: secondAddress)]
-        secondLinkIsDown = [ids[0]]
+        unplugged = [secondAddress]
         pass(milliseconds: 3000)
         handle(.move(.announce(move: 7, [address, secondAddress], to: ids[1])), on: 0)
         pass(milliseconds: 100)
@@ -513,6 +516,15 @@ private let secondAddress = IPAddress("10.0.0.101")!
         handle(.resetting([Self.flow(1)]), on: 1)
         pass(milliseconds: 1100, on: [1])
         #expect(resets.isEmpty == hasCarrier)
+    }
+
+    @Test(arguments: [address, secondAddress])
+    mutating func heartbeatsDoNotProlongTheWaitForAnAddressWithoutACarrier(lost: IPAddress) {
+        (delays[0], hearsPeerUnderLongLease, unplugged) = (.seconds(60), true, [lost])
+        gain(on: 1)
+        handle(.resetting([Self.flow(1)]), on: 1)
+        pass(milliseconds: 1100, on: [1])
+        #expect(resets.isEmpty == (lost != address))
     }
 
     /// The nodes talk over a second network. The second one holds the address until it loses its carrier too.

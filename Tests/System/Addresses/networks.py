@@ -135,6 +135,35 @@ def check_moves(first, second):
     wait_for_failover(first)
 
 
+def accept_tunnel(server):
+    """Health checks connect too, but send nothing."""
+    while True:
+        connection, _ = server.accept()
+        with contextlib.suppress(ConnectionResetError):
+            if connection.recv(1):
+                return connection
+        connection.close()
+
+
+def check_pulled_cable(first, second):
+    with socket.create_server((CLIENT, 0)) as server:
+        listener = {"name": "data", "port": server.getsockname()[1], "forwardTo": CLIENT}
+        apply(first, on_eth1(f"{PUBLIC}/24", f"{PUBLIC6}/64"), [listener])
+        wait_for("the listener", lambda: f":{listener['port']} " in on(first.name, "ss -ltn"))
+        with socket.create_connection((VIP, listener["port"]), timeout=30) as client:
+            client.sendall(b"1")
+            with accept_tunnel(server) as backend:
+                on(None, f"ip link set {second_network.port(first.name)} down")
+                wait_until_served(second, PUBLIC, PUBLIC6)
+                backend.sendall(b"2")
+                check("a pulled cable costs the other network no tunnel", holds=client.recv(1) == b"2")
+    on(None, f"ip link set {second_network.port(first.name)} up")
+    apply(second, on_eth1(f"{PUBLIC}/24", f"{PUBLIC6}/64"))
+    wait_for_failover(first)
+    second.require("leader", "transfer", "--to", first.name)
+    wait_until_served(first, PUBLIC, PUBLIC6)
+
+
 def check_renumbering(first, second):
     """These are the manual's steps for one of two voters."""
     old, new = second.address, "10.78.0.22"
@@ -159,6 +188,7 @@ def check_interfaces(first, second):
     check_repairs(first)
     join(second, first)
     check_moves(first, second)
+    check_pulled_cable(first, second)
     check_renumbering(first, second)
 
 

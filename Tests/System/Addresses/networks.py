@@ -174,6 +174,7 @@ def check_renumbering(first, second):
     words = ["join", first.address, first.new_token(), "--rejoin", "--directory", second.disk]
     check("--rejoin fails while it cannot stop the node", holds=second.execute(*words, is_local=False).returncode != 0)
     second.stop()
+    wait_for_problem(first, f"{second.name} is unreachable")
     before = second.node_file.read_text()
     join(second, first, "--rejoin")
     expected = before.replace(f"{old}:", f"{new}:").replace("id: 2", "id: 3")

@@ -312,6 +312,12 @@ def cables_fail_in_turn(day: Day) -> None:
         day.cause_for(day.seconds / len(day.machines), links.cut_cable(day.holder().name))
 
 
+@scenario("readiness", Setup(second_address=True))
+def cable_of_another_address_fails(day: Day) -> None:
+    """The visitors use the address whose network keeps working."""
+    day.cause(links.cut_cable(day.holder().name, "back", "eth1"))
+
+
 @scenario("backends", Setup(sticky=True, http_checks=True))
 def page_kills_its_worker(day: Day) -> None:
     day.cause(day.crowd(crowds.reloading("/crash", times=1)))

@@ -142,8 +142,8 @@ class Day:
         return False
 
     def ask_status(self) -> None:
-        # A status is judged by the visitors, who would refute a true report of a database's outage.
-        if self.website.databases:
+        # A status is judged by the visitors, who would refute a true report of an outage that spares them.
+        if self.website.databases or self.website.setup.second_address:
             return
         while not self.is_over.wait(STATUS_SECONDS):
             if status := self.side.status():

@@ -17,7 +17,7 @@ from lab.troubles.processes import status_field
 from lab.waiting import wait_for
 from servers import PHP_ROOT, Server
 from side import Side
-from website import HOST, Backend, Website
+from website import HOST, SECOND_VIP, Backend, Website
 
 STATUS_TIMEOUT = 6
 
@@ -76,7 +76,7 @@ def gateway_file(website: Website) -> dict[str, Any]:
     if website.mix:
         for key, items in lists.items():
             items.extend(website.mix.gateway_file()[key])
-    return {"virtualAddresses": [VIP], **lists}
+    return {"virtualAddresses": [VIP, SECOND_VIP] if setup.second_address else [VIP], **lists}
 
 
 def node_settings(website: Website, machine: Machine) -> dict[str, Any]:

@@ -14,13 +14,13 @@ from lab.process import send_signal, stop
 from lab.waiting import wait_for
 from servers import PHP_ROOT, Server
 from side import Side
-from website import Backend, Website
+from website import SECOND_VIP, Backend, Website
 
 if TYPE_CHECKING:
     import subprocess
 
 
-def keepalived_file(machine: Machine, tracking_script: Path) -> str:
+def keepalived_file(website: Website, machine: Machine, tracking_script: Path) -> str:
     return f"""global_defs {{
     script_user root
 }}
@@ -35,6 +35,7 @@ vrrp_instance address {{
     priority {200 - 50 * machine.number}
     virtual_ipaddress {{
         {VIP}
+        {f"{SECOND_VIP} dev eth1" if website.setup.second_address else ""}
     }}
     track_script {{
         proxy
@@ -192,7 +193,7 @@ class PeersSide(Side):
         script.chmod(0o700)
         for machine in self.machines:
             self.write_proxy_file(machine, [])
-            self.file(machine, "keepalived").write_text(keepalived_file(machine, script))
+            self.file(machine, "keepalived").write_text(keepalived_file(self.website, machine, script))
             self.start_services(machine)
         wait_for("keepalived's master", lambda: VIP in addresses_of(self.machines[0].name), interval=0.3)
         wait_for(f"keepalived and {self.program} on all machines", lambda: all(map(self.is_ready, self.machines)))

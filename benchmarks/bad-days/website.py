@@ -20,6 +20,7 @@ from releases import Releases
 from servers import Server
 
 HOST, BACKEND_PORT = "shop.test", 9000
+SECOND_VIP = "10.79.0.100"
 # Some kernels allow 32 MB, which would hold a whole download and hide that its reader is slow.
 RECEIVE_BUFFERS = "net.ipv4.tcp_rmem=4096 131072 4194304"
 
@@ -46,6 +47,7 @@ class Setup:
     log_on_share: bool = False
     bad_storage: bool = False
     second_network: bool = False
+    second_address: bool = False
     connections: int | None = None
     memory_megabytes: int | None = None
     databases: Databases | None = None
@@ -132,7 +134,7 @@ class Website:
                 machine.environment = self.storage.environment
         if setup.backend_names or setup.peer_names:
             self.start_name_server()
-        if setup.second_network:
+        if setup.second_network or setup.second_address:
             self.add_second_network()
         if setup.memory_megabytes:
             self.shrink_memory(setup.memory_megabytes)
@@ -169,15 +171,19 @@ class Website:
                 replica.follow(first)
         return [first, *others]
 
+    @staticmethod
+    def second_address_of(machine: Machine) -> str:
+        return f"10.79.0.{machine.number}"
+
     def cluster_address(self, machine: Machine) -> str:
-        return f"10.79.0.{machine.number}" if self.setup.second_network else machine.address
+        return self.second_address_of(machine) if self.setup.second_network else machine.address
 
     def add_second_network(self) -> None:
         on(None, "ip link add switch1 up type bridge")
         for machine in self.machines:
             add_cable(None, f"back-{machine}", machine.name, "eth1")
             on(None, f"ip link set back-{machine} up master switch1")
-            bring_up(machine.name, "eth1", f"{self.cluster_address(machine)}/24")
+            bring_up(machine.name, "eth1", f"{self.second_address_of(machine)}/24")
 
     def shrink_memory(self, megabytes: int) -> None:
         processes.show_memory_size(self.folder, megabytes)

@@ -85,12 +85,12 @@ def forgetful_firewall(machine: str) -> Trouble:
     )
 
 
-def cut_cable(machine: str) -> Trouble:
-    on(None, f"ip link set to-{machine} down")
+def cut_cable(machine: str, port_prefix: str = "to", link: str = "eth0") -> Trouble:
+    on(None, f"ip link set {port_prefix}-{machine} down")
     return Trouble(
         f"cut cable of {machine}",
-        repair=lambda: on(None, f"ip link set to-{machine} up"),
-        has_effect=lambda: "LOWER_UP" not in on(machine, "ip link show eth0"),
+        repair=lambda: on(None, f"ip link set {port_prefix}-{machine} up"),
+        has_effect=lambda: "LOWER_UP" not in on(machine, f"ip link show {link}"),
     )
 
 

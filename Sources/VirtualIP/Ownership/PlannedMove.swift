@@ -78,6 +78,7 @@ package struct PlannedMove: Sendable {
     /// The node that is to forward the packets of the connections, unless they have to leave with the addresses.
     private var forwardingNode: NodeID?
     private var isForwardingReady = false
+    private var lossesAtAnnouncement: Int = 0
     private var repetitions: UInt64 = 0
     private var hasRepeatedOffer = false
     private var hasAwaitedOwnedConnections = false
@@ -270,16 +271,17 @@ package struct PlannedMove: Sendable {
     // MARK: Forwarding
 
     private mutating func announce(to recipient: NodeID, _ conditions: Conditions) -> [Action] {
-        forwardingNode = recipient
+        (forwardingNode, lossesAtAnnouncement) = (recipient, conditions.losses)
         return enter(
             .announcingConnections, until: conditions.now + Self.announcementTimeout,
             .forwarding(.announce(move: id, addresses, to: recipient)))
     }
 
-    /// The fallback cuts streams, so it is no answer to a next holder that has merely stalled.
+    /// The fallback cuts streams, so it is no answer to a next holder that has merely stalled, or to a brief lapse.
     private mutating func handleFailedAnnouncement(_ conditions: Conditions) -> [Action] {
         guard let recipient = forwardingNode, conditions.cluster.holds(addresses),
             !hasEvent || !conditions.cluster.connectedPeers.contains(recipient)
+                || conditions.losses != lossesAtAnnouncement
         else { return abortForwarding(conditions) }
         if mayRepeatAnnouncement(to: recipient, conditions) {
             repetitions += 1

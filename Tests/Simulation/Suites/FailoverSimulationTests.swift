@@ -98,6 +98,9 @@ import VirtualIP
     /// With this seed, a stalled node returns after its successor has rebuilt a connection, lapsed and dropped it.
     @Test func aReturningNodeContinuesNoStaleCopy() { check(ForwardingScenario.run(seed: 386), "seed 386") }
 
+    /// With this seed, the lease lapses and returns while a move announces its last connections.
+    @Test func aLapseDuringAMoveCausesNoFallback() { check(ForwardingScenario.run(seed: 424), "seed 424") }
+
     @Test func connectionsStayWithTheirNodeThroughMovesPausesAndFaults() {
         let totals = run(ForwardingScenario.run, seeds: (30, 3))
         #expect(

@@ -67,6 +67,12 @@ async def failures(cluster):
     await is_restored(await cluster.leader(), "a program that hangs when it was to take over", "time.sleep(1000)")
     await cluster.wait(cluster.is_serving, "all nodes serve")
 
+    for number in (signal.SIGKILL, signal.SIGTERM):
+        await ends_on_probation(cluster, number)
+
+
+async def ends_on_probation(cluster, number):
+    """Unlike a killed process, a stopped one cleans up, and must leave the admin socket's file to the rollback."""
     node = await cluster.leader()
     cluster.install(node)
     pid = await cluster.pid(node)
@@ -76,7 +82,7 @@ async def failures(cluster):
         now = await cluster.pid(node)
         return now if now not in (pid, None) else None
 
-    send_signal(signal.SIGKILL, [await cluster.wait(replaced, "the new process serves")])
+    send_signal(number, [await cluster.wait(replaced, "the new process serves")])
     code, output = await asked
-    check(f"a new process that is killed soon: {output}", holds=code == 1 and "is running again" in output)
+    check(f"a new process that gets {number.name} soon: {output}", holds=code == 1 and "is running again" in output)
     await cluster.wait(cluster.is_serving, "all nodes serve")

@@ -138,13 +138,20 @@ struct HuffmanCode: Sendable {
         var target = target
         for byte in text {
             let code = codes[Int(byte)]
-            bits = bits << (code >> 32) | code & 0xffff_ffff
-            bitCount += code >> 32
-            while bitCount >= 8 {
-                bitCount -= 8
-                target.pointee = UInt8(truncatingIfNeeded: bits >> bitCount)
-                target += 1
+            bits = bits &<< (code &>> 32) | code & 0xffff_ffff
+            bitCount &+= code &>> 32
+            // A test for each full byte would be mispredicted for random text, such as a request's ID.
+            if bitCount >= 32 {
+                bitCount &-= 32
+                let word: UInt32 = UInt32(truncatingIfNeeded: bits &>> bitCount)
+                UnsafeMutableRawPointer(target).storeBytes(of: word.bigEndian, as: UInt32.self)
+                target += 4
             }
+        }
+        while bitCount >= 8 {
+            bitCount &-= 8
+            target.pointee = UInt8(truncatingIfNeeded: bits &>> bitCount)
+            target += 1
         }
         guard bitCount > 0 else { return target }
         target.pointee = UInt8(truncatingIfNeeded: bits << (8 - bitCount) | 0xff >> bitCount)

@@ -70,7 +70,7 @@ extension ClusterStatusInputs {
         if let unconfirmed = unconfirmedViewFinding(in: status) {
             findings = findings.map { $0.subject == ClusterProblemEvaluator.quorumSubject ? unconfirmed : $0 }
         }
-        if localExtension.problems.all.contains(where: { $0.subject == RollbackAdvice.subject }) {
+        if localExtension.isRolledBack {
             // These commands follow from an outdated view, and one of them would expel the intact node.
             for index in findings.indices { findings[index].command = nil }
         }

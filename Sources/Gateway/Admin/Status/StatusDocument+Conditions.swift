@@ -30,7 +30,9 @@ extension ClusterStatusInputs {
             let impairments: [NodeImpairment] = report.impairments.all
             document.nodes[index].conditions = impairments.map(StatusDocument.NodeCondition.init)
             document.nodes[index].cannotServe = impairments.first { $0.disqualifiesNode(among: gateways) }?.summary
-            document.nodes[index].cannotVote = impairments.first(where: \.rule.prevents.affectsVotes)?.summary
+            document.nodes[index].cannotVote =
+                report.isRolledBack
+                ? "was rolled back to an older copy" : impairments.first(where: \.rule.prevents.affectsVotes)?.summary
             document.nodes[index].clientPorts = report.portVerdict(of: id, probeResults).rawValue
         }
         document.readiness = document.nodes.flatMap(document.readinessEntries)
@@ -41,6 +43,8 @@ extension ClusterStatusInputs {
 }
 
 extension NodeReportExtension {
+    var isRolledBack: Bool { problems.all.contains { $0.subject == RollbackAdvice.subject } }
+
     fileprivate func portVerdict(of node: NodeID, _ results: [ClientPortProbes.Result]) -> ClientPortProbes.Verdict {
         if impairments.contains(.blockedPort) { return .blocked }
         let verdicts: [ClientPortProbes.Verdict] = portProbes.targets.map { results.verdict(on: $0.service, of: node) }

@@ -112,6 +112,13 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
         #expect(failover.toleratedFailures == 0 && failover.summary == "gw3 has other data than the leader")
     }
 
+    @Test func aRolledBackNodeIsNoSpareVoter() throws {
+        let verdict = ClusterProblem(RollbackAdvice.subject, .degraded, summary: "older", effect: "none", since: .now())
+        node.peers[gw3]?.problems.replace(RollbackAdvice.subject, with: [verdict])
+        let failover = try #require(try status().failover)
+        #expect(failover.toleratedFailures == 0 && failover.summary == "gw3 was rolled back to an older copy")
+    }
+
     @Test func aSiteThatFailsEverywhereLeavesTheFailoverIntact() throws {
         try impair(gw1, gw2, gw3, with: NodeImpairment(.missingFileRoot, subject: "files /srv/a"))
         #expect(try status().failover?.toleratedFailures == 1)

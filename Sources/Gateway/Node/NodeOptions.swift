@@ -77,7 +77,7 @@ extension RaftNodeOptions {
         adaptsLease = configuration.adaptsLease
         previousLeaseWaitTime =
             LastTimingFile(dataDirectory: dataDirectory).load().map { RaftTiming($0).leaseWaitTime } ?? .zero
-        if RollbackFile(dataDirectory: dataDirectory).load() != nil { votePolicy = .only(for: nil) }
+        if RollbackFile(dataDirectory: dataDirectory).load() != nil { votePolicy = .only(for: []) }
         divergedThrough = DivergenceFile(dataDirectory: dataDirectory).end
     }
 }

@@ -25,10 +25,15 @@ struct ElectionCampaign: Hashable, Sendable {
 /// candidate has every committed entry.
 package enum VotePolicy: Hashable, Sendable {
     case unrestricted
-    /// The node does not campaign, and votes only for the peer that has the newer data, if that is known.
-    case only(for: NodeID?)
+    /// The node does not campaign, and votes only for the peers that are known to have newer data.
+    case only(for: Set<NodeID>)
 
-    func allows(_ candidate: NodeID) -> Bool { self == .unrestricted || self == .only(for: candidate) }
+    func allows(_ candidate: NodeID) -> Bool {
+        switch self {
+        case .unrestricted: true
+        case .only(let candidates): candidates.contains(candidate)
+        }
+    }
 }
 
 /// Leader election (Raft paper section 5.2) with pre-vote (Raft thesis section 9.6).

@@ -1,4 +1,5 @@
-/// A checksum of a node's newest committed entries, which it sends first on each control connection.
+/// A checksum of some of a node's entries. Each control connection starts with those of its newest committed ones, and
+/// of the end of its log.
 package struct LogSummary: Equatable, Sendable {
     package var range: LogRange
     package var checksum: UInt32
@@ -14,11 +15,27 @@ extension Raft {
         return LogSummary(range, checksum: log.checksum(of: range))
     }
 
+    /// The range is short, so that a node that has compacted more of its log can still compare it.
+    package var logEndSummary: LogSummary {
+        var range: LogRange = log.checksumRange(through: last.index)
+        range.previous = max(range.previous, LogIndex(max(last.index.number, 8) - 8))
+        return LogSummary(range, checksum: log.checksum(of: range))
+    }
+
     package mutating func compare(_ summary: LogSummary, of peer: NodeID) {
         let range: LogRange = summary.range
-        let isComparable: Bool =
-            range.last <= commit && range.previous >= log.checksumRange(through: range.last).previous
+        let isComparable: Bool = range.last <= commit && canChecksum(range)
         conflicts[peer] = isComparable && log.checksum(of: range) != summary.checksum ? range.last : nil
+    }
+
+    /// Returns false unless this log provably has the summarized entries, as it does not after compacting them.
+    func hasEntries(of summary: LogSummary) -> Bool {
+        let range: LogRange = summary.range
+        return range.previous < range.last && canChecksum(range) && log.checksum(of: range) == summary.checksum
+    }
+
+    private func canChecksum(_ range: LogRange) -> Bool {
+        range.last <= last.index && range.previous >= log.checksumRange(through: range.last).previous
     }
 
     /// A conflict ends with the compaction of its entries, because a snapshot replaces a log instead of extending it.

@@ -38,6 +38,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     private var successorDisks: SuccessorDiskProbe
     private var logStalls: LogStallDetector = LogStallDetector()
     private var logComparison: LogComparison = LogComparison()
+    private var rollbackRecovery: RollbackRecovery = RollbackRecovery()
     private var problemMonitor = ConsensusProblemMonitor()
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
     private var canApply = true
@@ -124,7 +125,9 @@ final class ConsensusLoop<Host: RaftApplication> {
         proposals = PendingProposals(node: options.id, boot: boot)
         reads = PendingLinearizableReads(boot: boot)
         successorDisks = SuccessorDiskProbe(options.timing)
-        transport.summarizeLog = { [unowned heartbeatLoop] in heartbeatLoop.raft.logSummary }
+        transport.summarizeLog = { [unowned heartbeatLoop] in
+            (heartbeatLoop.raft.logSummary, heartbeatLoop.raft.logEndSummary)
+        }
         transport.connect(to: options.peers)
     }
 
@@ -279,7 +282,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .connect(let peers, let removed):
             transport.connect(to: peers, removed: removed)
             raft.forgetTimings(of: removed)
-        case .setVotePolicy(let policy): raft.setVotePolicy(policy)
+        case .setVotePolicy(let policy): setVotePolicy(policy)
         case .secure(let update): transport.apply(update, at: now)
         case .didWithdrawLease(let term): raft.didWithdrawLease(term, at: now)
         case .leaderReleased(let node, let term, let processGone):
@@ -340,6 +343,8 @@ final class ConsensusLoop<Host: RaftApplication> {
                 raft.setTiming(timing, of: peer, at: now)
                 logComparison.recordConnection(raft)
             case .logSummary(let summary, let peer): raft.compare(summary, of: peer)
+            case .rolledBack(let peer, let logEnd):
+                readmit(rollbackRecovery.recordRefusal(of: peer, logEnd: logEnd, &raft, at: now))
             case .logComparison(let message, let sender):
                 if let reply = logComparison.handle(message, from: sender, &raft) {
                     transport.send(peerMessage: reply.encoded(), to: sender)
@@ -352,6 +357,23 @@ final class ConsensusLoop<Host: RaftApplication> {
             case .peerStartsChanged(let peerStarts): submit(.peerStarts(peerStarts))
             }
         }
+    }
+
+    private func readmit(_ voters: [NodeID]) {
+        // A verdict on this node, as from a learner, reaches the vote policy only through the application.
+        if voters.isEmpty || transport.peers(at: now).contains(where: \.reportsRollback) { return }
+        Log.warning(
+            "raft: all other voters were rolled back to older copies, so the cluster continues from this node's data; "
+                + "repeat any change that it has missed")
+        voters.forEach(transport.readmit)
+    }
+
+    private func setVotePolicy(_ policy: VotePolicy) {
+        if policy == .unrestricted, raft.votePolicy != .unrestricted {
+            // This node has caught up after a rollback, and its verdicts on others rest on the data that it had before.
+            transport.links.keys.forEach(transport.readmit)
+        }
+        raft.setVotePolicy(policy)
     }
 
     /// Runs everything that is due: the core's timers, retries, the probe of other disks and the comparison of logs.

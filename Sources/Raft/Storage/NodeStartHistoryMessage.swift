@@ -10,6 +10,8 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
     package var timing: LeaseTiming?
     /// Nil on the bulk lane, or if the sender is an older version. It is sent only after a timing.
     package var summary: LogSummary?
+    /// It is sent only after a summary.
+    package var logEnd: LogSummary?
 
     /// The first byte of the message, which distinguishes it from the application's messages between nodes.
     private static let kind: UInt8 = 0xC5
@@ -31,7 +33,7 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         for mark in history.marks { writer.write(mark) }
         guard let timing else { return writer.bytes }
         writer.write(timing)
-        if let summary {
+        for case let summary? in [summary, logEnd] {
             writer.write(summary.range)
             writer.write(summary.checksum)
         }
@@ -51,10 +53,14 @@ package struct NodeStartHistoryMessage: Equatable, Sendable {
         var marks: [UInt64] = []
         for _ in 0..<markCount { marks.append(try reader.read(UInt64.self)) }
         if reader.remaining > 0 { timing = try LeaseTiming(from: &reader) }
-        if reader.remaining > 0 {
-            summary = LogSummary(try reader.readLogRange(), checksum: try reader.read(UInt32.self))
-        }
+        summary = try Self.readSummary(from: &reader)
+        logEnd = try Self.readSummary(from: &reader)
         // Ignore trailing bytes, because a later version may add fields.
         history = NodeStartHistory(marks: marks, count: count)
+    }
+
+    private static func readSummary(from reader: inout BinaryReader) throws(BinaryDecodingError) -> LogSummary? {
+        guard reader.remaining > 0 else { return nil }
+        return LogSummary(try reader.readLogRange(), checksum: try reader.read(UInt32.self))
     }
 }

@@ -47,6 +47,9 @@ package struct PeerStartHistoryFile: Equatable, Sendable {
         return true
     }
 
+    /// Makes the next start that `node` reports count as its first.
+    mutating func forget(_ node: NodeID) { nodes[node] = nil }
+
     func encoded() -> [UInt8] {
         let lines = nodes.sorted { $0.key < $1.key }.map { node, record in
             let fields = [record.incarnation, record.start.number, record.start.mark, record.committed.number]

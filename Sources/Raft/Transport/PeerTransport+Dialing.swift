@@ -116,7 +116,7 @@ extension PeerTransport {
         links[peer]!.needsInfo = true
         needsInfo = true
         var history = NodeStartHistoryMessage(history: local.starts, last: lastLogIndex, timing: local.timing)
-        if lane == .control { history.summary = summarizeLog() }
+        if lane == .control { (history.summary, history.logEnd) = summarizeLog() }
         connection.stopHolding(after: local.starts.marks.isEmpty ? nil : .peerMessage(history.encoded()))
         flush(connection, at: now)
         if connection.isRemoved { return }

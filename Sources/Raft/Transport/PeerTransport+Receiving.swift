@@ -244,6 +244,7 @@ extension PeerTransport {
                 let reason = Self.rollbackReason(peer)
                 links[peer]?.inboundRefusal = "this node refuses it: \(reason)"
                 refuse(connection, reason, at: now)
+                if let logEnd = message.logEnd { events.append(.rolledBack(peer, logEnd: logEnd)) }
                 return true
             }
             closeConnections(replacedBy: connection) { _ in true }

@@ -37,6 +37,8 @@ package final class PeerTransport {
         case peerMessage([UInt8], from: NodeID)
         /// Like the timing, this comes before any message on the connection.
         case logSummary(LogSummary, of: NodeID)
+        /// The peer was refused, because its data directory was rolled back. Older versions send no summary.
+        case rolledBack(NodeID, logEnd: LogSummary)
         case logComparison(LogComparisonMessage, from: NodeID)
         /// A connection to the Raft port that is meant for the application rather than for consensus, such as a peer
         /// cache fetch (see `NonRaftConnectionPreface`). The receiver owns the descriptor.
@@ -78,7 +80,7 @@ package final class PeerTransport {
     /// The last index of the local log. It is sent on each new outbound connection, so that the peer can detect a
     /// rolled-back data directory.
     package var lastLogIndex = LogIndex.zero
-    var summarizeLog: () -> LogSummary? = { nil }
+    var summarizeLog: () -> (committed: LogSummary?, end: LogSummary?) = { (nil, nil) }
     var links: [NodeID: PeerLink] = [:]
     /// The total number of outbound connections to peers opened so far, counting both control and bulk connections.
     var openedCount: UInt64 = 0
@@ -331,6 +333,17 @@ package final class PeerTransport {
         if peerStarts.recordCommit(peer, through: index) { hasUnsavedPeerStarts = true }
     }
 
+    /// Accepts the next connection of a peer that is refused as rolled back. Other peers are not affected.
+    package func readmit(_ peer: NodeID) {
+        guard isRolledBack(peer) else { return }
+        peerStarts.forget(peer)
+        links[peer]?.inboundRefusal = nil
+    }
+
+    private func isRolledBack(_ peer: NodeID) -> Bool {
+        links[peer]?.inboundRefusal?.contains(Self.rollbackVerdict(peer)) == true
+    }
+
     package func drainEvents() -> [Event] {
         if events.isEmpty { return [] }
         swap(&events, &drainedEvents)
@@ -374,7 +387,7 @@ package final class PeerTransport {
                 usesPlaintext: [link.control.openToken, link.bulk.openToken].contains { token in
                     token.flatMap { connections[$0] }?.usesTLS == false
                 }, clone: link.clones.clone(at: now),
-                isRolledBack: link.inboundRefusal?.contains(Self.rollbackVerdict(id)) == true,
+                isRolledBack: isRolledBack(id),
                 reportsRollback: link.outboundRefusal?.contains(Self.rollbackVerdict(local.id)) == true)
         }
     }

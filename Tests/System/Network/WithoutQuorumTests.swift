@@ -65,31 +65,39 @@ struct WithoutQuorumTests {
             let isShown = becomesTrue(every: 50) { cluster.status(of: node)?.contains(text) == true }
             try #require(isShown, "\(text)\n\(cluster.logs())")
         }
+        func copyFolder(_ source: String, to target: String) throws {
+            try #require(
+                ChildProcess("/bin/cp", ["-a", source, target], output: STDERR_FILENO).wait() == .exited(status: 0))
+        }
+        func revert() throws {
+            for node in cluster.network.nodes { stop(node, of: cluster) }
+            try FileManager.default.removeItem(atPath: data)
+            try copyFolder(copy, to: data)
+        }
+        func startIntactNode() throws {
+            try cluster.start(2)
+            try cluster.runWithRetries(["keys", "get", "color"], at: 1)
+            try cluster.waitUntilHealthy(2)
+        }
         try cluster.waitUntilHealthy(1)
         stop(1, of: cluster)
-        try #require(ChildProcess("/bin/cp", ["-a", data, copy], output: STDERR_FILENO).wait() == .exited(status: 0))
+        try copyFolder(data, to: copy)
         try cluster.start(1)
         try cluster.runWithRetries(["keys", "put", "color", "red"], at: 1)
-        for node in cluster.network.nodes { stop(node, of: cluster) }
-        try FileManager.default.removeItem(atPath: data)
-        try FileManager.default.moveItem(atPath: copy, toPath: data)
+        try revert()
         try cluster.start(1)
         try waitUntilAlone(1, in: cluster)
+        try startIntactNode()
 
-        try cluster.start(2)
-        try waitUntilAlone(2, in: cluster)
-        try waitFor("On gw2, run this command", at: 2)
-        try waitFor("gw2 has the newer data", at: 1)
-
-        for node in cluster.network.nodes { stop(node, of: cluster) }
+        try revert()
+        try replaceFile("\(data)/rolled-back", with: Array("gw2\n".utf8))
         #expect(try !cluster.runWithNodeFile(["force-new-cluster", "--yes"], at: 1))
         try cluster.start(1)
         try waitFor("gw2 has the newer data", at: 1)
         try cluster.runWithRetries(["address", "hold"], at: 1)
         try waitUntilAlone(1, in: cluster)
         #expect(cluster.status(of: 1)?.contains("force-new-cluster") != true)
-        try cluster.start(2)
-        try waitUntilAlone(2, in: cluster)
+        try startIntactNode()
     }
 
     @Test func anOperatorsOrderEndsWhenTheMajorityReturns() throws {

@@ -10,6 +10,8 @@ import VirtualIP
 /// Confined to the control thread.
 final class RollbackController {
     private static let retryInterval = Nanoseconds.seconds(1)
+    /// `RollbackRecovery` may accept a refused peer again within this time, and the operator must not replace it then.
+    private static let adviceDelay: Nanoseconds = .seconds(3)
 
     private final class ReadResult: Sendable {
         let hasSucceeded = Atomic(false)
@@ -21,6 +23,9 @@ final class RollbackController {
     private var divergence: DivergenceFile
     /// The name of the peer that gave the verdict, or nil if there is none.
     private var intactNode: String?
+    /// All peers that have given this process the verdict. The first may have been rolled back too, only not as far.
+    private var newerPeers: Set<NodeID> = []
+    private var refusedSince: [NodeID: Instant] = [:]
     private var isSaved: Bool
     private var published: LoneHolder.Rollback?
     private var votePolicy: VotePolicy?
@@ -45,20 +50,20 @@ final class RollbackController {
         let reporters = peers.filter(\.reportsRollback)
         if let reporter = reporters.first {
             intactNode = intactNode ?? directory[reporter.id]?.name ?? "node \(reporter.id)"
+            newerPeers.formUnion(reporters.map(\.id))
             read = ReadResult()
         } else if read.hasSucceeded.exchange(false, ordering: .relaxed), intactNode != nil {
             Log.info("members: this node has all committed changes again")
             file.remove()
-            (intactNode, isSaved, nextAttempt) = (nil, false, .zero)
+            (intactNode, newerPeers, isSaved, nextAttempt) = (nil, [], false, .zero)
         }
         let isReported = reporters.contains { $0.isHeard(at: now) }
         let rollback: LoneHolder.Rollback? = intactNode == nil ? nil : isReported ? .reported : .remembered
         if rollback != published, context.raft.perform({ $0.loneHolder.setRollback(rollback) }) {
             published = rollback
         }
-        let policy =
-            intactNode.map { name in VotePolicy.only(for: directory.members.first { $0.name == name }?.id) }
-            ?? .unrestricted
+        let named: [NodeID] = directory.members.filter { $0.name == intactNode }.map(\.id)
+        let policy: VotePolicy = intactNode == nil ? .unrestricted : .only(for: newerPeers.union(named))
         if policy != votePolicy, context.raft.setVotePolicy(policy) { votePolicy = policy }
         if let intactNode, now >= nextAttempt {
             nextAttempt = now + Self.retryInterval
@@ -68,8 +73,9 @@ final class RollbackController {
         }
         let advice = RollbackAdvice(
             directory, view.raft, joinsWithTokens: view.state.trust.authority != nil, configPath: configPath)
-        let problems = advice.problems(
-            intactNode: intactNode, rolledBackPeers: peers.filter(\.isRolledBack).map(\.id), at: .now())
+        for peer in peers { refusedSince[peer.id] = peer.isRolledBack ? refusedSince[peer.id] ?? now : nil }
+        let refused: [NodeID] = peers.map(\.id).filter { now - (refusedSince[$0] ?? now) >= Self.adviceDelay }
+        let problems = advice.problems(intactNode: intactNode, rolledBackPeers: refused, at: .now())
         context.dataPlane.reportExtension.update { $0.problems.replace(RollbackAdvice.subject, with: problems) }
     }
 

@@ -5,7 +5,7 @@ import Testing
 @Suite struct VotePolicyTests {
     @Test func rolledBackNodeElectsOnlyTheIntactOne() {
         var cluster = CoreCluster()
-        cluster[2].setVotePolicy(.only(for: NodeID(1)))
+        cluster[2].setVotePolicy(.only(for: [NodeID(1)]))
         cluster.isolate(1)
         cluster.run(.seconds(2))
         #expect(cluster.leader == nil)

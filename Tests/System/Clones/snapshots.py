@@ -1,0 +1,76 @@
+"""Reverts all machines to snapshots that were taken one after the other. Argument: the binary."""
+
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from lab.checks import check
+from lab.machines import Machine
+from lab.network import VIP, Network, addresses_of, enter_namespaces, on
+from lab.waiting import wait_for
+
+
+def wait_until_healthy(machines: list[Machine]) -> None:
+    def is_healthy(machine: Machine) -> bool:
+        status = machine.status()
+        voters = [node for node in status.get("nodes", []) if node["member"] == "voter"]
+        return len(voters) == len(machines) and status["isHealthy"] and not (machine.data / "rolled-back").exists()
+
+    wait_for("a healthy cluster", lambda: all(map(is_healthy, machines)))
+
+
+def put(machine: Machine, value: str) -> None:
+    wait_for(f"a change on {machine}", lambda: machine.execute("keys", "put", "key", value).returncode == 0)
+
+
+def take_snapshots(machines: list[Machine]) -> None:
+    """Each node stops for its snapshot, so all later snapshots know of a start that it lacks."""
+    for machine in machines:
+        put(machine, f"before {machine}")
+        machine.require("consumers", "add", machine.name)
+        machine.stop()
+        on(None, f"cp -a {machine.data} {machine.folder / f'{machine}-snapshot'}")
+        machine.start()
+        wait_until_healthy(machines)
+    put(machines[0], "after the snapshots")
+
+
+def revert(machines: list[Machine]) -> None:
+    for machine in machines:
+        machine.power_off()
+    for machine in machines:
+        shutil.rmtree(machine.data)
+        on(None, f"cp -a {machine.folder / f'{machine}-snapshot'} {machine.data}")
+        machine.boot()
+    for machine in machines:
+        machine.start()
+
+
+def main() -> None:
+    enter_namespaces(or_skip="snapshots")
+    folder = Path(tempfile.mkdtemp(dir="/run"))
+    program = Path(shutil.copy(sys.argv[1], folder / "gwnode"))
+    # With five voters, a majority includes nodes that get their first verdict from one that was rolled back too.
+    network = Network(5)
+    machines = [Machine(number, network, folder, program) for number in network.numbers]
+    first, last = machines[0], machines[-1]
+    first.set_up("init", "--address", VIP, "--timing", "cautious")
+    for machine in machines[1:]:
+        machine.set_up("join", first.address, first.new_token())
+    wait_until_healthy(machines)
+    take_snapshots(machines)
+
+    revert(machines)
+    wait_until_healthy(machines)
+    value = first.require("keys", "get", "key").strip()
+    check(f"the cluster continues from the newest snapshot: {value}", holds=value == f"before {last}")
+
+    last.power_off()
+    put(first, "without the intact node")
+    wait_for("a holder among the restored nodes", lambda: any(VIP in addresses_of(other.name) for other in machines[:-1]))
+    for machine in machines:
+        machine.exits.check()
+
+
+main()

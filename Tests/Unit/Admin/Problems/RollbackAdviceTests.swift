@@ -1,0 +1,36 @@
+import Admin
+import HTTP
+import Model
+import Posix
+import Raft
+import State
+import Testing
+
+struct RollbackAdviceTests {
+    /// Returns the commands that node 1 of five voters advises.
+    private func commands(refusing peers: [UInt64]) -> [String?] {
+        let voters = Membership(voters: (1...5).map { NodeID($0) })
+        let members = voters.voters.map { id in
+            NodeConfiguration.Peer(
+                id: id, name: "gw\(id)", raft: HostPort(host: "192.0.2.\(id)", port: 8101),
+                admin: .unix(path: "/run/admin.sock"))
+        }
+        let node = NodeConfiguration(
+            cluster: "demo", node: .init(id: NodeID(1), name: "gw1"), dataDirectory: "data",
+            admin: .unix(path: "/run/admin.sock"), peers: members)
+        let directory = MemberDirectory(node: node, state: ClusterState(), membership: voters, committed: voters)
+        let raft = Raft(
+            RaftSettings(id: NodeID(1), timing: .lan, seed: 1),
+            recovered: RecoveredRaftState(initialMembership: voters), at: .zero)
+        return RollbackAdvice(directory, raft.status, joinsWithTokens: true, configPath: "node.json5")
+            .problems(
+                intactNode: nil, rolledBackPeers: peers.map { NodeID($0) }, at: WallTime(millisecondsSince1970: 0)
+            )
+            .map(\.command)
+    }
+
+    @Test func aNewClusterIsAdvisedOnlyIfTheIntactVotersAreNoMajority() {
+        #expect(Set(commands(refusing: [2, 3])) == ["gwnode join-tokens create"])
+        #expect(Set(commands(refusing: [2, 3, 4])) == ["gwnode force-new-cluster --config node.json5"])
+    }
+}

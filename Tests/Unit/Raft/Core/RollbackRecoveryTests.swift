@@ -1,0 +1,108 @@
+import Posix
+import Raft
+import Testing
+
+/// Node 1 leads and stays intact. A copy of a core stands for a snapshot of a running machine.
+struct RollbackRecoveryTests {
+    private static let others = [NodeID(2), NodeID(3)]
+
+    private var recovery = RollbackRecovery()
+    private var cluster: CoreCluster
+
+    init() {
+        var limits = RaftLimits()
+        limits.retainedEntries = 0
+        cluster = CoreCluster(limits: limits)
+        cluster.elect(1)
+    }
+
+    private mutating func compactIntactLog() {
+        cluster[1].didTakeSnapshot(cluster[1].snapshot(ofAppliedState: []), at: cluster.now)
+    }
+
+    private mutating func revertFollowers(losing changes: [[UInt8]] = [[1]]) {
+        let snapshots = (cluster[2], cluster[3])
+        for change in changes { cluster.propose(change, at: 1) }
+        cluster.isolate(1)
+        (cluster[2], cluster[3]) = snapshots
+    }
+
+    private mutating func deposeLeader() throws {
+        cluster.run(.seconds(5), ticking: [NodeID(1)])
+        try #require(cluster[1].role != .leader)
+    }
+
+    /// Returns the voters that node 1 accepts again after refusing `peers` in this order.
+    private mutating func refuse(_ peers: [UInt64], after delay: Nanoseconds = .zero) -> [NodeID] {
+        var accepted: [NodeID] = []
+        for peer in peers {
+            let (logEnd, now) = (cluster[peer].logEndSummary, cluster.now + delay)
+            accepted += recovery.recordRefusal(of: NodeID(peer), logEnd: logEnd, &cluster[1], at: now)
+        }
+        return accepted
+    }
+
+    @Test mutating func theOnlyIntactVoterRestoresTheOthersInANewTerm() throws {
+        revertFollowers()
+        let term = cluster[1].term
+        try deposeLeader()
+        #expect(refuse([2, 3, 2]) == [])
+        #expect(refuse([3]) == Self.others)
+        for peer: UInt64 in [2, 3] { cluster[peer].setVotePolicy(.only(for: [NodeID(1)])) }
+        cluster.shouldHold = { _ in false }
+        cluster.run(.seconds(5))
+        #expect(cluster.leader == NodeID(1) && cluster[1].term > term)
+        #expect(cluster[2].last == cluster[1].last && cluster[3].last == cluster[1].last)
+    }
+
+    @Test mutating func anAbsentVoterMayHaveNewerData() throws {
+        revertFollowers()
+        try deposeLeader()
+        #expect(refuse([2, 2, 2]) == [])
+        #expect(refuse([3, 3, 3], after: .seconds(3)) == [])
+    }
+
+    @Test mutating func aLeaderWaitsUntilItIsDeposed() {
+        revertFollowers()
+        #expect(refuse([2, 3, 2, 3]) == [])
+    }
+
+    @Test mutating func aNodeThatWasRolledBackItselfAcceptsNobody() throws {
+        revertFollowers()
+        try deposeLeader()
+        cluster[1].setVotePolicy(.only(for: [NodeID(4)]))
+        #expect(refuse([2, 3, 2, 3]) == [])
+    }
+
+    @Test mutating func aCompactionBeforeTheEndOfTheirLogsIsNoObstacle() throws {
+        compactIntactLog()
+        for _ in 0..<20 { cluster.propose(at: 1) }
+        revertFollowers()
+        try deposeLeader()
+        #expect(refuse([2, 3, 2, 3]) == Self.others)
+    }
+
+    /// Node 1 has the longer log. Its large entry shortens the range of its checksums.
+    @Test(arguments: [false, true])
+    mutating func logsThatCannotBeComparedStayRefused(isCompacted: Bool) throws {
+        revertFollowers(losing: [[1], [UInt8](repeating: 1, count: 300 << 10), [1]])
+        if isCompacted { compactIntactLog() }
+        try deposeLeader()
+        cluster.run(.seconds(5), ticking: Set(Self.others))
+        cluster.propose([9], at: try #require(cluster.leader).number)
+        try #require(cluster[2].commit.next == cluster[1].last.index)
+        #expect(refuse([2, 3, 2, 3]) == [])
+    }
+
+    /// The entry of their election makes their logs as long as that of node 1, and a change makes them longer.
+    @Test(arguments: [0, 1])
+    mutating func votersThatHaveContinuedOnTheirOwnStayRefused(changes: Int) throws {
+        revertFollowers()
+        try deposeLeader()
+        cluster.run(.seconds(5), ticking: Set(Self.others))
+        let leader = try #require(cluster.leader)
+        for _ in 0..<changes { cluster.propose([9], at: leader.number) }
+        try #require(cluster[2].commit.number == cluster[1].last.index.number + UInt64(changes))
+        #expect(refuse([2, 3, 2, 3]) == [])
+    }
+}

@@ -536,6 +536,22 @@ def cold_start_on_slow_disks(day: Day) -> None:
     day.repair(*blackout(day))
 
 
+@scenario("recovery")
+def machines_return_to_snapshots(day: Day) -> None:
+    """A backup has stopped one machine after the other, so their snapshots differ in age."""
+    snapshots = {machine: day.website.folder / f"{machine}-snapshot" for machine in day.machines}
+    for machine, snapshot in snapshots.items():
+        stop = day.side.stopped(machine)
+        on(None, f"cp -a {machine.disk} {snapshot}")
+        stop.repair()
+        time.sleep(2)
+    losses = blackout(day)
+    for machine, snapshot in snapshots.items():
+        on(None, f"find {machine.disk} -mindepth 1 -delete")
+        on(None, f"cp -a {snapshot}/. {machine.disk}")
+    day.repair(*losses)
+
+
 @scenario("recovery", Setup(http_checks=True, sorry_server=True), seconds=6)
 def all_backends_return(day: Day) -> None:
     day.cause(*(backend.failing() for backend in day.backends))

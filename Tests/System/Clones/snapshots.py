@@ -68,7 +68,8 @@ def main() -> None:
 
     last.power_off()
     put(first, "without the intact node")
-    wait_for("a holder among the restored nodes", lambda: any(VIP in addresses_of(other.name) for other in machines[:-1]))
+    restored = machines[:-1]
+    wait_for("a holder among the restored nodes", lambda: any(VIP in addresses_of(other.name) for other in restored))
     for machine in machines:
         machine.exits.check()
 

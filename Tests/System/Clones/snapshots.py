@@ -43,8 +43,26 @@ def revert(machines: list[Machine]) -> None:
         shutil.rmtree(machine.data)
         on(None, f"cp -a {machine.folder / f'{machine}-snapshot'} {machine.data}")
         machine.boot()
+
+
+def start(machines: list[Machine]) -> None:
     for machine in machines:
         machine.start()
+
+
+def lose_power_in_recovery(machines: list[Machine]) -> None:
+    """The newest node does not repeat its verdicts once it has accepted the others, so they must have saved them."""
+    *others, newest = machines
+    starts = newest.data / "peer-starts"
+    before = starts.read_bytes()
+    start(others)
+    wait_for("verdicts among the others", lambda: all((other.data / "rolled-back").exists() for other in others[:-1]))
+    newest.start()
+    wait_for(f"{newest} to accept the others", lambda: starts.read_bytes() != before)
+    for machine in reversed(machines):
+        machine.power_off()
+    for machine in machines:
+        machine.boot()
 
 
 def main() -> None:
@@ -61,10 +79,14 @@ def main() -> None:
     wait_until_healthy(machines)
     take_snapshots(machines)
 
-    revert(machines)
-    wait_until_healthy(machines)
-    value = first.require("keys", "get", "key").strip()
-    check(f"the cluster continues from the newest snapshot: {value}", holds=value == f"before {last}")
+    for is_interrupted in (False, True):
+        revert(machines)
+        if is_interrupted:
+            lose_power_in_recovery(machines)
+        start(machines)
+        wait_until_healthy(machines)
+        value = first.require("keys", "get", "key").strip()
+        check(f"the cluster continues from the newest snapshot: {value}", holds=value == f"before {last}")
 
     last.power_off()
     put(first, "without the intact node")

@@ -21,12 +21,8 @@ final class RollbackController {
     private let configPath: String
     private let file: RollbackFile
     private var divergence: DivergenceFile
-    /// The name of the peer that gave the verdict, or nil if there is none.
-    private var intactNode: String?
-    /// All peers that have given this process the verdict. The first may have been rolled back too, only not as far.
-    private var newerPeers: Set<NodeID> = []
+    private var verdict: RollbackFile.Verdict?
     private var refusedSince: [NodeID: Instant] = [:]
-    private var isSaved: Bool
     private var published: LoneHolder.Rollback?
     private var votePolicy: VotePolicy?
     private var read = ReadResult()
@@ -37,8 +33,7 @@ final class RollbackController {
         configPath = shellQuoted(absolutePath(context.configPath))
         file = RollbackFile(dataDirectory: context.configuration.dataDirectory)
         divergence = DivergenceFile(dataDirectory: context.configuration.dataDirectory)
-        intactNode = file.load()
-        isSaved = intactNode != nil
+        verdict = file.load()
     }
 
     func update() {
@@ -49,33 +44,35 @@ final class RollbackController {
         let directory = MemberDirectory(of: view, context.configuration)
         let reporters = peers.filter(\.reportsRollback)
         if let reporter = reporters.first {
-            intactNode = intactNode ?? directory[reporter.id]?.name ?? "node \(reporter.id)"
-            newerPeers.formUnion(reporters.map(\.id))
+            let name: String = directory[reporter.id]?.name ?? "node \(reporter.id)"
+            var updated: RollbackFile.Verdict = verdict ?? RollbackFile.Verdict(intactNode: name)
+            updated.newerPeers.formUnion(reporters.map(\.id))
+            if updated != verdict { file.save(updated) }
+            verdict = updated
             read = ReadResult()
-        } else if read.hasSucceeded.exchange(false, ordering: .relaxed), intactNode != nil {
+        } else if read.hasSucceeded.exchange(false, ordering: .relaxed), verdict != nil {
             Log.info("members: this node has all committed changes again")
             file.remove()
-            (intactNode, newerPeers, isSaved, nextAttempt) = (nil, [], false, .zero)
+            (verdict, nextAttempt) = (nil, .zero)
         }
         let isReported = reporters.contains { $0.isHeard(at: now) }
-        let rollback: LoneHolder.Rollback? = intactNode == nil ? nil : isReported ? .reported : .remembered
+        let rollback: LoneHolder.Rollback? = verdict == nil ? nil : isReported ? .reported : .remembered
         if rollback != published, context.raft.perform({ $0.loneHolder.setRollback(rollback) }) {
             published = rollback
         }
-        let named: [NodeID] = directory.members.filter { $0.name == intactNode }.map(\.id)
-        let policy: VotePolicy = intactNode == nil ? .unrestricted : .only(for: newerPeers.union(named))
+        // The file of an earlier version has only the name.
+        let named: [NodeID] = directory.members.filter { $0.name == verdict?.intactNode }.map(\.id)
+        let policy: VotePolicy = verdict.map { .only(for: $0.newerPeers.union(named)) } ?? .unrestricted
         if policy != votePolicy, context.raft.setVotePolicy(policy) { votePolicy = policy }
-        if let intactNode, now >= nextAttempt {
+        if verdict != nil, now >= nextAttempt {
             nextAttempt = now + Self.retryInterval
-            if !isSaved { file.save(intactNode: intactNode) }
-            isSaved = true
             if reporters.isEmpty, view.raft.hasQuorum { startRead() }
         }
         let advice = RollbackAdvice(
             directory, view.raft, joinsWithTokens: view.state.trust.authority != nil, configPath: configPath)
         for peer in peers { refusedSince[peer.id] = peer.isRolledBack ? refusedSince[peer.id] ?? now : nil }
         let refused: [NodeID] = peers.map(\.id).filter { now - (refusedSince[$0] ?? now) >= Self.adviceDelay }
-        let problems = advice.problems(intactNode: intactNode, rolledBackPeers: refused, at: .now())
+        let problems = advice.problems(intactNode: verdict?.intactNode, rolledBackPeers: refused, at: .now())
         context.dataPlane.reportExtension.update { $0.problems.replace(RollbackAdvice.subject, with: problems) }
     }
 

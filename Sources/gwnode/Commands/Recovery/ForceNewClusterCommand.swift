@@ -50,7 +50,7 @@ struct ForceNewClusterCommand: Command {
                 .failure, "\(stopped.directory) has no node data; check dataDirectory in \(configPath)")
         }
         let rollback = RollbackFile(dataDirectory: stopped.directory)
-        if let intact = rollback.load() {
+        if let intact = rollback.load()?.intactNode {
             throw CommandError(
                 .failure,
                 "the data of \(node.name) was rolled back, and this would expel \(intact), which has the newer data; "

@@ -75,7 +75,7 @@ struct NodeInstallation {
             return "\(node.node.name) was removed from cluster \(node.cluster)"
         }
         return RollbackFile(dataDirectory: node.dataDirectory).load().map {
-            "the data of \(node.node.name) was rolled back, and \($0) has the newer data"
+            "the data of \(node.node.name) was rolled back, and \($0.intactNode) has the newer data"
         }
     }
 

@@ -38,10 +38,13 @@ import Testing
 
     @Test func emptyRollbackFileIsStillAVerdict() throws {
         let file = RollbackFile(dataDirectory: node.directory)
-        file.save(intactNode: "gw2")
-        #expect(file.load() == "gw2")
+        let verdict = RollbackFile.Verdict(intactNode: "gw2", newerPeers: [NodeID(2), NodeID(.max)])
+        file.save(verdict)
+        #expect(file.load() == verdict)
+        try node.write("gw2\n", to: "rolled-back")
+        #expect(file.load() == RollbackFile.Verdict(intactNode: "gw2"))
         try replaceFile(file.path, with: [])
-        #expect(file.load() == "another node")
+        #expect(file.load() == RollbackFile.Verdict(intactNode: "another node"))
         file.remove()
         #expect(file.load() == nil)
     }

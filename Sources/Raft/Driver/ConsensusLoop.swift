@@ -282,7 +282,8 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .connect(let peers, let removed):
             transport.connect(to: peers, removed: removed)
             raft.forgetTimings(of: removed)
-        case .setVotePolicy(let policy): setVotePolicy(policy)
+        case .setVotePolicy(let policy): raft.setVotePolicy(policy)
+        case .readmitPeers: transport.links.keys.forEach(transport.readmit)
         case .secure(let update): transport.apply(update, at: now)
         case .didWithdrawLease(let term): raft.didWithdrawLease(term, at: now)
         case .leaderReleased(let node, let term, let processGone):
@@ -366,14 +367,6 @@ final class ConsensusLoop<Host: RaftApplication> {
             "raft: all other voters were rolled back to older copies, so the cluster continues from this node's data; "
                 + "repeat any change that it has missed")
         voters.forEach(transport.readmit)
-    }
-
-    private func setVotePolicy(_ policy: VotePolicy) {
-        if policy == .unrestricted, raft.votePolicy != .unrestricted {
-            // This node has caught up after a rollback, and its verdicts on others rest on the data that it had before.
-            transport.links.keys.forEach(transport.readmit)
-        }
-        raft.setVotePolicy(policy)
     }
 
     /// Runs everything that is due: the core's timers, retries, the probe of other disks and the comparison of logs.

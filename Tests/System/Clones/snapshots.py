@@ -1,4 +1,4 @@
-"""Reverts all machines to snapshots that were taken one after the other. Argument: the binary."""
+"""Reverts machines to snapshots that were taken one after the other. Arguments: the binary and a scenario."""
 
 import shutil
 import sys
@@ -65,12 +65,45 @@ def lose_power_in_recovery(machines: list[Machine]) -> None:
         machine.boot()
 
 
+def check_value(machine: Machine, expected: str) -> None:
+    value = machine.require("keys", "get", "key").strip()
+    check(f"the cluster continues from the newest data: {value}", holds=value == expected)
+
+
+def revert_together(machines: list[Machine]) -> None:
+    for is_interrupted in (False, True):
+        revert(machines)
+        if is_interrupted:
+            lose_power_in_recovery(machines)
+        start(machines)
+        wait_until_healthy(machines)
+        check_value(machines[0], f"before {machines[-1]}")
+
+
+def revert_one_by_one(machines: list[Machine]) -> None:
+    """The first learns of a start that the second then loses, so the two refuse each other."""
+    first, second, _ = machines
+    revert([first])
+    known = (first.data / "peer-starts").read_bytes()
+    first.start()
+    wait_for(f"the verdict on {first}", (first.data / "rolled-back").exists)
+    wait_for(f"{first} to record its peers' starts", lambda: (first.data / "peer-starts").read_bytes() != known)
+    revert([second])
+    second.start()
+    wait_until_healthy(machines)
+    check_value(first, "after the snapshots")
+
+
+# With five voters, a majority includes nodes that get their first verdict from one that was rolled back too.
+SCENARIOS = {"together": (5, revert_together), "one-by-one": (3, revert_one_by_one)}
+
+
 def main() -> None:
     enter_namespaces(or_skip="snapshots")
     folder = Path(tempfile.mkdtemp(dir="/run"))
     program = Path(shutil.copy(sys.argv[1], folder / "gwnode"))
-    # With five voters, a majority includes nodes that get their first verdict from one that was rolled back too.
-    network = Network(5)
+    size, scenario = SCENARIOS[sys.argv[2]]
+    network = Network(size)
     machines = [Machine(number, network, folder, program) for number in network.numbers]
     first, last = machines[0], machines[-1]
     first.set_up("init", "--address", VIP, "--timing", "cautious")
@@ -78,15 +111,7 @@ def main() -> None:
         machine.set_up("join", first.address, first.new_token())
     wait_until_healthy(machines)
     take_snapshots(machines)
-
-    for is_interrupted in (False, True):
-        revert(machines)
-        if is_interrupted:
-            lose_power_in_recovery(machines)
-        start(machines)
-        wait_until_healthy(machines)
-        value = first.require("keys", "get", "key").strip()
-        check(f"the cluster continues from the newest snapshot: {value}", holds=value == f"before {last}")
+    scenario(machines)
 
     last.power_off()
     put(first, "without the intact node")

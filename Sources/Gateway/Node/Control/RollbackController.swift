@@ -25,7 +25,9 @@ final class RollbackController {
     private var refusedSince: [NodeID: Instant] = [:]
     private var published: LoneHolder.Rollback?
     private var votePolicy: VotePolicy?
+    /// Only a read since the last report ends the verdict on this node.
     private var read = ReadResult()
+    private let anyRead: ReadResult = ReadResult()
     private var nextAttempt = Instant.zero
 
     init(_ context: NodeContext) {
@@ -42,6 +44,11 @@ final class RollbackController {
         divergence.update(status.raft.divergedThrough)
         let now = Instant.now()
         let directory = MemberDirectory(of: view, context.configuration)
+        // The verdicts on others rest on the data that this node had before it caught up. They end first, because
+        // two rolled-back nodes can refuse each other.
+        if anyRead.hasSucceeded.load(ordering: .relaxed), context.raft.readmitPeers() {
+            anyRead.hasSucceeded.store(false, ordering: .relaxed)
+        }
         let reporters = peers.filter(\.reportsRollback)
         if let reporter = reporters.first {
             let name: String = directory[reporter.id]?.name ?? "node \(reporter.id)"
@@ -66,7 +73,7 @@ final class RollbackController {
         if policy != votePolicy, context.raft.setVotePolicy(policy) { votePolicy = policy }
         if verdict != nil, now >= nextAttempt {
             nextAttempt = now + Self.retryInterval
-            if reporters.isEmpty, view.raft.hasQuorum { startRead() }
+            if view.raft.hasQuorum { startRead() }
         }
         let advice = RollbackAdvice(
             directory, view.raft, joinsWithTokens: view.state.trust.authority != nil, configPath: configPath)
@@ -78,8 +85,10 @@ final class RollbackController {
 
     /// A refused node still hears the leader. Only a linearizable read proves that it is accepted and has every commit.
     private func startRead() {
-        context.raft.readBarrier(timeout: Self.retryInterval) { [read] result in
-            if case .success = result { read.hasSucceeded.store(true, ordering: .relaxed) }
+        context.raft.readBarrier(timeout: Self.retryInterval) { [read, anyRead] result in
+            guard case .success = result else { return }
+            anyRead.hasSucceeded.store(true, ordering: .relaxed)
+            read.hasSucceeded.store(true, ordering: .relaxed)
         }
     }
 }

@@ -72,6 +72,7 @@ class ExitWatch:
         self.tail: list[str] = []
         self.expects_failed_upgrades = False
         self.expected_statuses: dict[int, int] = {}
+        self.stopped_guard = 0
         self.running: list[Process] = []
         self.newest_gateway = self.newest_guard = 0
         self.findings: dict[str, str] = {}
@@ -86,6 +87,12 @@ class ExitWatch:
     def expect_status(self, pid: int, status: int) -> None:
         """Announces a command that ends the process."""
         self.expected_statuses[pid] = status
+
+    def expect_stop_of_guard(self) -> None:
+        """Announces that a new process is stopped on probation. The rollback then finds that its guard has ended."""
+        with self.lock:
+            self.read_log()
+            self.stopped_guard = self.newest_guard
 
     def check(self) -> None:
         if exits := self.unordered():
@@ -135,7 +142,7 @@ class ExitWatch:
             case "guard_hangs" if signal.SIGSTOP in guard_orders:
                 # The gateway must kill a guard that the test has stopped.
                 guard_orders.add(signal.SIGKILL)
-            case "guard_ended" if not guard_orders & FATAL_TO_GUARD:
+            case "guard_ended" if not guard_orders & FATAL_TO_GUARD and self.newest_guard != self.stopped_guard:
                 self.findings.setdefault(f"the guard (pid {self.newest_guard})", text)
             case "crashed" if not any(process.may_end_with(-signal.Signals[text]) for process in self.running):
                 self.findings["the log"] = f"reports a crash with {text}"

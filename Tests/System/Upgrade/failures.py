@@ -75,6 +75,8 @@ async def ends_on_probation(cluster, number):
     """Unlike a killed process, a stopped one cleans up, and must leave the admin socket's file to the rollback."""
     node = await cluster.leader()
     cluster.install(node)
+    if number == signal.SIGTERM:
+        cluster.cluster.exits[node].expect_stop_of_guard()
     pid = await cluster.pid(node)
     asked = asyncio.create_task(cluster.upgrade(node))
 

@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import select
 import socket
+import struct
 import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -166,6 +167,10 @@ def check_delayed_response(cluster, backend, options):
             return backend.is_repeated.wait(0.01)
 
         cluster.network.cable(former, "down")
+        # The next holder filters its kernel's resets before it probes. If it is busy, its claim comes before both.
+        ports = struct.pack("!HH", testbed.PORT, connection.getsockname()[1])
+        while macs[former] in next_frame(port, ports):
+            pass
         wait_for("the repeated request", retransmit, interval=0)
         delay.repair()
         port.send(response)

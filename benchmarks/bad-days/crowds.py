@@ -27,6 +27,11 @@ class Crowd:
 Behaviour = Callable[[Crowd], Coroutine[None, None, None]]
 
 
+async def pause() -> None:
+    """In step with the visitors, a client would get one backend from round robin, and they would get the other."""
+    await asyncio.sleep(random.uniform(0, 0.2))
+
+
 def reloading(path: str, times: int) -> Behaviour:
     """One visitor requests a page that fails, several times at once, every few seconds. Its failures do not count."""
 
@@ -89,7 +94,7 @@ def uploads(clients: int, seconds: float) -> Behaviour:
         while True:
             await crowd.traffic.upload(seconds)
             crowd.arrived = True
-            await asyncio.sleep(0.1)
+            await pause()
 
     return many(client, clients)
 
@@ -142,8 +147,7 @@ def repeating(*errands: Errand) -> Behaviour:
                 async with asyncio.timeout(crowd.traffic.patience):
                     await errand()
             crowd.arrived = True
-            # In step with the visitors, round robin would give this client the same backend every time.
-            await asyncio.sleep(random.uniform(0, 0.2))
+            await pause()
 
     return run
 

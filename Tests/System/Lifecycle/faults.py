@@ -30,12 +30,10 @@ def power_loss(_, machine):
     return machine.boot
 
 
-def is_alive(machine, observer):
-    return any(node["name"] == machine.name and node["alive"] for node in observer.status().get("nodes", []))
-
-
 def wait_for_detection(service, machine):
-    wait_for(f"statuses without {machine}", lambda: not any(is_alive(machine, other) for other in service.sound))
+    wait_for(
+        f"statuses without {machine}", lambda: not any(operations.is_alive(machine, other) for other in service.sound)
+    )
 
 
 def loss_for_good(service, machine):

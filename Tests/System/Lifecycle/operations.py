@@ -145,6 +145,10 @@ def can_commit(status):
     return status.get("quorum") and 2 * sum(are_alive) > len(are_alive)
 
 
+def is_alive(machine, observer):
+    return any(node["name"] == machine.name and node["alive"] for node in observer.status().get("nodes", []))
+
+
 def join(service, machine=None, *, replaces=None):
     spare = [machine for machine in service.machines if machine not in service.members + list(service.affected)]
     via = service.any_node()
@@ -162,6 +166,9 @@ def join(service, machine=None, *, replaces=None):
     machine.set_up("join", via.address, via.new_token(), "--timeout", "20s", *options)
     service.members = [member for member in service.members if member not in (machine, replaces)] + [machine]
     wait_for(f"a configuration on {machine}", lambda: machine.is_witness or ask(machine.address, "/generation")[0])
+    if machine in service.sound:
+        # A change waits only for reachable nodes, and a member that dialled too early retries after a backoff.
+        wait_for(f"connections to {machine}", lambda: all(is_alive(machine, other) for other in service.sound))
     return True
 
 

@@ -210,7 +210,7 @@ SYSTEM = [
     namespaced(
         "tunnel-probation",
         python("System/Moves/probation.py"),
-        arguments=["--successor loses-carrier", "--successor dies"],
+        arguments=["--successor loses-carrier", "--successor dies", "--successor is-killed"],
         cores=0.3,
     ),
     namespaced("second-failure", python("System/Moves/second_failure.py"), cores=0.3),

@@ -1,4 +1,4 @@
-"""Both ends of a tunnel are reset if its address moves again while the tunnel waits for a retransmission."""
+"""Both ends of a tunnel are reset if its next holder fails while the tunnel waits for a retransmission."""
 
 import argparse
 import select
@@ -7,6 +7,7 @@ import tempfile
 from pathlib import Path
 
 import testbed
+from events import Event, cause
 from lab.checks import check
 from lab.network import VIP, addresses_of, enter_namespaces, on
 from lab.process import ending_descendants
@@ -62,7 +63,14 @@ def die(cluster, former, successor, client):
         cluster.crash(successor)
 
 
-FAULTS = {"loses-carrier": lose_carrier, "dies": die}
+def kill(cluster, former, successor, client):
+    """The kernel closes the sockets, and its FIN would pass for the end of the stream."""
+    cluster.crash(former)
+    cluster.wait_until("the tunnel is rebuilt", lambda: has_socket(successor, client))
+    cause(Event.KILL_AND_START, successor, cluster)
+
+
+FAULTS = {"loses-carrier": lose_carrier, "dies": die, "is-killed": kill}
 
 
 def main():

@@ -43,11 +43,10 @@ package struct RepairedTunnel {
     /// Leaves repair mode, so that the tunnel continues on this machine. Resets both ends and returns nil on failure.
     package func resume() -> MigratedTunnel? {
         var ends = [client, backend].compactMap { try? MigratedConnection(resuming: $0) }
+        // The process may be killed before a worker has the tunnel, and a FIN would pass for the end of the stream.
+        for end in ends { Socket.resetOnClose(end.socket.descriptor) }
         guard ends.count == 2 else {
-            for end in ends {
-                Socket.resetOnClose(end.socket.descriptor)
-                _ = FileDescriptor(owning: end.socket.descriptor)
-            }
+            for end in ends { _ = FileDescriptor(owning: end.socket.descriptor) }
             return nil
         }
         (ends[0].socket.unread, ends[1].socket.unread) = unread

@@ -107,7 +107,6 @@ extension Worker where E: ~Copyable {
         }
         // The sockets may still be set as their previous owner needed them.
         for descriptor in tunnel.descriptors {
-            Socket.finishOnClose(descriptor)
             try? TCPRepairSocket.acceptIncomingPackets(descriptor)
             // An end may have been reset while the tunnel was on its way. The usual intervals replace these shortly.
             Socket.enableKeepAlive(descriptor, idleSeconds: 2, intervalSeconds: 2, probes: 30)
@@ -123,6 +122,7 @@ extension Worker where E: ~Copyable {
         let connection = backendConnections[backendSlot]
         connection.pointee.request = request.pointee.slot
         connection.pointee.isFromVirtualAddress = virtualAddress(of: slot, toReach: address) == tunnel.backend.local.ip
+        if !connection.pointee.isFromVirtualAddress { Socket.finishOnClose(tunnel.backend.socket.descriptor) }
         engine.markTunnel(slot)
         tunnel.client.socket.unread.withUnsafeBytes { engine.unreadFromSocket(slot, $0) }
         tunnel.backend.socket.unread.withUnsafeBytes { engine.unread(backendSlot, $0) }

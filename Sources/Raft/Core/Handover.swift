@@ -3,6 +3,7 @@ import Posix
 struct LeadershipHandover: Hashable, Sendable {
     /// The voter to which leadership is being transferred, or nil if there is no other voter.
     var target: NodeID?
+    let startedAt: Instant
     var deadline: Instant
 }
 
@@ -22,7 +23,7 @@ struct AwaitedSuccessor: Hashable, Sendable {
 extension Raft {
     /// Starts transferring leadership to `target`, or to the most up-to-date voter if `target` is nil. Proposals are
     /// rejected meanwhile. The transfer either leads to `RaftReady.surrenderedLease` on this node or is aborted after
-    /// `handoverTimeout`.
+    /// `handoverTimeout`, which a target that is still catching up can extend.
     package mutating func transferLeadership(to target: NodeID?, at now: Instant) throws(LeadershipTransferError) {
         advanceClock(to: now)
         guard let leadership else { throw .notLeader(leader: leader) }
@@ -32,7 +33,7 @@ extension Raft {
             throw .noTarget
         }
         let deadline = self.now + handoverTimeout
-        self.leadership?.handover = LeadershipHandover(target: nextLeader, deadline: deadline)
+        self.leadership?.handover = LeadershipHandover(target: nextLeader, startedAt: self.now, deadline: deadline)
         continueHandover()
     }
 
@@ -49,15 +50,20 @@ extension Raft {
         advanceClock(to: now)
         deposedLeadership = nil
         guard let leadership, !leadership.leaseSurrendered else { return }
-        let handover = LeadershipHandover(target: mostUpToDateVoter, deadline: self.now + handoverTimeout)
+        let handover = LeadershipHandover(
+            target: mostUpToDateVoter, startedAt: self.now, deadline: self.now + handoverTimeout)
         self.leadership?.handover = handover
         surrenderLease()
     }
 
     /// Advances a leadership transfer: surrenders the leader lease once the designated successor has the complete log.
     mutating func continueHandover() {
-        guard let leadership, let target = leadership.handover?.target, !leadership.leaseSurrendered else { return }
+        guard let leadership, let handover = leadership.handover, let target = handover.target,
+            !leadership.leaseSurrendered
+        else { return }
         guard leadership.progress(of: target)?.matched == log.last.index, canElectSuccessor else { return }
+        // The host needs time to withdraw the lease, even if the target has caught up at the last moment.
+        self.leadership?.handover?.deadline = max(handover.deadline, now + timing.maxElectionTimeout)
         surrenderLease()
     }
 
@@ -104,13 +110,21 @@ extension Raft {
     }
 
     /// Handles a leadership transfer that has timed out. If the lease was already surrendered, this node steps down.
-    /// Otherwise it aborts the transfer and remains leader.
-    mutating func endOverdueHandover(_ handover: LeadershipHandover) {
+    /// Otherwise it waits longer for a target with a slow disk, or aborts the transfer and remains leader.
+    mutating func handleOverdueHandover(_ handover: LeadershipHandover) {
+        let latestDeadline: Instant = handover.startedAt + slowHandoverTimeout
         if leadership?.leaseSurrendered == true {
             yieldLeadership()
+        } else if now < latestDeadline, isCatchingUp(handover.target) {
+            leadership?.handover?.deadline = min(now + timing.maxElectionTimeout, latestDeadline)
         } else {
             leadership?.handover = nil
         }
+    }
+
+    private func isCatchingUp(_ target: NodeID?) -> Bool {
+        guard let target, let progress = leadership?.progress(of: target) else { return false }
+        return progress.matched < log.last.index && now - progress.lastContact <= timing.minElectionTimeout
     }
 
     /// Becomes a follower and delays this node's next campaign, so that the other voters have time to elect one of

@@ -97,7 +97,7 @@ extension Raft {
         clearExpiredPromise()
         renewLongLeaseIfDue()
         guard hasActiveQuorum else { return stepDownWithoutQuorum() }
-        if let handover = leadership?.handover, now >= handover.deadline { return endOverdueHandover(handover) }
+        if let handover = leadership?.handover, now >= handover.deadline { return handleOverdueHandover(handover) }
         if let due = leadership?.heartbeatDue, now >= due { leadership?.needsHeartbeat = true }
         if let peers = leadership?.peers {
             for position in peers.indices where peers[position].isOverdue(at: now) {

@@ -54,6 +54,31 @@ import Testing
         #expect(cluster.hasApplied(id, at: 1))
     }
 
+    private func startTransferToANodeWithAStalledDisk() throws -> CoreCluster {
+        var cluster = CoreCluster()
+        cluster.elect(1)
+        cluster.nodes[NodeID(2)]!.diskIsStalled = true
+        cluster.propose(at: 1)
+        try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)
+        return cluster
+    }
+
+    @Test func transferWaitsForATargetWithASlowDisk() throws {
+        var cluster = try startTransferToANodeWithAStalledDisk()
+        cluster.run(.milliseconds(400))
+        #expect(cluster[1].lease?.isHeld(at: cluster.now) == true)
+        cluster.unstallDisk(of: 2)
+        #expect(cluster.leader == NodeID(2))
+    }
+
+    @Test func transferIsAbortedBeforeBlockedClientsRepeatTheirSYN() throws {
+        var cluster = try startTransferToANodeWithAStalledDisk()
+        cluster.run(.milliseconds(900))
+        cluster.unstallDisk(of: 2)
+        let id = cluster.propose(at: 1)
+        #expect(cluster.leader == NodeID(1) && cluster.hasApplied(id, at: 1))
+    }
+
     @Test("reads served mid-transfer: none under a lease that is being handed on")
     func noLeaseReadDuringHandover() {
         var cluster = CoreCluster()

@@ -168,6 +168,7 @@ extension PlannedMove {
         case connectionsOpen
         case offerTimedOut(NodeID)
         case announcementTimedOut(NodeID)
+        case handoverTimedOut
         case keysNotDiscarded(NodeID)
 
         package var description: String {
@@ -176,6 +177,8 @@ extension PlannedMove {
             case .offerTimedOut(let node): "node \(node) did not take over the open connections in time"
             case .announcementTimedOut(let node):
                 "node \(node) did not confirm the list of open connections in time; it or the link to it is down or overloaded"
+            case .handoverTimedOut:
+                "the next holder did not take over in time; it, its disk or the link to it is down or overloaded"
             case .keysNotDiscarded(let node):
                 "resetting open TLS connections, because node \(node) may still have their keys"
             }

@@ -170,7 +170,9 @@ package struct PlannedMove: Sendable {
         case .awaitingClose: return endDrain(areAllClosed: isComplete, conditions)
         case .awaitingNoConnections: return (isComplete ? [] : [.warn(.connectionsOpen)]) + handOver(conditions)
         case .transferringLeadership, .returningLoans:
-            return endHandover(hasFailed: hasEvent || !isComplete && conditions.cluster.holds(addresses), conditions)
+            let hasFailed: Bool = hasEvent || !isComplete && conditions.cluster.holds(addresses)
+            let warning: [Action] = hasFailed && !hasEvent ? [.warn(.handoverTimedOut)] : []
+            return warning + endHandover(hasFailed: hasFailed, conditions)
         case .changingLoan:
             return migration == nil
                 ? endForwarding(hasFailed: !isComplete) + finish(conditions) : endMigration(conditions)

@@ -231,7 +231,7 @@ private let (local, peer) = (NodeID(1), NodeID(2))
     @Test(arguments: [false, true]) mutating func transferThatRaftAbortsIsRolledBack(isConfirmed: Bool) {
         offer()
         _ = turn(after: .acknowledged(move: 7, by: peer))
-        #expect(timeOut() == [.exported(.withdrawOffer(from: peer))])
+        #expect(timeOut() == [.warn(.handoverTimedOut), .exported(.withdrawOffer(from: peer))])
         #expect(turn() == nil, "the recipient still trusts its copies")
         let actions = isConfirmed ? turn(after: .discarded(move: 7, by: peer)) : timeOut()
         #expect(actions == [.blockIngress(.newConnections, [address])])

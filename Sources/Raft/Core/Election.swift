@@ -15,6 +15,9 @@ struct ElectionCampaign: Hashable, Sendable {
     var granted: Set<NodeID> = []
     /// The time at which the vote request is resent to voters that have not granted their vote.
     var retryAt: Instant
+    /// Until this time, a transfer's target keeps asking the voters that have granted their vote while its own is not
+    /// durable. Each request restarts their election timeouts, so a slow disk does not let one of them win instead.
+    var asksAllVotersUntil: Instant = .zero
     var earlierLeases: EarlierLeases = EarlierLeases()
     /// The newest term in which one of this candidate's supporters was leader or heard from one. Nil if one of them
     /// restarted so recently that it may have forgotten a leader whose loans of virtual addresses are still valid.
@@ -117,7 +120,8 @@ extension Raft {
         self.campaign = campaign
         let request = VoteRequest(
             term: term, attempt: campaign.attempt, last: log.last, releasedThrough: releasedThrough)
-        for voter in membership.allVoters where voter != id && !campaign.granted.contains(voter) {
+        let asksAll: Bool = now < campaign.asksAllVotersUntil && storage == .sound && !campaign.granted.contains(id)
+        for voter in membership.allVoters where voter != id && (asksAll || !campaign.granted.contains(voter)) {
             switch campaign.kind {
             case .preVote: send(.preVoteRequest(request), to: voter)
             case .vote: send(.voteRequest(request), to: voter)

@@ -40,6 +40,9 @@ extension Raft {
     /// A slow cluster gets more time, but less than the second after which blocked clients repeat their SYN.
     private var slowHandoverTimeout: Nanoseconds { timing.longLeaseDuration * 2 / 5 }
 
+    /// The time that a target with a slow disk gets for one write.
+    private var slowWriteTimeout: Nanoseconds { timing.briefSilence }
+
     private var handoverTimeout: Nanoseconds {
         max(timing.maxElectionTimeout, hasRequestedLongLease ? slowHandoverTimeout : .zero)
     }
@@ -112,7 +115,7 @@ extension Raft {
     /// Handles a leadership transfer that has timed out. If the lease was already surrendered, this node steps down.
     /// Otherwise it waits longer for a target with a slow disk, or aborts the transfer and remains leader.
     mutating func handleOverdueHandover(_ handover: LeadershipHandover) {
-        let latestDeadline: Instant = handover.startedAt + slowHandoverTimeout
+        let latestDeadline: Instant = handover.startedAt + slowWriteTimeout
         if leadership?.leaseSurrendered == true {
             yieldLeadership()
         } else if now < latestDeadline, isCatchingUp(handover.target) {
@@ -139,5 +142,8 @@ extension Raft {
         recordRelease(through: request.term)
         guard mayCampaign, storage != .failed, campaign?.kind != .vote else { return }
         startCampaign()
+        // The vote may have to wait for another write.
+        let writeDeadline: Instant = now + slowWriteTimeout * 2
+        campaign?.asksAllVotersUntil = writeDeadline
     }
 }

@@ -79,6 +79,17 @@ import Testing
         #expect(cluster.leader == NodeID(1) && cluster.hasApplied(id, at: 1))
     }
 
+    @Test(arguments: [(400, true), (700, false)] as [(UInt64, Bool)], [3, 5] as [UInt64])
+    func votersWaitBrieflyForTheTargetsOwnVote(write: (milliseconds: UInt64, wins: Bool), voters: UInt64) throws {
+        var cluster = CoreCluster((1...voters).map { NodeID($0) })
+        cluster.elect(1)
+        cluster.nodes[NodeID(2)]!.diskIsStalled = true
+        try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)
+        cluster.run(.milliseconds(write.milliseconds))
+        cluster.unstallDisk(of: 2)
+        #expect((try #require(cluster.leader) == NodeID(2)) == write.wins)
+    }
+
     @Test("reads served mid-transfer: none under a lease that is being handed on")
     func noLeaseReadDuringHandover() {
         var cluster = CoreCluster()

@@ -122,7 +122,7 @@ package final class GatewayNode: Sendable {
         let mover = try StartupError.wrap { () throws(SystemError) in
             try VirtualIPMover(
                 configuration, ownership, raft: raft, workers: workers, view: view, migration: migration,
-                forwarder: forwarder)
+                forwarder: forwarder, reportExtension: dataPlane.reportExtension)
         }
         passGuard = (virtualIP as? GuardVirtualIPController)?.handOffGuard
         let setGuardPeers = (virtualIP as? GuardVirtualIPController)?.setNoticePeers

@@ -94,6 +94,8 @@ package struct NodeReportExtension: Equatable, Sendable {
     package var repeatedScalingHooks: [ScalingHookResultCommand] = []
     /// How long ago the node began to stop, or nil if it is not stopping.
     package var stoppingFor: Nanoseconds?
+    /// The number of leadership transfers after which this process was still the leader.
+    package var failedTransfers: UInt64 = 0
 
     package var ownsForwardedConnections: Bool { forwarding?.ownedConnections ?? 0 > 0 }
 
@@ -169,6 +171,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         case stayingUntilClaimed = 192
         case nodeFile = 195
         case stoppingFor = 197
+        case failedTransfers = 198
     }
 
     package func encoded(at now: Instant = .now(), wallTime: WallTime? = nil) -> [UInt8] {
@@ -246,6 +249,7 @@ package struct NodeReportExtension: Equatable, Sendable {
         if let promptlyServedChange { write(.promptlyServedChange) { $0.write(promptlyServedChange.number) } }
         if let load { write(.load, load.write) }
         if let stoppingFor { write(.stoppingFor) { $0.write(stoppingFor.count) } }
+        if failedTransfers != 0 { write(.failedTransfers) { $0.write(failedTransfers) } }
         if let longLease { write(.longLease, longLease.write) }
         writeInParts(.activeRequests, Array(activeRequests.prefix(Self.maxBackends))) { writer, entry in
             writer.write(entry.key)
@@ -340,6 +344,7 @@ package struct NodeReportExtension: Equatable, Sendable {
             case .promptlyServedChange: promptlyServedChange = LogIndex(try attribute.read())
             case .load: load = try NodeLoad(from: &attribute)
             case .stoppingFor: stoppingFor = Nanoseconds(try attribute.read(UInt64.self))
+            case .failedTransfers: failedTransfers = try attribute.read()
             case .longLease: longLease = try LongLeaseStatus(from: &attribute)
             case .activeRequests:
                 let counts = try attribute.readList("active requests", limit: Self.maxPartLength) {

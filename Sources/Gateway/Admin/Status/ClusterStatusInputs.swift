@@ -217,7 +217,8 @@ package struct ClusterStatusInputs: Sendable {
             timing: reportExtension?.timing, clockOffsetSeconds: reportExtension?.clockOffsetSeconds,
             cannotReach: reportExtension?.unreachablePeers?.lasting.map(\.number),
             remedy: alive == nil ? remedy(for: member) : nil, load: reportExtension?.load,
-            nodeFile: self.reportExtension(of: member.id)?.nodeFile)
+            nodeFile: self.reportExtension(of: member.id)?.nodeFile,
+            failedTransfers: reportExtension?.failedTransfers == 0 ? nil : reportExtension?.failedTransfers)
     }
 
     private func remedy(for member: MemberDirectory.Entry) -> String? {

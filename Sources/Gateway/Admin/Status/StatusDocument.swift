@@ -160,6 +160,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var load: NodeLoad?
         /// The path of the node file, as last reported. Absent while unknown, and for older versions.
         package var nodeFile: String?
+        /// The leadership transfers that the node has given up since its start. Absent if there are none.
+        package var failedTransfers: UInt64?
     }
 
     package struct Upstream: Codable, Equatable, Sendable {

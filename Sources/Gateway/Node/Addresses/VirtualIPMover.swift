@@ -32,6 +32,7 @@ final class VirtualIPMover: Sendable {
     private let raft: RaftNode<GatewayRaftApplication>
     private let workers: WorkerPool
     private let view: SharedClusterStateView
+    private let reportExtension: LocalNodeReportExtension
     /// Nil if connection migration is disabled or unsupported.
     private let exporter: ConnectionExporter?
     /// Nil if connections must leave with their addresses.
@@ -43,7 +44,7 @@ final class VirtualIPMover: Sendable {
     init(
         _ node: NodeConfiguration, _ ownership: AddressOwnershipDriver, raft: RaftNode<GatewayRaftApplication>,
         workers: WorkerPool, view: SharedClusterStateView, migration: ConnectionMigration?,
-        forwarder: RoutedPacketForwarder?
+        forwarder: RoutedPacketForwarder?, reportExtension: LocalNodeReportExtension
     ) throws(SystemError) {
         (exporter, connections) = (migration?.exporter, migration?.forwarder)
         settings = PlannedMove.Settings(
@@ -56,6 +57,7 @@ final class VirtualIPMover: Sendable {
         self.workers = workers
         self.view = view
         self.forwarder = forwarder
+        self.reportExtension = reportExtension
         // An offer has at most 512 chunks, each of which is acknowledged.
         mailbox = try Mailbox(capacity: 1024)
         viewChanged = try WakeEvent()
@@ -111,6 +113,9 @@ final class VirtualIPMover: Sendable {
             guard let purpose = ownership.withState({ $0.move }) else { continue }
             var run = Run(move: PlannedMove(purpose, id: .random(in: 1 ... .max), settings))
             while run.move.phase != .ended { turn(&run) }
+            if case .leadership = purpose, view.current?.raft.role == .leader {
+                reportExtension.update { report in report.failedTransfers += 1 }
+            }
         }
     }
 

@@ -36,6 +36,7 @@ import VirtualIP
         #expect(reportExtension.dnsReports.count == 1)
         reportExtension.cacheSecret = .random()
         (reportExtension.canHoldAddresses, reportExtension.hasSkippedChanges) = (false, true)
+        reportExtension.failedTransfers = 2
         reportExtension.levelCheckpoint = FeatureLevelCheckpoint(level: .second, index: LogIndex(40))
         #expect(try NodeReportExtension(decoding: reportExtension.encoded()) == reportExtension)
     }

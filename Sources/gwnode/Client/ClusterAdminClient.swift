@@ -16,7 +16,7 @@ package struct ClusterAdminClient: Sendable {
     private static let maxTransferAttempts = 3
     /// The time in which a node that runs reports the term of a new leader.
     private static let newTermTimeout = Nanoseconds.milliseconds(300)
-    /// The leader gives up a transfer within this time of its target's silence, and does not report that.
+    /// The leader gives up a transfer within this time of its target's silence. Versions before 0.4.0 do not report that.
     private static let silentTargetTimeout = Nanoseconds.seconds(5)
     private static let reportTimeout = Nanoseconds.seconds(2)
 
@@ -183,12 +183,14 @@ package struct ClusterAdminClient: Sendable {
         var latest = before
         for attempt in 1...Self.maxTransferAttempts {
             try send(.post("/v1/leader/transfer", json: LeadershipMoveDocument(to: target)))
-            let term = latest.term
+            let (term, failures) = (latest.term, latest.failedTransfersOfLeader)
             func hasEnded(_ status: StatusDocument) -> Bool {
                 latest = status
                 // The target may have won an election of its own in the term that `before` already shows.
                 let hasNewLeader = status.term > term || status.leader == target
-                return status.leader != nil && (hasNewLeader || attempt > 1 && !status.isInCurrentTerm(target))
+                let hasFailed: Bool =
+                    status.failedTransfersOfLeader > failures || attempt > 1 && !status.isInCurrentTerm(target)
+                return status.leader != nil && (hasNewLeader || hasFailed)
             }
             _ = try wait(Self.transferTimeout) { hasEnded($0) || $0.nodes.contains { $0.id == target && !$0.alive } }
             if !hasEnded(latest) { _ = try wait(Self.silentTargetTimeout, until: hasEnded) }
@@ -303,6 +305,8 @@ package struct ClusterAdminClient: Sendable {
 }
 
 extension StatusDocument {
+    fileprivate var failedTransfersOfLeader: UInt64 { nodes.first { $0.id == leader }?.failedTransfers ?? 0 }
+
     /// Returns whether the target of a transfer is reachable and knows the current term. True if any node will do.
     fileprivate func isInCurrentTerm(_ target: UInt64?) -> Bool {
         target == nil || nodes.contains { $0.id == target && $0.alive && $0.term ?? 0 >= term }

@@ -107,6 +107,16 @@ def a_pause_of_the_leader_ends_no_term_while_the_disks_freeze(cluster):
         trouble.repair()
 
 
+def a_transfer_to_a_node_whose_disk_freezes_fails(cluster):
+    leader = cluster.wait_for_leader()
+    target = next(node for node in cluster.nodes if node != leader)
+    trouble = cluster.disks[target].frozen()
+    code, output = cluster.run("leader", "transfer", "--to", f"gw{target}")
+    check("the command reports the failure", holds=code == 1 and "leadership did not move" in output)
+    check("the log has the reason", holds="did not take over in time" in cluster.exits[leader].log.read_text())
+    trouble.repair()
+
+
 def deleted_logs_are_written_again(cluster):
     def recoveries():
         return [cluster.exits[node].log.read_text().count("up to date again") for node in cluster.nodes]
@@ -137,6 +147,7 @@ def main():
         for trouble in troubles:
             trouble.repair()
         deleted_logs_are_written_again(cluster)
+        a_transfer_to_a_node_whose_disk_freezes_fails(cluster)
         a_pause_of_the_leader_ends_no_term_while_the_disks_freeze(cluster)
 
 

@@ -57,6 +57,19 @@ private final class ScriptedElections: Sendable {
         #expect(error?.lines == ["leadership did not move: gw1 (1) leads, term 3; try again"])
     }
 
+    @Test func stopsWaitingWhenTheLeaderReportsAFailure() throws {
+        var (before, after) = (try SampleStatus.healthy(), try SampleStatus.healthy())
+        (before.nodes[0].failedTransfers, after.nodes[0].failedTransfers) = (1, 2)
+        let statuses = Lock([before, after, try election(of: 2, term: 4, termOfTarget: 4)])
+        let client = ClusterAdminClient(addresses: [.unix(path: "/run/admin.sock")]) { request, _ in
+            let status = statuses.withLock { request.method == .get && $0.count > 1 ? $0.removeFirst() : $0[0] }
+            return AdminClientResponse(status: 200, entityTag: nil, body: AdminResponse.json(status).body)
+        }
+        let error = #expect(throws: CommandError.self) { try client.transferLeadership(from: before, to: 2) }
+        #expect(error?.lines == ["leadership did not move: gw1 (1) leads, term 3; try again"])
+        #expect(statuses.withLock { $0.count } == 1, "an earlier failure does not end the wait")
+    }
+
     @Test func saysWhyAMoveHasCutRequests() throws {
         var (after, forwarding) = (try election(of: 2, term: 4, termOfTarget: 4), ForwardingStatus())
         forwarding.lastFallback = "node 2 cannot forward packets to this node"

@@ -31,6 +31,8 @@ package struct AddressOwnership: Sendable {
     /// The number of turns in which an address has left this machine.
     private(set) var losses = 0
     private var reportedLosses: Int = 0
+    /// The leader's term, and when this node first heard of that leader.
+    private(set) var currentTerm: (term: Term?, since: Instant) = (nil, .zero)
     private var needsLease = true
     private var claimDeadline = Instant.zero
     private var holdBackoffEnd = Instant.zero
@@ -142,6 +144,9 @@ package struct AddressOwnership: Sendable {
         let (lending, holding) = (turn.lending, turn.holding)
         if held.lacksAny(of: self.held) || reportedLosses != self.reportedLosses { losses += 1 }
         (self.held, self.reportedLosses) = (held, reportedLosses)
+        if conditions.raft.leader != nil, conditions.raft.term != currentTerm.term {
+            currentTerm = (conditions.raft.term, conditions.now)
+        }
         if !holding.packets.isEmpty { actions.append(.send(holding.packets)) }
         actions += lending.changes.map(Action.propose)
         confirmSurrender(isClear: isClear)

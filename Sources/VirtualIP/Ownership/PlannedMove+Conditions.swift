@@ -70,6 +70,7 @@ extension PlannedMove {
         let releasing: Set<IPAddress>
         let losses: Int
         let anycast: AnycastMode
+        let termStartedAt: Instant
 
         package init(_ cluster: AddressView, _ ownership: AddressOwnership, at now: Instant) {
             self.now = now
@@ -78,6 +79,15 @@ extension PlannedMove {
             releasing = ownership.releasing
             losses = ownership.losses
             anycast = ownership.anycast
+            termStartedAt = ownership.currentTerm.since
+        }
+
+        /// A new leader claims no address that may have a long grant from an earlier term, even after its return.
+        var loansReclaimableAt: Instant {
+            let hasLongLoan: Bool = cluster.heldAddresses.contains { address in
+                cluster.loans.all[address]?.allowsLongGrants == true
+            }
+            return hasLongLoan ? termStartedAt + cluster.raft.lending.maxLongGrantDuration : .zero
         }
     }
 

@@ -66,7 +66,7 @@ package struct PlannedMove: Sendable {
         }
     }
 
-    private let firstID: UInt64
+    private var firstID: UInt64
     package let purpose: Purpose
     private let settings: Settings
     package private(set) var phase = Phase.starting
@@ -83,6 +83,7 @@ package struct PlannedMove: Sendable {
     private var lossesAtAnnouncement: Int = 0
     private var repetitions: UInt64 = 0
     private var hasRepeatedOffer = false
+    private var stopRepetitions: UInt64 = 0
     /// The start of a stop's wait for its own connections. Nil while it still has time for that wait.
     private var ownerWaitStart: Instant?
     private var migration: Migration?
@@ -178,7 +179,7 @@ package struct PlannedMove: Sendable {
                 ? endForwarding(hasFailed: !isComplete) + finish(conditions) : endMigration(conditions)
         case .removingRoutes: return awaitConvergence(conditions)
         case .awaitingConvergence: return isComplete ? endWithdrawal(conditions) : closeRemaining(conditions)
-        case .awaitingNextHolder: return awaitOwnedConnections(conditions)
+        case .awaitingNextHolder: return endNextHolderWait(conditions)
         case .awaitingOwnedConnections: return endOwnerWait(conditions)
         case .awaitingLastVote: return end()
         case .unblocking: return [.stopRoutedForwarding, .endDeparture] + end()
@@ -232,6 +233,15 @@ package struct PlannedMove: Sendable {
         case .withdrawal, .stop:
             return conditions.anycast == .withdrawing ? begin(.withdrawal, conditions) : finish(conditions)
         }
+    }
+
+    /// A borrower keeps its addresses until the leader may claim them, because nobody would serve them meanwhile.
+    private mutating func beginStop(_ conditions: Conditions) -> [Action] {
+        if conditions.cluster.raft.role == .leader { return begin(.leadership(to: nil), conditions) }
+        if conditions.now < conditions.loansReclaimableAt, stopRepetitions + 1 < Self.maxAttempts {
+            return enter(.awaitingNextHolder, until: conditions.loansReclaimableAt)
+        }
+        return begin(.returnToLeader, conditions)
     }
 
     private mutating func begin(_ handover: Handover, _ conditions: Conditions) -> [Action] {
@@ -560,12 +570,22 @@ package struct PlannedMove: Sendable {
         switch (purpose, handover) {
         case (.leadership, _), (.loan, _): return block(.nothing, in: .unblocking, conditions)
         case (.withdrawal, _): return end()
-        case (.stop, .withdrawal): return begin(isLeader ? .leadership(to: nil) : .returnToLeader, conditions)
+        case (.stop, .withdrawal): return beginStop(conditions)
         case (.stop, .leadership) where !isLeader && conditions.cluster.fence == .kernel:
             // The blocked packets are lost if the guard exits before the next holder has announced itself.
             return enter(.awaitingNextHolder, until: conditions.now + Self.handoverTimeout)
         case (.stop, _): return awaitOwnedConnections(conditions)
         }
+    }
+
+    /// Addresses can return after a handover, because the next leader renews their loan or this node is elected again.
+    private mutating func endNextHolderWait(_ conditions: Conditions) -> [Action] {
+        guard !conditions.cluster.heldAddresses.isEmpty, stopRepetitions + 1 < Self.maxAttempts else {
+            return awaitOwnedConnections(conditions)
+        }
+        stopRepetitions += 1
+        (firstID, repetitions) = (id &+ 1, 0)
+        return [.blockIngress(.nothing, [])] + beginStop(conditions)
     }
 
     /// The node must keep running while it serves connections, but need not borrow addresses meanwhile.

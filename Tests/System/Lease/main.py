@@ -1,6 +1,7 @@
 """Slows a cluster with the default timing down, and checks what clients and operators see. Argument: the binary."""
 
 import contextlib
+import ipaddress
 import re
 import socket
 import sys
@@ -14,6 +15,8 @@ from lab.troubles import links
 from lab.waiting import TIMEOUT, wait_for
 
 PORT = 8080
+BORROWER = 3
+LENT = str(ipaddress.ip_address(VIP) + 1)
 GATEWAY = {
     "virtualAddresses": [VIP],
     "listeners": [{"name": "web", "port": PORT}],
@@ -30,8 +33,8 @@ def is_served(connection):
     return connection.recv(4096).endswith(b"hello")
 
 
-def connect():
-    return socket.create_connection((VIP, PORT), TIMEOUT)
+def connect(address=VIP):
+    return socket.create_connection((address, PORT), TIMEOUT)
 
 
 def a_delay_lengthens_the_lease(cluster, network):
@@ -134,20 +137,41 @@ def try_to_connect():
         return None
 
 
-def a_blocklist_lengthens_the_lease(cluster):
+def load_blocklist(cluster):
     elements = ", ".join(f"198.18.{number // 256}.{number % 256}" for number in range(10_000))
     ruleset = f"table ip blocklist {{ set banned {{ type ipv4_addr; elements = {{ {elements} }}; }}; }}"
     for node in cluster.nodes:
         on(f"gw{node}", "nft -f -", ruleset)
     wait_for("the long lease", lambda: cluster.status(1).get("longLease", {}).get("reason") == "large-nftables-sets")
+
+
+def a_blocklist_lengthens_the_lease(cluster):
+    load_blocklist(cluster)
     listing = on(f"gw{holder(cluster)}", "nft list table ip blocklist")
     check("nft reads the whole list on the holder", holds=listing.count("198.18.") == 10_000)
 
 
+def a_borrower_that_has_just_been_elected_stops_gracefully(cluster):
+    """Its loan still allows long grants, so the next leader renews it."""
+    load_blocklist(cluster)
+    if cluster.wait_for_leader() == BORROWER:
+        cluster.check_output("leader", "transfer", "--to", "1")
+    wait_for("the loan", lambda: LENT in addresses_of(f"gw{BORROWER}"))
+    with connect(LENT) as connection:
+        connection.sendall(b"GET / HTTP/1.1\r\n")
+        cluster.check_output("leader", "transfer", "--to", str(BORROWER))
+        cluster.processes[BORROWER].terminate()
+        others = [f"gw{node}" for node in cluster.nodes if node != BORROWER]
+        wait_for("the next holder", lambda: any(LENT in addresses_of(machine) for machine in others))
+        connection.sendall(b"Host: test\r\n\r\n")
+        check("a request outlasts the stop of an elected borrower", holds=connection.recv(4096).endswith(b"hello"))
+    cluster.processes.pop(BORROWER).wait(TIMEOUT)
+
+
 @contextlib.contextmanager
-def started(network, timing, *, tls=False):
+def started(network, timing, *, tls=False, gateway=GATEWAY):
     with tempfile.TemporaryDirectory() as folder, Cluster(sys.argv[1], Path(folder), network=network) as cluster:
-        cluster.write("gateway.json5", GATEWAY)
+        cluster.write("gateway.json5", gateway)
         cluster.configure([None] * 3, tls=tls, timing=timing, workers=1)
         cluster.start(*cluster.nodes)
         cluster.wait_for_status(0)
@@ -161,6 +185,9 @@ def main():
     with started(network, "wan") as cluster:
         a_second_claim_in_one_term_leaves_the_log_quiet(cluster)
         a_blocklist_lengthens_the_lease(cluster)
+    addresses = [VIP, {"address": LENT, "prefer": f"gw{BORROWER}"}]
+    with started(network, "wan", gateway=GATEWAY | {"virtualAddresses": addresses}) as cluster:
+        a_borrower_that_has_just_been_elected_stops_gracefully(cluster)
     for node in cluster.nodes:
         on(f"gw{node}", "nft delete table ip blocklist")
     with started(network, "wan") as cluster:

@@ -155,6 +155,60 @@ private let (local, peer) = (NodeID(1), NodeID(2))
         #expect(regainDuringAStop(after: .seconds(8)) == [.announce(migratingTo: peer)])
     }
 
+    /// Completes a forwarding move that has been announced, and returns its handover.
+    private mutating func confirmAnnouncement() -> [PlannedMove.Action]? {
+        #expect(turn(after: .forwarding(move: move.id, isReady: true)) == [.blockIngress(.newConnections, [address])])
+        _ = turn()
+        return turn(after: .forwarding(move: move.id, isReady: true))
+    }
+
+    /// Lets the address leave with a stop's leadership, and return before another node reports it.
+    private mutating func regainAfterHandover(as newRole: RaftRole) -> [PlannedMove.Action]? {
+        #expect(confirmAnnouncement() == [.transferLeadership(to: peer)])
+        (role, held) = (.follower, [])
+        _ = turn()
+        (role, held) = (newRole, [address])
+        return timeOut()
+    }
+
+    @Test mutating func aStoppingLeaderReturnsALoanThatItsSuccessorRenews() {
+        prepare(.stop(votingFor: []), forwards: true)
+        _ = turn()
+        #expect(
+            regainAfterHandover(as: .follower) == [
+                .blockIngress(.nothing, []), .forwarding(.announce(move: 8, [address], to: peer)),
+            ])
+        #expect(confirmAnnouncement() == [.report(.stoppedBorrowing)])
+        held = []
+        _ = timeOut()
+        #expect(move.phase == .awaitingOwnedConnections)
+    }
+
+    @Test mutating func aStoppingLeaderThatIsElectedAgainRepeatsItsHandoverThreeTimes() {
+        prepare(.stop(votingFor: []), forwards: true)
+        _ = turn()
+        for id: UInt64 in 8...10 {
+            #expect(regainAfterHandover(as: .leader)?.last == .forwarding(.announce(move: id, [address], to: peer)))
+        }
+        #expect(regainAfterHandover(as: .leader) == [.report(.ended)])
+    }
+
+    @Test(arguments: [false, true]) mutating func aStopKeepsALongLoanUntilANewLeaderMayClaimIt(isLong: Bool) {
+        role = .follower
+        loans = VirtualIPLoanTable([address: VirtualIPLoan(local, allowsLongGrants: isLong, number: 1)])
+        let election = AddressOwnership.Conditions(now: now, raft: raft, connected: [peer])
+        _ = ownership.turn(election, VirtualIPClaimDriver(provider: ObedientProvider()))
+        now = now + .milliseconds(100)
+        prepare(.stop(votingFor: []), forwards: true)
+        if isLong {
+            #expect(turn() == [])
+            #expect(turn() == nil)
+            #expect(move.deadline == election.now + raft.lending.maxLongGrantDuration)
+            now = move.deadline
+        }
+        #expect(turn()?.last == .forwarding(.announce(move: isLong ? 8 : 7, [address], to: peer)))
+    }
+
     @Test(arguments: [RaftRole.leader, .preCandidate, .follower])
     mutating func requestsKeepTheirTimeUntilALapseIsFinal(roleInLapse: RaftRole) {
         if roleInLapse == .follower {

@@ -29,13 +29,15 @@ package struct PlannedMove: Sendable {
     private static let maxOwnerOvertime = Nanoseconds.seconds(7)
     /// After a wait for its own connections that was this brief, a stop has time for another.
     private static let briefOwnerWait: Nanoseconds = .seconds(3)
+    /// A stop that starts over gives a new leader this long to claim its addresses and update its loans.
+    private static let restartDelay: Nanoseconds = .milliseconds(100)
     private static let lastVoteTimeout = Nanoseconds.seconds(3)
 
     private enum Handover: Equatable, Sendable {
         case leadership(to: NodeID?)
         case loan(LoanMove, isRetry: Bool)
         /// A stopping follower gives back all that it has borrowed.
-        case returnToLeader
+        case returnToLeader(NodeID?)
         case withdrawal
     }
 
@@ -83,7 +85,8 @@ package struct PlannedMove: Sendable {
     private var lossesAtAnnouncement: Int = 0
     private var repetitions: UInt64 = 0
     private var hasRepeatedOffer = false
-    private var stopRepetitions: UInt64 = 0
+    private var lossesAtHandover: Int = 0
+    private var restarts: UInt64 = 0
     /// The start of a stop's wait for its own connections. Nil while it still has time for that wait.
     private var ownerWaitStart: Instant?
     private var migration: Migration?
@@ -146,6 +149,7 @@ package struct PlannedMove: Sendable {
     /// Returns the actions that start the next phase, or nil while this one lasts. The caller performs them in order,
     /// and calls again with fresh conditions.
     package mutating func turn(_ conditions: Conditions) -> [Action]? {
+        if mayRestart, isReturnObsolete(conditions) { return restartStop(conditions) }
         let isComplete = hasEvent || isComplete(conditions)
         guard isComplete || conditions.now >= deadline else { return nil }
         switch phase {
@@ -179,7 +183,9 @@ package struct PlannedMove: Sendable {
                 ? endForwarding(hasFailed: !isComplete) + finish(conditions) : endMigration(conditions)
         case .removingRoutes: return awaitConvergence(conditions)
         case .awaitingConvergence: return isComplete ? endWithdrawal(conditions) : closeRemaining(conditions)
-        case .awaitingNextHolder: return endNextHolderWait(conditions)
+        case .awaitingNextHolder:
+            let isHolding: Bool = !conditions.cluster.heldAddresses.isEmpty
+            return isHolding && mayRestart ? restartStop(conditions) : awaitOwnedConnections(conditions)
         case .awaitingOwnedConnections: return endOwnerWait(conditions)
         case .awaitingLastVote: return end()
         case .unblocking: return [.stopRoutedForwarding, .endDeparture] + end()
@@ -201,8 +207,12 @@ package struct PlannedMove: Sendable {
         case .unblocking, .unblockingForDrain: return cluster.ingressBlock == .nothing
         case .transferringLeadership: return cluster.raft.role != .leader
         case .changingLoan: return conditions.releasing.isEmpty
-        case .returningLoans, .awaitingNextHolder:
+        case .returningLoans:
             return cluster.heldAddresses.isEmpty && cluster.areHeld(addresses, by: cluster.reports.keys)
+        case .awaitingNextHolder:
+            // Addresses return if the next leader renews their loan, or if this node is elected again.
+            let haveLeft: Bool = cluster.heldAddresses.isEmpty || conditions.losses != lossesAtHandover
+            return haveLeft && cluster.areHeld(addresses.subtracting(cluster.heldAddresses), by: cluster.reports.keys)
         case .awaitingLastVote:
             return !cluster.heldAddresses.isEmpty || cluster.connectedPeers.isEmpty
                 || cluster.areHeld(addresses, by: cluster.connectedPeers)
@@ -235,13 +245,33 @@ package struct PlannedMove: Sendable {
         }
     }
 
-    /// A borrower keeps its addresses until the leader may claim them, because nobody would serve them meanwhile.
+    /// A borrower keeps its addresses until a leader may claim them, because nobody would serve them meanwhile.
     private mutating func beginStop(_ conditions: Conditions) -> [Action] {
-        if conditions.cluster.raft.role == .leader { return begin(.leadership(to: nil), conditions) }
-        if conditions.now < conditions.loansReclaimableAt, stopRepetitions + 1 < Self.maxAttempts {
-            return enter(.awaitingNextHolder, until: conditions.loansReclaimableAt)
-        }
-        return begin(.returnToLeader, conditions)
+        if mayRestart, conditions.now < conditions.loansReclaimableAt { return restartStop(conditions) }
+        let raft: RaftCoreStatus = conditions.cluster.raft
+        return begin(raft.role == .leader ? .leadership(to: nil) : .returnToLeader(raft.leader), conditions)
+    }
+
+    private var mayRestart: Bool { restarts + 1 < Self.maxAttempts }
+
+    /// Whether another node leads than the one that was to get the loans, in a phase in which no connection is frozen.
+    private func isReturnObsolete(_ conditions: Conditions) -> Bool {
+        let cluster: AddressView = conditions.cluster
+        guard case .returnToLeader(let recipient) = handover, let leader = cluster.raft.leader, leader != recipient,
+            !cluster.heldAddresses.isEmpty
+        else { return false }
+        if phase == .returningLoans { return leader == cluster.raft.id && migration == nil }
+        return phase == .announcingConnections || phase == .awaitingRequests
+    }
+
+    /// The node serves its addresses as usual until the stop starts over.
+    private mutating func restartStop(_ conditions: Conditions) -> [Action] {
+        restarts += 1
+        (firstID, repetitions) = (id &+ 1, 0)
+        (handover, migration) = (.withdrawal, nil)
+        let startAt: Instant = max(conditions.now, conditions.loansReclaimableAt) + Self.restartDelay
+        return endForwarding(hasFailed: true)
+            + enter(.starting, until: startAt, .endDeparture, .blockIngress(.nothing, []))
     }
 
     private mutating func begin(_ handover: Handover, _ conditions: Conditions) -> [Action] {
@@ -256,9 +286,9 @@ package struct PlannedMove: Sendable {
             if addresses.isEmpty { return handOver(conditions) }
             recipient = target ?? cluster.raft.nextLeader
         case .loan(let move, _): (addresses, recipient) = (move.addresses, move.nextHolder)
-        case .returnToLeader:
+        case .returnToLeader(let leader):
             if addresses.isEmpty { return finish(conditions) }
-            recipient = cluster.raft.leader
+            recipient = leader
         }
         guard settings.migratesConnections, cluster.fence == .kernel else { return awaitRequests(conditions) }
         // The recipient may be reconnecting, and a transfer fails without it in any case.
@@ -489,7 +519,8 @@ package struct PlannedMove: Sendable {
             repetitions += 1
             return enter(.starting, until: conditions.now + Self.handoverTimeout, .blockIngress(.nothing, []))
         }
-        let isStillBorrowing = handover == .returnToLeader && !conditions.cluster.heldAddresses.isEmpty
+        let isReturning: Bool = if case .returnToLeader = handover { true } else { false }
+        let isStillBorrowing = isReturning && !conditions.cluster.heldAddresses.isEmpty
         guard hasFailed || isStillBorrowing else { return finish(conditions) }
         // A drain starts with a long wait, during which new clients must be served.
         return postponeLoan(conditions) ?? block(.nothing, in: .unblockingForDrain, conditions)
@@ -507,6 +538,7 @@ package struct PlannedMove: Sendable {
 
     private mutating func handOver(_ conditions: Conditions) -> [Action] {
         let deadline = conditions.now + Self.handoverTimeout
+        lossesAtHandover = conditions.losses
         switch handover {
         case .leadership(let target):
             return enter(
@@ -576,16 +608,6 @@ package struct PlannedMove: Sendable {
             return enter(.awaitingNextHolder, until: conditions.now + Self.handoverTimeout)
         case (.stop, _): return awaitOwnedConnections(conditions)
         }
-    }
-
-    /// Addresses can return after a handover, because the next leader renews their loan or this node is elected again.
-    private mutating func endNextHolderWait(_ conditions: Conditions) -> [Action] {
-        guard !conditions.cluster.heldAddresses.isEmpty, stopRepetitions + 1 < Self.maxAttempts else {
-            return awaitOwnedConnections(conditions)
-        }
-        stopRepetitions += 1
-        (firstID, repetitions) = (id &+ 1, 0)
-        return [.blockIngress(.nothing, [])] + beginStop(conditions)
     }
 
     /// The node must keep running while it serves connections, but need not borrow addresses meanwhile.

@@ -4,7 +4,8 @@ import Testing
 import VirtualIP
 
 private let address = IPAddress("10.0.0.100")!
-private let (local, peer) = (NodeID(1), NodeID(2))
+private let (local, peer, third) = (NodeID(1), NodeID(2), NodeID(3))
+private let restart: [PlannedMove.Action] = [.endDeparture, .blockIngress(.nothing, [])]
 
 /// The simulator shows that moves are safe under faults. These tests pin the order of their steps.
 @Suite struct PlannedMoveTests {
@@ -15,6 +16,7 @@ private let (local, peer) = (NodeID(1), NodeID(2))
             maxUnblockedWait: .seconds(2), convergenceTime: nil))
     private var now = Instant.zero + .seconds(1)
     private var role = RaftRole.leader
+    private var otherLeader = peer
     private var held = [address]
     private var block = IngressBlockLevel.nothing
     private var loans = VirtualIPLoanTable()
@@ -23,13 +25,13 @@ private let (local, peer) = (NodeID(1), NodeID(2))
     private var raft: RaftCoreStatus {
         let recovered = RecoveredRaftState(initialMembership: Membership(voters: [local, peer]))
         var raft = Raft(RaftSettings(id: local, timing: .lan, seed: 1), recovered: recovered, at: .zero).status
-        (raft.role, raft.leader, raft.nextLeader) = (role, role == .follower ? peer : local, peer)
+        (raft.role, raft.leader, raft.nextLeader) = (role, role == .follower ? otherLeader : local, peer)
         return raft
     }
 
     private mutating func turn(after event: PlannedMove.Event? = nil) -> [PlannedMove.Action]? {
         let view = AddressView(
-            raft: raft, loans: loans, isDrained: false, connectedPeers: [peer], heldAddresses: held,
+            raft: raft, loans: loans, isDrained: false, connectedPeers: [otherLeader], heldAddresses: held,
             isAnycast: false, ingressBlock: block, fence: .kernel, reports: [:])
         if let event { move.record(event) }
         let actions = move.turn(PlannedMove.Conditions(view, ownership.withState { $0 }, at: now))
@@ -165,32 +167,56 @@ private let (local, peer) = (NodeID(1), NodeID(2))
     /// Lets the address leave with a stop's leadership, and return before another node reports it.
     private mutating func regainAfterHandover(as newRole: RaftRole) -> [PlannedMove.Action]? {
         #expect(confirmAnnouncement() == [.transferLeadership(to: peer)])
-        (role, held) = (.follower, [])
-        _ = turn()
+        role = .follower
+        #expect(turn() == [])
+        #expect(turn() == nil, "the address has not left yet")
+        lapse()
         (role, held) = (newRole, [address])
-        return timeOut()
+        return turn()
     }
 
     @Test mutating func aStoppingLeaderReturnsALoanThatItsSuccessorRenews() {
         prepare(.stop(votingFor: []), forwards: true)
         _ = turn()
-        #expect(
-            regainAfterHandover(as: .follower) == [
-                .blockIngress(.nothing, []), .forwarding(.announce(move: 8, [address], to: peer)),
-            ])
+        #expect(regainAfterHandover(as: .follower) == restart)
+        #expect(timeOut() == [.forwarding(.announce(move: 8, [address], to: peer))])
         #expect(confirmAnnouncement() == [.report(.stoppedBorrowing)])
         held = []
         _ = timeOut()
         #expect(move.phase == .awaitingOwnedConnections)
     }
 
-    @Test mutating func aStoppingLeaderThatIsElectedAgainRepeatsItsHandoverThreeTimes() {
+    @Test mutating func aStoppingLeaderThatIsElectedAgainStartsOverThreeTimes() {
         prepare(.stop(votingFor: []), forwards: true)
         _ = turn()
         for id: UInt64 in 8...10 {
-            #expect(regainAfterHandover(as: .leader)?.last == .forwarding(.announce(move: id, [address], to: peer)))
+            #expect(regainAfterHandover(as: .leader) == restart)
+            #expect(timeOut() == [.forwarding(.announce(move: id, [address], to: peer))])
         }
         #expect(regainAfterHandover(as: .leader) == [.report(.ended)])
+    }
+
+    @Test(arguments: [PlannedMove.Phase.announcingConnections, .awaitingRequests, .returningLoans])
+    mutating func aStoppingBorrowerThatIsElectedTransfersLeadership(during phase: PlannedMove.Phase) {
+        role = .follower
+        prepare(.stop(votingFor: []), forwards: true)
+        _ = turn()
+        if phase == .awaitingRequests { _ = turn(after: .forwarding(move: 7, isReady: false)) }
+        if phase == .returningLoans { _ = confirmAnnouncement() }
+        #expect(move.phase == phase)
+        role = .leader
+        #expect(turn() == (phase == .awaitingRequests ? [] : [.forwarding(.cancel)]) + restart)
+        #expect(timeOut() == [.forwarding(.announce(move: 8, [address], to: peer))])
+        #expect(confirmAnnouncement() == [.transferLeadership(to: peer)])
+    }
+
+    @Test mutating func aStoppingBorrowerFollowsANewLeader() {
+        role = .follower
+        prepare(.stop(votingFor: []), forwards: false)
+        #expect(turn() == [.announce(migratingTo: peer)])
+        otherLeader = third
+        #expect(turn() == restart)
+        #expect(timeOut() == [.announce(migratingTo: third)])
     }
 
     @Test(arguments: [false, true]) mutating func aStopKeepsALongLoanUntilANewLeaderMayClaimIt(isLong: Bool) {
@@ -198,15 +224,15 @@ private let (local, peer) = (NodeID(1), NodeID(2))
         loans = VirtualIPLoanTable([address: VirtualIPLoan(local, allowsLongGrants: isLong, number: 1)])
         let election = AddressOwnership.Conditions(now: now, raft: raft, connected: [peer])
         _ = ownership.turn(election, VirtualIPClaimDriver(provider: ObedientProvider()))
-        now = now + .milliseconds(100)
+        now = now + .milliseconds(500)
         prepare(.stop(votingFor: []), forwards: true)
         if isLong {
-            #expect(turn() == [])
+            #expect(turn() == restart)
             #expect(turn() == nil)
-            #expect(move.deadline == election.now + raft.lending.maxLongGrantDuration)
+            #expect(move.deadline == election.now + raft.lending.maxLongGrantDuration + .milliseconds(100))
             now = move.deadline
         }
-        #expect(turn()?.last == .forwarding(.announce(move: isLong ? 8 : 7, [address], to: peer)))
+        #expect(turn() == [.forwarding(.announce(move: isLong ? 8 : 7, [address], to: peer))])
     }
 
     @Test(arguments: [RaftRole.leader, .preCandidate, .follower])

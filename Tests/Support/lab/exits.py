@@ -35,6 +35,7 @@ EVENTS = re.compile(
     r"|: the new process (?P<successor_ended>ended.*)"
     r"|crash: the \w+ crashed with (?P<crashed>SIG\w+)"
 )
+TIMESTAMP = re.compile(r"\d{4}-\d\d-\d\dT[\d:.]+Z")
 
 
 class ExitError(CheckError):
@@ -75,6 +76,7 @@ class ExitWatch:
         self.stopped_guard = 0
         self.running: list[Process] = []
         self.newest_gateway = self.newest_guard = 0
+        self.guard_starts: dict[int, str] = {}
         self.findings: dict[str, str] = {}
         self.lock = threading.Lock()
 
@@ -120,12 +122,19 @@ class ExitWatch:
         self.offset += len(lines) + len(newline)
         text = lines.decode(errors="replace")
         self.tail = [*self.tail, *text.splitlines()][-TAIL_LINES:]
-        for match in EVENTS.finditer(text):
-            event = str(match.lastgroup)
-            self.handle(event, match[event])
+        for line in text.splitlines():
+            for match in EVENTS.finditer(line):
+                event, timestamp = str(match.lastgroup), TIMESTAMP.search(line)
+                self.handle(event, match[event], timestamp[0] if timestamp else "")
 
-    def handle(self, event: str, text: str) -> None:
-        guard_orders = ordered_signals[self.newest_guard]
+    def guard_at(self, timestamp: str) -> int:
+        """A new guard can log its start before a busy gateway has written the line about its predecessor's end."""
+        earlier = [pid for pid, start in self.guard_starts.items() if start <= timestamp]
+        return earlier[-1] if earlier else self.newest_guard
+
+    def handle(self, event: str, text: str, timestamp: str) -> None:
+        guard = self.guard_at(timestamp)
+        guard_orders = ordered_signals[guard]
         match event:
             case "gateway_started":
                 self.newest_gateway = int(text)
@@ -137,12 +146,13 @@ class ExitWatch:
                 self.findings["the new gateway of an upgrade"] = text
             case "guard_started":
                 self.newest_guard = int(text)
+                self.guard_starts[self.newest_guard] = timestamp
                 # If it exits cleanly before its gateway, the gateway logs that.
                 self.running.append(Process("guard", self.newest_guard, may_exit_cleanly=True))
             case "guard_hangs" if signal.SIGSTOP in guard_orders:
                 # The gateway must kill a guard that the test has stopped.
                 guard_orders.add(signal.SIGKILL)
-            case "guard_ended" if not guard_orders & FATAL_TO_GUARD and self.newest_guard != self.stopped_guard:
-                self.findings.setdefault(f"the guard (pid {self.newest_guard})", text)
+            case "guard_ended" if not guard_orders & FATAL_TO_GUARD and guard != self.stopped_guard:
+                self.findings.setdefault(f"the guard (pid {guard})", text)
             case "crashed" if not any(process.may_end_with(-signal.Signals[text]) for process in self.running):
                 self.findings["the log"] = f"reports a crash with {text}"

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from lab.checks import CheckError, check
 from lab.cluster import Cluster
-from lab.exits import ExitError
+from lab.exits import ExitError, ExitWatch
 from lab.network import VIP, Network, enter_namespaces
 from lab.process import ending_descendants, send_signal, wait_for_exit
 from lab.waiting import wait_for
@@ -55,6 +55,19 @@ def ordered_exits(network):
         check("a kill, an upgrade and a stop pass if they were ordered", holds=not cluster.exits[1].unordered())
 
 
+def lines_out_of_order():
+    with tempfile.TemporaryDirectory() as folder:
+        watch = ExitWatch(Path(folder, "gw1.log"))
+        old, new = 1001, 1002
+        watch.log.write_text(
+            f"2027-01-01T10:00:00.000Z info  guard: pid {old} runs\n"
+            f"2027-01-01T10:00:05.040Z info  guard: pid {new} runs\n"
+            "2027-01-01T10:00:05.000Z error vip: the guard process ended with signal 9 (Killed); more\n"
+        )
+        watch.read_log()
+        check("a late line concerns the guard of its time", holds=list(watch.findings) == [f"the guard (pid {old})"])
+
+
 def unordered_exit(network, find_process, number, expected):
     """Returns the error with which such a test ends."""
     try:
@@ -70,6 +83,7 @@ def unordered_exit(network, find_process, number, expected):
 def main():
     enter_namespaces(or_skip="the watch for exits")
     network = Network(1)
+    lines_out_of_order()
     ordered_exits(network)
     for find_process, number, expected in (
         (gateway, signal.SIGILL, "was killed by SIGILL"),

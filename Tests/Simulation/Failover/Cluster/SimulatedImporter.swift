@@ -261,5 +261,6 @@ final class SimulatedRebuilder {
         }
         gateway.workers.dropConnections(ending)
         machine.cluster.network.broadcastBulk(from: machine) { $0.rebuilder.resetAbsent(clients) }
+        resetAbandoned(adding: clients)
     }
 }

@@ -58,7 +58,9 @@ struct LoneHolderFaultTests {
     private func expectOneHolder(in cluster: NetworkCluster, among nodes: [Int], _ label: String) throws {
         let holders = try cluster.network.holders(of: NetworkCluster.virtualAddress).filter(nodes.contains)
         let target = try cluster.network.neighbour(of: NetworkCluster.virtualAddress)
-        #expect(holders.count == 1 && target == holders.first, "\(label): \(holders), router at \(target ?? 0)")
+        #expect(
+            holders.count == 1 && target == holders.first,
+            "\(label): \(holders), router at \(target ?? 0), at \(WallTime.now())\n\(cluster.logs())")
     }
 
     /// Injects the fault and returns a closure that undoes it.

@@ -84,6 +84,8 @@ package struct PlannedMove: Sendable {
     private var isForwardingReady = false
     private var lossesAtAnnouncement: Int = 0
     private var repetitions: UInt64 = 0
+    /// A recipient adopts its copies when it gets the addresses, so only a newer offer may follow, and no forwarding.
+    private var hasOffered: Bool = false
     private var hasRepeatedOffer = false
     private var lossesAtHandover: Int = 0
     private var restarts: UInt64 = 0
@@ -298,7 +300,7 @@ package struct PlannedMove: Sendable {
         guard let recipient, cluster.connectedPeers.contains(recipient) else {
             return postponeLoan(conditions) ?? awaitRequests(conditions)
         }
-        guard settings.forwardsConnections, ownerWaitStart == nil else {
+        guard settings.forwardsConnections, ownerWaitStart == nil, !hasOffered else {
             migration = Migration(recipient: recipient)
             return awaitRequests(conditions)
         }
@@ -445,6 +447,7 @@ package struct PlannedMove: Sendable {
 
     private mutating func offer(_ conditions: Conditions) -> [Action] {
         guard let migration, let export = migration.export else { preconditionFailure("an export has no timeout") }
+        hasOffered = true
         return enter(
             .offering, until: conditions.now + export.offerTimeout,
             .countLost(export.released - export.captured - export.closedByClients),

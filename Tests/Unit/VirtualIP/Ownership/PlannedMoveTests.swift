@@ -210,6 +210,25 @@ private let restart: [PlannedMove.Action] = [.endDeparture, .blockIngress(.nothi
         #expect(confirmAnnouncement() == [.transferLeadership(to: peer)])
     }
 
+    @Test mutating func aStopThatHasOfferedItsConnectionsDoesNotForwardThemLater() {
+        prepare(.stop(votingFor: []), forwards: true)
+        _ = turn()
+        move.record(.forwarding(move: 7, isReady: false))
+        #expect(turn() == [.forwarding(.cancel), .announce(migratingTo: peer)])
+        _ = turn(after: .clientsReady)
+        _ = turn()
+        _ = turn(after: .clientsReady)
+        #expect(turn() == [.export(resetsOpenConnections: false)])
+        _ = turn(after: .exported(PlannedMove.Export()))
+        #expect(turn(after: .acknowledged(move: 7, by: peer))?.last == .transferLeadership(to: peer))
+        role = .follower
+        _ = turn()
+        lapse()
+        (role, held) = (.leader, [address])
+        #expect(turn() == restart)
+        #expect(timeOut() == [.announce(migratingTo: peer)])
+    }
+
     @Test mutating func aStoppingBorrowerFollowsANewLeader() {
         role = .follower
         prepare(.stop(votingFor: []), forwards: false)

@@ -39,9 +39,10 @@ package struct RollbackAdvice {
                     command: host.map { "ssh \($0) gwnode status" }, since: now)
             ]
         }
+        // A learner's verdict lasts until the peer reconnects, although the voters may have taken it back already.
+        let canHaveQuorum: Bool = raft.hasQuorum || raft.membership.hasMajority { !rolledBackPeers.contains($0) }
         return rolledBackPeers.compactMap { directory[$0]?.name }.map { name in
-            let (steps, command) = replacement(
-                of: name, canHaveQuorum: raft.membership.hasMajority { !rolledBackPeers.contains($0) })
+            let (steps, command) = replacement(of: name, canHaveQuorum: canHaveQuorum)
             return ClusterProblem(
                 Self.subject(ofPeer: name), .degraded,
                 summary: "\(name) is refused, because its data was rolled back to an older copy",

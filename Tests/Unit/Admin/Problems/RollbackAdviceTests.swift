@@ -8,7 +8,7 @@ import Testing
 
 struct RollbackAdviceTests {
     /// Returns the commands that node 1 of five voters advises.
-    private func commands(refusing peers: [UInt64]) -> [String?] {
+    private func commands(refusing peers: [UInt64], hasQuorum: Bool = false) -> [String?] {
         let voters = Membership(voters: (1...5).map { NodeID($0) })
         let members = voters.voters.map { id in
             NodeConfiguration.Peer(
@@ -22,7 +22,9 @@ struct RollbackAdviceTests {
         let raft = Raft(
             RaftSettings(id: NodeID(1), timing: .lan, seed: 1),
             recovered: RecoveredRaftState(initialMembership: voters), at: .zero)
-        return RollbackAdvice(directory, raft.status, joinsWithTokens: true, configPath: "node.json5")
+        var status = raft.status
+        status.hasQuorum = hasQuorum
+        return RollbackAdvice(directory, status, joinsWithTokens: true, configPath: "node.json5")
             .problems(
                 intactNode: nil, rolledBackPeers: peers.map { NodeID($0) }, at: WallTime(millisecondsSince1970: 0)
             )
@@ -32,5 +34,9 @@ struct RollbackAdviceTests {
     @Test func aNewClusterIsAdvisedOnlyIfTheIntactVotersAreNoMajority() {
         #expect(Set(commands(refusing: [2, 3])) == ["gwnode join-tokens create"])
         #expect(Set(commands(refusing: [2, 3, 4])) == ["gwnode force-new-cluster --config node.json5"])
+    }
+
+    @Test func aNodeThatHasAQuorumAdvisesNoNewCluster() {
+        #expect(Set(commands(refusing: [2, 3, 4], hasQuorum: true)) == ["gwnode join-tokens create"])
     }
 }

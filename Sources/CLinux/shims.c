@@ -171,6 +171,27 @@ ssize_t clinux_receive_descriptors(int socket, void *bytes, size_t capacity, int
     return count;
 }
 
+ssize_t clinux_receive_packet(int socket, void *bytes, size_t capacity, struct sockaddr_storage *sender,
+                              struct sockaddr_storage *destination) {
+    union {
+        char bytes[CMSG_SPACE(sizeof(struct in6_pktinfo))];
+        struct cmsghdr header;
+    } control;
+    struct iovec vector = {.iov_base = bytes, .iov_len = capacity};
+    struct msghdr message = {.msg_name = sender, .msg_namelen = sizeof *sender, .msg_iov = &vector, .msg_iovlen = 1,
+                             .msg_control = control.bytes, .msg_controllen = sizeof control.bytes};
+    ssize_t count = recvmsg(socket, &message, MSG_TRUNC);
+    struct cmsghdr *header = count < 0 ? NULL : CMSG_FIRSTHDR(&message);
+    if (header && header->cmsg_level == IPPROTO_IP && header->cmsg_type == IP_PKTINFO) {
+        destination->ss_family = AF_INET;
+        ((struct sockaddr_in *)destination)->sin_addr = ((const struct in_pktinfo *)CMSG_DATA(header))->ipi_addr;
+    } else if (header && header->cmsg_level == IPPROTO_IPV6 && header->cmsg_type == IPV6_PKTINFO) {
+        destination->ss_family = AF_INET6;
+        ((struct sockaddr_in6 *)destination)->sin6_addr = ((const struct in6_pktinfo *)CMSG_DATA(header))->ipi6_addr;
+    }
+    return count;
+}
+
 bool clinux_is_signal_ignored(int number) {
     struct sigaction action;
     return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;

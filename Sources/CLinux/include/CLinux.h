@@ -86,6 +86,9 @@ ssize_t clinux_send_descriptors(int socket, const void *bytes, size_t count, con
 ssize_t clinux_receive_descriptors(int socket, void *bytes, size_t capacity, int *descriptors,
                                    size_t *descriptor_count);
 enum { CLINUX_MAX_DESCRIPTORS = 64 };
+/// Receives one packet and returns its full length. `destination` needs IP_PKTINFO or IPV6_RECVPKTINFO.
+ssize_t clinux_receive_packet(int socket, void *bytes, size_t capacity, struct sockaddr_storage *sender,
+                              struct sockaddr_storage *destination);
 /// Returns true if the disposition of the signal is SIG_IGN.
 bool clinux_is_signal_ignored(int signal);
 /// Forks and exits the parent, so that the caller continues as a child of init. Returns 0, or -1 and sets errno. The

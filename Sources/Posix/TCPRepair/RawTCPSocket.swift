@@ -24,6 +24,7 @@ public final class RawTCPSocket {
             throw SystemError("bind a raw socket to", "\(local)")
         }
         if receives {
+            try Socket.set(raw, local.isIPv4 ? SOL_IP : SOL_IPV6, local.isIPv4 ? IP_PKTINFO : IPV6_RECVPKTINFO, 1)
             try? Socket.enlarge(raw, .receiving, toHold: Self.receiveBufferBytes)
         } else {
             try Socket.dropIncomingPackets(raw)
@@ -44,16 +45,15 @@ public final class RawTCPSocket {
     /// - Returns: The range of `buffer` that holds the TCP segment, the segment's full length and its sender, or nil if
     ///   no packet is waiting. The range is empty for a malformed packet.
     public func receive(_ buffer: inout [UInt8]) -> (bytes: Range<Int>, total: Int, peer: IPAddress)? {
-        var storage = sockaddr_storage()
-        var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
-        let count = withUnsafeMutablePointer(to: &storage) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
-                retryingOnInterrupt {
-                    recvfrom(descriptor.raw, &buffer, buffer.count, Int32(MSG_TRUNC), address, &length)
-                }
+        var (sender, destination): (sockaddr_storage, sockaddr_storage) = (sockaddr_storage(), sockaddr_storage())
+        var count: Int
+        // Between its creation and `bind`, the socket has received the segments for all addresses.
+        repeat {
+            count = retryingOnInterrupt {
+                clinux_receive_packet(descriptor.raw, &buffer, buffer.count, &sender, &destination)
             }
-        }
-        guard count >= 0, let peer = SocketAddress(storage)?.ip else { return nil }
+        } while count >= 0 && SocketAddress(destination)?.ip != local
+        guard count >= 0, let peer = SocketAddress(sender)?.ip else { return nil }
         // A raw socket delivers IPv4 packets with their IP header and IPv6 packets without it.
         let headerLength = local.isIPv4 && count > 0 ? Int(buffer[0] & 0xf) * 4 : 0
         guard headerLength <= min(count, buffer.count) else { return (0..<0, 0, peer) }

@@ -90,6 +90,5 @@ private let safetyMoveMutants = [
     Mutant(
         name: "dropped connections are forgotten when their address returns", source: "found here",
         file: "VirtualIPOwnershipTracker.swift",
-        original: "} + returned", mutated: "} + (MUTANT ? [] : returned)",
-        firstSeed: 19861),
+        original: "} + returned", mutated: "} + (MUTANT ? [] : returned)", firstSeed: 2, scenario: "longOutage"),
 ]

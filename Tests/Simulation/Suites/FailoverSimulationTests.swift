@@ -85,6 +85,8 @@ import VirtualIP
     /// With this seed, the guard releases the addresses and claims them again between two turns of the gateway.
     @Test func aMigrationNoticesTheBriefestLapse() { check(MoveScenario.run(seed: 3021), "seed 3021") }
 
+    @Test func noClientHangsAfterALongOutage() { _ = run(MoveScenario.runWithLongOutage, seeds: (5, 1)) }
+
     /// With this seed, a holder pauses while it announces its connections, and the next one rebuilds some of them.
     @Test func aNodeThatPausedInAMoveDropsRebuiltConnections() {
         check(MoveScenario.runWithForwarding(seed: 1802), "seed 1802")

@@ -14,6 +14,8 @@ package final class MoveScenario {
     private var hasMoveEnded = false
     private var hasInjectedFault = false
     private var faultEndsAt = Instant.zero
+    /// If this is set, a lost lease cuts all links for this long.
+    private var outage: Nanoseconds?
     /// The plain connections that send nothing until the end, and so must outlive whatever allows that.
     private var idleClients: [SimulatedClient] = []
     private var mayEndIdleClients: Bool
@@ -33,6 +35,14 @@ package final class MoveScenario {
         let phase: PlannedMove.Phase = random.choose([.blockingAllPackets, .exporting, .offering])
         guard report.violation == nil, phases.contains(phase) else { return report }
         return run(plan, random.choose([.stall, .stall, .lostLease]), in: phase, seed: seed)
+    }
+
+    /// Cuts all links during an export, until the nodes' records of the connections have expired.
+    package static func runWithLongOutage(seed: UInt64) -> FailoverReport {
+        let plan = MovePlan(layout: .oneHolder, trigger: .transfer, obstacle: .none)
+        let scenario = MoveScenario(plan, (.lostLease, .exporting), seed: seed)
+        scenario.outage = ConnectionRebuildRecordTable.lifetime + .seconds(1)
+        return scenario.run()
     }
 
     private static func run(seed: UInt64, among plans: [MovePlan]) -> FailoverReport {
@@ -173,7 +183,7 @@ package final class MoveScenario {
         hasInjectedFault = true
         cluster.count("\(plan.layout), \(self.fault!.phase), \(fault)")
         let victim = cluster.chance(600) ? source : cluster.chance(700) ? recipient : cluster.choose(cluster.machines)
-        let duration = cluster.draw(milliseconds(20...cluster.choose([100, 700])))
+        let duration = outage ?? cluster.draw(milliseconds(20...cluster.choose([100, 700])))
         faultEndsAt = cluster.now + duration
         switch fault {
         case .crash:
@@ -198,6 +208,9 @@ package final class MoveScenario {
             let (outgoing, incoming) = cluster.network.links(of: isolated)
             isolated.trace("is isolated for \(duration + .milliseconds(40))")
             cluster.network.cuts = Set(outgoing + incoming)
+            if outage != nil {
+                cluster.network.cuts = Set(cluster.machines.flatMap { cluster.network.links(of: $0).outgoing })
+            }
             cluster.schedule(after: duration + .milliseconds(40)) { [cluster] in cluster.network.cuts = [] }
         case .secondRequest: sendSecondRequest(to: cluster.chance(750) ? source : victim, lasting: duration)
         }

@@ -37,6 +37,13 @@ package enum VotePolicy: Hashable, Sendable {
         case .only(let candidates): candidates.contains(candidate)
         }
     }
+
+    func adding(newerPeers: [NodeID]) -> VotePolicy {
+        switch self {
+        case .unrestricted: newerPeers.isEmpty ? self : .only(for: Set(newerPeers))
+        case .only(let candidates): .only(for: candidates.union(newerPeers))
+        }
+    }
 }
 
 /// Leader election (Raft paper section 5.2) with pre-vote (Raft thesis section 9.6).

@@ -39,6 +39,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     private var logStalls: LogStallDetector = LogStallDetector()
     private var logComparison: LogComparison = LogComparison()
     private var rollbackRecovery: RollbackRecovery = RollbackRecovery()
+    private var hostVotePolicy: VotePolicy
     private var problemMonitor = ConsensusProblemMonitor()
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
     private var canApply = true
@@ -89,6 +90,7 @@ final class ConsensusLoop<Host: RaftApplication> {
                 isDurable: storageFailure == nil,
                 writerEndedBy: resources.lockedAt),
             resuming: options.inherited?.resumeState, at: now)
+        hostVotePolicy = options.votePolicy
         raft.setVotePolicy(options.votePolicy)
         raft.divergedThrough = options.divergedThrough
         if raft.isCommitUnknown { host.assumeCommitted(raft.unappliedEntries) }
@@ -282,7 +284,7 @@ final class ConsensusLoop<Host: RaftApplication> {
         case .connect(let peers, let removed):
             transport.connect(to: peers, removed: removed)
             raft.forgetTimings(of: removed)
-        case .setVotePolicy(let policy): raft.setVotePolicy(policy)
+        case .setVotePolicy(let policy): hostVotePolicy = policy
         case .readmitPeers: transport.links.keys.forEach(transport.readmit)
         case .secure(let update): transport.apply(update, at: now)
         case .didWithdrawLease(let term): raft.didWithdrawLease(term, at: now)
@@ -324,6 +326,8 @@ final class ConsensusLoop<Host: RaftApplication> {
     }
 
     private func handleTransportEvents() {
+        // An election could be over before the application has heard of a verdict on this node.
+        raft.setVotePolicy(hostVotePolicy.adding(newerPeers: transport.rollbackReporters))
         let events = transport.drainEvents()
         if events.isEmpty { return }
         now = Instant.now()
@@ -361,8 +365,7 @@ final class ConsensusLoop<Host: RaftApplication> {
     }
 
     private func readmit(_ voters: [NodeID]) {
-        // A verdict on this node, as from a learner, reaches the vote policy only through the application.
-        if voters.isEmpty || transport.peers(at: now).contains(where: \.reportsRollback) { return }
+        if voters.isEmpty { return }
         Log.warning(
             "raft: all other voters were rolled back to older copies, so the cluster continues from this node's data; "
                 + "repeat any change that it has missed")

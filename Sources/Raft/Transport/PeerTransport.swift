@@ -344,6 +344,13 @@ package final class PeerTransport {
         links[peer]?.inboundRefusal?.contains(Self.rollbackVerdict(peer)) == true
     }
 
+    /// The peers that refuse this node because its data directory was rolled back.
+    var rollbackReporters: [NodeID] { links.compactMap { reportsRollback($0.value) ? $0.key : nil } }
+
+    private func reportsRollback(_ link: PeerLink) -> Bool {
+        link.outboundRefusal?.contains(Self.rollbackVerdict(local.id)) == true
+    }
+
     package func drainEvents() -> [Event] {
         if events.isEmpty { return [] }
         swap(&events, &drainedEvents)
@@ -387,8 +394,7 @@ package final class PeerTransport {
                 usesPlaintext: [link.control.openToken, link.bulk.openToken].contains { token in
                     token.flatMap { connections[$0] }?.usesTLS == false
                 }, clone: link.clones.clone(at: now),
-                isRolledBack: isRolledBack(id),
-                reportsRollback: link.outboundRefusal?.contains(Self.rollbackVerdict(local.id)) == true)
+                isRolledBack: isRolledBack(id), reportsRollback: reportsRollback(link))
         }
     }
 

@@ -355,6 +355,35 @@ struct RaftNodeTests {
         #expect(await cluster.propose([2], at: try cluster.leader()) == .success(1))
     }
 
+    /// `JournalHost` sets no vote policy, like an application that is slower than the election.
+    @Test func refusedNodesDoNotElectEachOther() async throws {
+        let cluster = TestCluster(3)
+        let (intact, first, second) = (cluster.members[0], cluster.members[1], cluster.members[2])
+        let path = cluster.directory.path
+        try cluster.start()
+        #expect(await cluster.propose([1], at: try cluster.leader()) == .success(0))
+        try #require(cluster.waiter.wait { cluster.members.allSatisfy { cluster.commands(at: $0) == [[1]] } })
+        cluster.stopAll()
+        for id in [first, second] { try copyDirectory("\(path)/\(id)", to: "\(path)/copy\(id)") }
+        try cluster.start()
+        #expect(await cluster.propose([2], at: try cluster.leader()) == .success(1))
+        let hasHeardBoth = cluster.waiter.wait {
+            cluster.commands(at: intact) == [[1], [2]]
+                && cluster.nodes[intact]!.status?.peers.allSatisfy { $0.lastReceived != nil } == true
+        }
+        try #require(hasHeardBoth)
+        for id in [first, second] {
+            cluster.stop(id)
+            try copyDirectory("\(path)/copy\(id)", to: "\(path)/\(id)")
+        }
+        try cluster.start(first)
+        try #require(
+            cluster.waiter.wait { cluster.nodes[first]!.status?.peers.contains(where: \.reportsRollback) == true })
+        try cluster.start(second)
+        #expect(cluster.waiter.wait { [first, second].allSatisfy { cluster.commands(at: $0) == [[1], [2]] } })
+        #expect(await cluster.propose([3], at: intact) == .success(2))
+    }
+
     @Test func aNodeReportsEntriesThatDifferOnlyInTheirContent() async throws {
         let cluster = TestCluster(3)
         try cluster.start()

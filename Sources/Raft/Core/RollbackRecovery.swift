@@ -18,6 +18,14 @@ package struct RollbackRecovery: Sendable {
 
     package init() {}
 
+    /// Whether this node is a learner, and a refused peer has all that the current leader has committed. The learner's
+    /// verdict would otherwise keep the peer from campaigning after the voters have restored it.
+    package static func learnerMayAccept(_ logEnd: LogSummary, _ raft: borrowing Raft) -> Bool {
+        guard !raft.membership.allVoters.contains(raft.id), raft.leader != nil else { return false }
+        guard raft.log.term(at: raft.commit) == raft.term, logEnd.range.last >= raft.commit else { return false }
+        return raft.hasEntries(of: logEnd)
+    }
+
     /// Records that `peer` was refused as rolled back, and returns the voters to accept again.
     package mutating func recordRefusal(
         of peer: NodeID, logEnd: LogSummary, _ raft: inout Raft, at now: Instant

@@ -348,6 +348,8 @@ final class ConsensusLoop<Host: RaftApplication> {
                 raft.setTiming(timing, of: peer, at: now)
                 logComparison.recordConnection(raft)
             case .logSummary(let summary, let peer): raft.compare(summary, of: peer)
+            case .rolledBack(let peer, let logEnd) where RollbackRecovery.learnerMayAccept(logEnd, raft):
+                transport.readmit(peer)
             case .rolledBack(let peer, let logEnd):
                 readmit(rollbackRecovery.recordRefusal(of: peer, logEnd: logEnd, &raft, at: now))
             case .logComparison(let message, let sender):

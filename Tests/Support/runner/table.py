@@ -258,7 +258,9 @@ SYSTEM = [
     namespaced("stops", python("System/Stops/main.py"), cores=0.3),
     namespaced("clones", python("System/Clones/main.py"), cores=0.3),
     namespaced("reverts", python("System/Clones/reverts.py"), cores=0.3),
-    namespaced("snapshots", python("System/Clones/snapshots.py"), arguments=["together", "one-by-one"], cores=0.3),
+    namespaced(
+        "snapshots", python("System/Clones/snapshots.py"), arguments=["together", "one-by-one", "learner"], cores=0.3
+    ),
     namespaced("recovery", python("System/Recovery/main.py"), cores=0.3),
     namespaced("lease", python("System/Lease/main.py"), cores=0.3),
     namespaced("dns-outage", python("System/DNSOutage/main.py"), requires=[*NAMESPACE_TOOLS, DNSMASQ], cores=0.3),

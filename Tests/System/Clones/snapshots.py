@@ -94,8 +94,26 @@ def revert_one_by_one(machines: list[Machine]) -> None:
     check_value(first, "after the snapshots")
 
 
+def revert_beside_a_learner(machines: list[Machine]) -> None:
+    """The learner refuses the reverted voters too, and must notice that the intact one has restored them."""
+    *reverted, learner, intact = machines
+    intact.require("members", "demote", learner.name)
+    revert(reverted)
+    for machine in reverted:
+        machine.start()
+        wait_for(f"the verdict on {machine}", (machine.data / "rolled-back").exists)
+    wait_for("the end of the verdicts", lambda: not any((other.data / "rolled-back").exists() for other in reverted))
+    check_value(reverted[0], "after the snapshots")
+    intact.require("members", "promote", learner.name)
+    wait_until_healthy(machines)
+
+
 # With five voters, a majority includes nodes that get their first verdict from one that was rolled back too.
-SCENARIOS = {"together": (5, revert_together), "one-by-one": (3, revert_one_by_one)}
+SCENARIOS = {
+    "together": (5, revert_together),
+    "one-by-one": (3, revert_one_by_one),
+    "learner": (4, revert_beside_a_learner),
+}
 
 
 def main() -> None:

@@ -55,6 +55,21 @@ struct RollbackRecoveryTests {
         #expect(cluster[2].last == cluster[1].last && cluster[3].last == cluster[1].last)
     }
 
+    @Test mutating func aLearnerAcceptsAVoterThatHasCaughtUpWithTheLeader() throws {
+        try cluster[1].changeMembership(.demote(NodeID(3)), at: cluster.now)
+        cluster.settle()
+        let outdated = cluster[2].logEndSummary
+        cluster.propose([1], at: 1)
+        cluster.run(.milliseconds(200))
+        let current = cluster[2].logEndSummary
+        #expect(!RollbackRecovery.learnerMayAccept(outdated, cluster[3]))
+        #expect(RollbackRecovery.learnerMayAccept(current, cluster[3]))
+        #expect(!RollbackRecovery.learnerMayAccept(current, cluster[1]), "a voter's verdict stands")
+        cluster.isolate(3)
+        cluster.run(.seconds(5))
+        #expect(!RollbackRecovery.learnerMayAccept(current, cluster[3]), "an absent voter may have more")
+    }
+
     @Test mutating func anAbsentVoterMayHaveNewerData() throws {
         revertFollowers()
         try deposeLeader()

@@ -68,6 +68,12 @@ package struct RollbackAdvice {
         }
         let local = directory[raft.id]?.name ?? "this node"
         let step = raft.holdsAlone ? "run this command" : "stop gwnode, run this command, and start gwnode"
-        return ("\(emptying)On \(local), \(step). Then \(addition)", "gwnode force-new-cluster --config \(configPath)")
+        // This node cannot see whether those that it refuses have formed a majority, which the command would not accept.
+        let stopping: String = joinsWithTokens ? "Stop gwnode on \(name). " : emptying
+        return (
+            "If `gwnode status` on \(name) shows a quorum, it serves the older data, and you can keep that by replacing "
+                + "\(local) instead. To continue from the newer data: \(stopping)On \(local), \(step). Then \(addition)",
+            "gwnode force-new-cluster --config \(configPath)"
+        )
     }
 }

@@ -13,7 +13,7 @@ package struct NftablesBatch {
         /// The table's chains see the IP packets of all interfaces.
         case inet
 
-        fileprivate var number: UInt8 {
+        var number: UInt8 {
             switch self {
             case .netdev: UInt8(NFPROTO_NETDEV)
             case .inet: UInt8(NFPROTO_INET)
@@ -320,9 +320,7 @@ package struct NftablesBatch {
     package mutating func clear(_ set: AddressSet) {
         elementChanges.append(.clear(set))
         for set in set.withCopy {
-            append(
-                NFT_MSG_DELSETELEM, 0,
-                [.string(NFTA_SET_ELEM_LIST_TABLE, table), .string(NFTA_SET_ELEM_LIST_SET, set.rawValue)])
+            append(NFT_MSG_DELSETELEM, 0, reference(to: set.rawValue))
         }
     }
 
@@ -436,10 +434,7 @@ package struct NftablesBatch {
     private func elements(_ addresses: [IPAddress], of set: AddressSet, with attributes: [NftablesAttribute] = [])
         -> [NftablesAttribute]
     {
-        [
-            .string(NFTA_SET_ELEM_LIST_TABLE, table), .string(NFTA_SET_ELEM_LIST_SET, set.rawValue),
-            .elements(keys: addresses.map(\.networkBytes), with: attributes),
-        ]
+        reference(to: set.rawValue) + [.elements(keys: addresses.map(\.networkBytes), with: attributes)]
     }
 
     mutating func append(_ type: nf_tables_msg_types, _ flags: Int32, _ attributes: [NftablesAttribute]) {

@@ -80,6 +80,16 @@ struct NftablesTable: ~Copyable {
         addresses.chunks(of: 64).contains { lacks(.elements(Array($0), set)) }
     }
 
+    mutating func encodedElements(of set: String) -> [UInt8] {
+        let reference: [NftablesAttribute] = NftablesBatch(table: name, family, sequence: 0).reference(to: set)
+        var bytes: [UInt8] = []
+        socket.dump(NFT_MSG_GETSETELEM, family: family.number, reference) { _, elements in
+            bytes += elements
+            return true
+        }
+        return bytes
+    }
+
     private mutating func isDamaged() -> Bool {
         if let found = count(.rules), found < ruleCount { return true }
         if socket.isDormant(name, family) { return true }

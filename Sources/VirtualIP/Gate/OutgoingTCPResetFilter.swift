@@ -11,6 +11,8 @@ package final class OutgoingTCPResetFilter: Sendable {
     /// process exits without waiting for the kernel's slow close.
     let socket: Int32
     private let table: Lock<NftablesTable>
+    private let served: Lock<(addresses: [IPAddress], ports: ServedPorts)?> = Lock(nil)
+    private let listeners: Lock<ListenerEndpoints> = Lock(ListenerEndpoints())
 
     /// Sets up the nftables table and rules that can drop outgoing RSTs, reusing those of an earlier process. Throws if
     /// nf_tables is unavailable or not permitted.
@@ -21,6 +23,7 @@ package final class OutgoingTCPResetFilter: Sendable {
             batch.clearRules()
             batch.addResetDropRules()
             batch.addForwardingOutputRules()
+            ListenerEndpoints.addSetsAndRules(to: &batch)
         }
         var table = try NftablesTable("gwnode-rebuild-\(interface)", .inet, layout: layout)
         try table.commit("set up the TCP reset filter") { batch in
@@ -33,9 +36,21 @@ package final class OutgoingTCPResetFilter: Sendable {
         self.table = Lock(table)
     }
 
-    /// Rebuilds the table if another program has damaged it.
+    /// This takes effect with the next `repair`, because the consensus thread must not wait for the kernel.
+    package func dropRefusals(at addresses: [IPAddress], ports: ServedPorts) {
+        served.withLock { $0 = (addresses, ports) }
+    }
+
+    /// Rebuilds the table if another program has damaged it, and updates the listeners in it.
     package func repair() throws(SystemError) {
         try table.withLock { table throws(SystemError) in _ = try table.repair() }
+        // The last list stands if the kernel cannot give a new one, as does that of the old process in an upgrade.
+        guard let (addresses, ports) = served.withLock({ $0 }),
+            let open = try? ListenerEndpoints.open(at: addresses, ports: ports)
+        else { return }
+        try listeners.withLock { listeners throws(SystemError) in
+            try table.withLock { table throws(SystemError) in try listeners.update(to: open, in: &table) }
+        }
     }
 
     func remove() { try? table.withLock { table throws(SystemError) in try table.remove() } }

@@ -39,6 +39,12 @@ struct PacketMatch {
         hasProtocol(IPPROTO_TCP) + transport(offset: 13, length: 1) + .mask([0x12]) + .compare([0x02])
     }
 
+    /// The kernel's reply to a SYN for a closed port is an RST with ACK and the sequence number 0.
+    var isRefusal: [NftablesAttribute] {
+        let hasFlags: [NftablesAttribute] = transport(offset: 13, length: 1) + .compare([0x14])
+        return hasProtocol(IPPROTO_TCP) + hasFlags + transport(offset: 4, length: 4) + .compare([0, 0, 0, 0])
+    }
+
     var isReset: [NftablesAttribute] { hasOnlyReset(among: 0x04) }
 
     /// The kernel's reply to a segment of an unknown connection. It aborts its own connections with RST and ACK, and
@@ -57,10 +63,13 @@ struct PacketMatch {
             + .compare([address.isIPv4 ? 3 : 2])
     }
 
+    /// Loads the source address and port into consecutive registers.
+    var sourceEndpoint: [NftablesAttribute] { source + transport(offset: 0, length: 2, into: portRegister) }
+
     /// Loads the peer's address and both ports into consecutive registers.
     var flow: [NftablesAttribute] {
-        let next = NFT_REG32_00.rawValue + addressBytes / 4
-        return hasProtocol(IPPROTO_TCP) + source + transport(offset: 0, length: 2, into: next)
-            + transport(offset: 2, length: 2, into: next + 1)
+        hasProtocol(IPPROTO_TCP) + sourceEndpoint + transport(offset: 2, length: 2, into: portRegister + 1)
     }
+
+    private var portRegister: UInt32 { NFT_REG32_00.rawValue + addressBytes / 4 }
 }

@@ -43,6 +43,7 @@ package final class ConnectionMigration: Sendable {
 
     package func serve(addresses: [IPAddress], networks: [IPAddress: AddressNetwork], ports: ServedPorts) {
         importer.serve(addresses: addresses, ports: ports)
+        resetFilter?.dropRefusals(at: addresses, ports: ports)
         forwarder?.configure(addresses, networks: networks, ports: ports)
     }
 

@@ -108,38 +108,20 @@ struct ForwardingTable {
         let set = try flowSet(of: node, address)
         for (flows, type, flags) in [(removed, NFT_MSG_DELSETELEM, 0), (added, NFT_MSG_NEWSETELEM, NLM_F_CREATE)] {
             for chunk in flows.chunks(of: Self.elementsPerTransaction) {
-                let elements = NftablesAttribute.elements(keys: chunk.map(Self.key))
+                let keys: [[UInt8]] = chunk.map { NftablesBatch.key($0.peer.ip, ports: [$0.peer.port, $0.local.port]) }
                 try commit("change the forwarded connections") {
-                    $0.append(type, flags, reference(to: set) + [elements])
+                    $0.append(type, flags, $0.reference(to: set) + [.elements(keys: keys)])
                 }
             }
         }
     }
 
-    /// Each field of a concatenation is padded to four bytes.
-    private static func key(of flow: TCPFlow) -> [UInt8] {
-        [flow.peer.port, flow.local.port].reduce(flow.peer.ip.networkBytes) {
-            $0 + [UInt8($1 >> 8), UInt8($1 & 0xff), 0, 0]
-        }
-    }
-
-    private func reference(to set: String) -> [NftablesAttribute] {
-        [.string(NFTA_SET_ELEM_LIST_TABLE, name), .string(NFTA_SET_ELEM_LIST_SET, set)]
-    }
-
     private mutating func flowSet(of node: NodeID, _ address: IPAddress) throws(SystemError) -> String {
         let set = "node\(node.number)_" + "\(address)".map { $0 == "." || $0 == ":" ? "_" : String($0) }.joined()
         if flowSets.contains(set) { return set }
-        // These are the numbers by which `nft` knows ipv4_addr, ipv6_addr and inet_service.
-        let keyType: UInt32 = (address.isIPv4 ? 7 : 8) << 12 | 13 << 6 | 13
         try commit("add a set of forwarded connections") { batch in
-            batch.append(
-                NFT_MSG_NEWSET, NLM_F_CREATE,
-                [
-                    .string(NFTA_SET_TABLE, name), .string(NFTA_SET_NAME, set), .number(NFTA_SET_ID, batch.sequence),
-                    .number(NFTA_SET_KEY_LEN, address.isIPv4 ? 12 : 24), .number(NFTA_SET_KEY_TYPE, keyType),
-                ])
-            batch.append(NFT_MSG_DELSETELEM, 0, reference(to: set))
+            batch.addSet(set, ofAddressesLike: address, withPorts: 2)
+            batch.append(NFT_MSG_DELSETELEM, 0, batch.reference(to: set))
         }
         flowSets.insert(set)
         return set

@@ -78,6 +78,14 @@ package struct SocketDiagnostics: ~Copyable {
         return (flows, halfOpen)
     }
 
+    /// Returns the addresses on which any program listens.
+    borrowing func listeners() throws(SystemError) -> Set<SocketAddress> {
+        let listen: UInt32 = 10
+        var found: Set<SocketAddress> = []
+        try forEach(states: 1 << listen) { _, flow in found.insert(flow.local) }
+        return found
+    }
+
     /// Destroys the connections to `addresses`, and returns how many of them some process still had.
     borrowing func destroyConnections(to addresses: Set<IPAddress>, where isSelected: (TCPFlow) -> Bool = { _ in true })
         throws(SystemError) -> Int
@@ -94,13 +102,19 @@ package struct SocketDiagnostics: ~Copyable {
         to addresses: Set<IPAddress>, states: UInt32 = activeStates, _ body: (inet_diag_msg) -> Void
     ) throws(SystemError) {
         let ports = ports
+        try forEach(states: states) { message, flow in
+            guard addresses.contains(flow.local.ip) else { return }
+            if ports?.includes(local: flow.local, peer: flow.peer) ?? true { body(message) }
+        }
+    }
+
+    private borrowing func forEach(states: UInt32, _ body: (inet_diag_msg, TCPFlow) -> Void) throws(SystemError) {
         for family in [AF_INET, AF_INET6] {
             var request = inet_diag_req_v2()
             request.sdiag_family = UInt8(family)
             request.idiag_states = states
             try query(request, isDump: true) { message in
-                guard let flow = TCPFlow(message), addresses.contains(flow.local.ip) else { return }
-                if ports?.includes(local: flow.local, peer: flow.peer) ?? true { body(message) }
+                if let flow = TCPFlow(message) { body(message, flow) }
             }
         }
     }

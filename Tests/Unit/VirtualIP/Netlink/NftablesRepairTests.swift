@@ -60,6 +60,42 @@ extension NetlinkAsRoot {
         #expect(veth.provider.fence == .kernel)
     }
 
+    /// On `lo`, packets keep their order, so a refusal arrives before that of a later connection.
+    @Test(arguments: ["127.0.0.1", "::1"]) func onlyAListenerThatHasJustClosedRefusesNobody(text: String) throws {
+        let address = try #require(IPAddress(text))
+        try #require(Program.run("ip", ["link", "set", "lo", "up"]).succeeded)
+        func isRefused(at port: UInt16) throws -> Bool {
+            let client = try Socket.startConnecting(to: SocketAddress(ip: address, port: port))
+            let control = try Socket.startConnecting(to: SocketAddress(ip: address, port: 9))
+            Poll.wait(for: control.raw, .write, until: .now() + .seconds(60))
+            try #require(Socket.pendingError(control.raw) != 0)
+            return Socket.pendingError(client.raw) != 0
+        }
+        let resets = try OutgoingTCPResetFilter(interface: "near0")
+        func loseListener(on binding: IPAddress, port: UInt16) throws {
+            let listener = try Socket.listen(on: SocketAddress(ip: binding, port: port))
+            try resets.repair()
+            _ = consume listener
+        }
+        resets.dropRefusals(at: addresses + [address], ports: [80, 443])
+        for binding in [address, IPAddress(high: 0, low: 0)] {
+            try loseListener(on: binding, port: 80)
+            #expect(try !isRefused(at: 80) && isRefused(at: 443))
+        }
+        try loseListener(on: IPAddress(v4: 0), port: 80)
+        #expect(try isRefused(at: 80) != address.isIPv4)
+        try loseListener(on: address, port: 22)
+        #expect(try isRefused(at: 22) && isRefused(at: 80))
+        try nft("add element \(filter) listeners\(address.isIPv4 ? 4 : 6) { \(address) . 80 }")
+        #expect(try !isRefused(at: 80))
+        try resets.repair()
+        #expect(try isRefused(at: 80))
+        try nft("flush ruleset")
+        try loseListener(on: address, port: 443)
+        #expect(try !isRefused(at: 443))
+        try nft("flush ruleset")
+    }
+
     @Test func theResetFilterIsRebuiltWithItsElements() throws {
         let resets = try OutgoingTCPResetFilter(interface: "near0")
         try resets.enable(addresses, for: .seconds(600))

@@ -259,7 +259,10 @@ SYSTEM = [
     namespaced("clones", python("System/Clones/main.py"), cores=0.3),
     namespaced("reverts", python("System/Clones/reverts.py"), cores=0.3),
     namespaced(
-        "snapshots", python("System/Clones/snapshots.py"), arguments=["together", "one-by-one", "learner"], cores=0.3
+        "snapshots",
+        python("System/Clones/snapshots.py"),
+        arguments=["together", "one-by-one", "learner", "keep-newer", "keep-older"],
+        cores=0.3,
     ),
     namespaced("recovery", python("System/Recovery/main.py"), cores=0.3),
     namespaced("lease", python("System/Lease/main.py"), cores=0.3),

@@ -24,13 +24,19 @@ def put(machine: Machine, value: str) -> None:
     wait_for(f"a change on {machine}", lambda: machine.execute("keys", "put", "key", value).returncode == 0)
 
 
+def take_snapshot(machine: Machine) -> None:
+    copy = machine.folder / f"{machine}-snapshot"
+    shutil.rmtree(copy, ignore_errors=True)
+    on(None, f"cp -a {machine.data} {copy}")
+
+
 def take_snapshots(machines: list[Machine]) -> None:
     """Each node stops for its snapshot, so all later snapshots know of a start that it lacks."""
     for machine in machines:
         put(machine, f"before {machine}")
         machine.require("consumers", "add", machine.name)
         machine.stop()
-        on(None, f"cp -a {machine.data} {machine.folder / f'{machine}-snapshot'}")
+        take_snapshot(machine)
         machine.start()
         wait_until_healthy(machines)
     put(machines[0], "after the snapshots")
@@ -67,7 +73,7 @@ def lose_power_in_recovery(machines: list[Machine]) -> None:
 
 def check_value(machine: Machine, expected: str) -> None:
     value = machine.require("keys", "get", "key").strip()
-    check(f"the cluster continues from the newest data: {value}", holds=value == expected)
+    check(f"the cluster continues from the right data: {value}", holds=value == expected)
 
 
 def revert_together(machines: list[Machine]) -> None:
@@ -108,11 +114,55 @@ def revert_beside_a_learner(machines: list[Machine]) -> None:
     wait_until_healthy(machines)
 
 
+def revert_a_majority_unnoticed(reverted: list[Machine], intact: Machine) -> None:
+    """Snapshots of one moment agree with each other, so these voters make changes before they meet the intact one."""
+    for machine in reverted:
+        machine.stop()
+        take_snapshot(machine)
+    start(reverted)
+    wait_until_healthy([*reverted, intact])
+    put(intact, "newer")
+    intact.require("consumers", "add", "newer")
+    intact.stop()
+    revert(reverted)
+    start(reverted)
+    put(reverted[0], "older")
+    intact.start()
+    advice = f"you can keep that by replacing {intact} instead"
+    wait_for("the advice", lambda: advice in " ".join(intact.execute("status").stdout.split()))
+
+
+def keep_the_newer_data(machines: list[Machine]) -> None:
+    *reverted, intact = machines
+    revert_a_majority_unnoticed(reverted, intact)
+    for machine in machines:
+        machine.stop()
+    intact.require("force-new-cluster", "--yes")
+    intact.start()
+    for machine in reverted:
+        machine.set_up("join", intact.address, intact.new_token(), "--rejoin")
+    wait_until_healthy(machines)
+    check_value(reverted[0], "newer")
+
+
+def keep_the_older_data(machines: list[Machine]) -> None:
+    *reverted, intact = machines
+    revert_a_majority_unnoticed(reverted, intact)
+    intact.stop()
+    # This reaps the gateway, as a service manager does. `join` would take its zombie for a running node.
+    intact.exits.check()
+    intact.set_up("join", reverted[0].address, reverted[0].new_token(), "--rejoin")
+    wait_until_healthy(machines)
+    check_value(intact, "older")
+
+
 # With five voters, a majority includes nodes that get their first verdict from one that was rolled back too.
 SCENARIOS = {
     "together": (5, revert_together),
     "one-by-one": (3, revert_one_by_one),
     "learner": (4, revert_beside_a_learner),
+    "keep-newer": (3, keep_the_newer_data),
+    "keep-older": (3, keep_the_older_data),
 }
 
 

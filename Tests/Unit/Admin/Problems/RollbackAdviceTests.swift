@@ -7,8 +7,8 @@ import State
 import Testing
 
 struct RollbackAdviceTests {
-    /// Returns the commands that node 1 of five voters advises.
-    private func commands(refusing peers: [UInt64], hasQuorum: Bool = false) -> [String?] {
+    /// Returns what node 1 of five voters reports.
+    private func problems(refusing peers: [UInt64], hasQuorum: Bool = false) -> [ClusterProblem] {
         let voters = Membership(voters: (1...5).map { NodeID($0) })
         let members = voters.voters.map { id in
             NodeConfiguration.Peer(
@@ -26,9 +26,11 @@ struct RollbackAdviceTests {
         status.hasQuorum = hasQuorum
         return RollbackAdvice(directory, status, joinsWithTokens: true, configPath: "node.json5")
             .problems(
-                intactNode: nil, rolledBackPeers: peers.map { NodeID($0) }, at: WallTime(millisecondsSince1970: 0)
-            )
-            .map(\.command)
+                intactNode: nil, rolledBackPeers: peers.map { NodeID($0) }, at: WallTime(millisecondsSince1970: 0))
+    }
+
+    private func commands(refusing peers: [UInt64], hasQuorum: Bool = false) -> [String?] {
+        problems(refusing: peers, hasQuorum: hasQuorum).map(\.command)
     }
 
     @Test func aNewClusterIsAdvisedOnlyIfTheIntactVotersAreNoMajority() {
@@ -38,5 +40,11 @@ struct RollbackAdviceTests {
 
     @Test func aNodeThatHasAQuorumAdvisesNoNewCluster() {
         #expect(Set(commands(refusing: [2, 3, 4], hasQuorum: true)) == ["gwnode join-tokens create"])
+    }
+
+    @Test func theRefusedVotersAreStoppedBeforeANewClusterIsForced() throws {
+        let effect = try #require(problems(refusing: [2, 3, 4]).first).effect
+        #expect(effect.contains("If `gwnode status` on gw2 shows a quorum, it serves the older data"))
+        #expect(effect.contains("Stop gwnode on gw2. On gw1, stop gwnode, run this command, and start gwnode."))
     }
 }

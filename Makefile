@@ -26,7 +26,7 @@ SUITES ?= nightly
 # The targets whose results are in place, so that the suites do not make them again.
 PREBUILT ?=
 # The nightly tests upgrade a cluster from this release.
-RELEASED_COMMIT = 1ecded7
+RELEASED_COMMIT = f6863fb9
 
 .PHONY: help deps checkers build demo check build-quick-tests build-tests test nightly interop mutants sanitize fuzz soak benchmark \
 	build-address build-thread build-forward-messages build-soak build-head-benchmark build-mutants build-released \

@@ -1,2 +1,2 @@
 /// The program version, which `gwnode version` prints and nodes report to each other.
-package let gwnodeVersion = "0.4.0"
+package let gwnodeVersion = "0.5.0"

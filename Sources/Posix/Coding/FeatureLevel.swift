@@ -10,6 +10,7 @@ public enum FeatureLevel: UInt8, Hashable, Sendable, Comparable, CaseIterable {
     case third = 3
     case fourth = 4
     case fifth = 5
+    case sixth = 6
 
     public static let newest = FeatureLevel.allCases.last!
 

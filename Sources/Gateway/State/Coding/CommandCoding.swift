@@ -11,6 +11,7 @@ extension FeatureLevel {
         case .third: 5
         case .fourth: 6
         case .fifth: 7
+        case .sixth: 8
         }
     }
 }

@@ -12,6 +12,7 @@ extension FeatureLevel {
         case .third: 9
         case .fourth: 10
         case .fifth: 11
+        case .sixth: 12
         }
     }
 }

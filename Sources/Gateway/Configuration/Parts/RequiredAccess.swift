@@ -77,7 +77,7 @@ struct RequiredAccess {
             "rateLimits": rateLimits(with: own("rateLimits"), reader),
             // A route without this key checks all readings already.
             "pathReadings": own("pathReadings").flatMap { readings in pathReadings?.joined(with: readings) },
-            "limits": lowestBodyLimit(with: own("limits"), of: route, &reader),
+            "limits": lowestBodyLimit(with: own("limits"), reader),
         ]
         let overrides = combined.compactMap { key, value in value.map { JSON5Member(implied: key, $0) } }
         return restrictIdentities(in: RouteInheritance.merged(overrides, over: members), of: route, &reader)
@@ -98,21 +98,17 @@ struct RequiredAccess {
         return joined
     }
 
-    private func lowestBodyLimit(with own: JSON5Value?, of route: JSON5Value, _ reader: inout SchemaReadingContext)
-        -> JSON5Value?
-    {
+    /// Returns nil if the limit of all clients is the lowest.
+    private func lowestBodyLimit(with own: JSON5Value?, _ reader: SchemaReadingContext) -> JSON5Value? {
         if bodyLimits.isEmpty { return nil }
         var scratchReader = reader
         func bytes(_ limits: JSON5Value) -> Int {
             limits["bodyBytes"].flatMap { size in Schema<Int>.bodyLimit.read(size, &scratchReader) } ?? .max
         }
-        // Such a policy is a permission rather than a restriction, and released versions honour it.
         if own?["bodyBytes"] == nil, let limit = reader.part?.scope.shared.base.clients.limits.bodyBytes,
             bodyLimits.allSatisfy({ limits in bytes(limits) > limit })
         {
-            reader.warn(
-                at: route.offset, "a required policy raises the body limit above clients.limits.bodyBytes",
-                "set limits.bodyBytes on the route to the size that it needs")
+            return nil
         }
         return ([own].compactMap(\.self) + bodyLimits).min { one, other in bytes(one) < bytes(other) }
     }

@@ -128,9 +128,11 @@ import Testing
         #expect(response["Referrer-Policy"] == "strict-origin-when-cross-origin")
     }
 
-    @Test(arguments: [("", "2GB", 1), ("", "1MB", 0), ("limits: { bodyBytes: '2GB' }", "2GB", 0)])
-    func aRaisedBodyLimitIsPointedOut(route: String, size: String, warnings: Int) throws {
+    @Test(
+        arguments: [("", "2GB", nil), ("", "1KiB", 1024), ("limits: { bodyBytes: '3GiB' }", "2GiB", 2 << 30)]
+            as [(String, String, UInt64?)])
+    func aRequiredPolicyRaisesNoBodyLimit(route: String, size: String, limit: UInt64?) throws {
         let files = try assemble(route: "upstream: '10.0.0.1:80', \(route)", "limits: { bodyBytes: '\(size)' }")
-        #expect(files.parts["wiki"]?.loaded.warnings.count { $0.message.contains("raises the body limit") } == warnings)
+        #expect(files.merged.routes.map(\.behavior.bodyBytes) == [limit])
     }
 }

@@ -5,6 +5,7 @@ import Posix
 import Raft
 import State
 import Synchronization
+import TLS
 import VirtualIP
 
 /// The nodes that are leaving, or serve clients worse than others.
@@ -171,7 +172,10 @@ final class NodeFitnessController {
     }
 
     private func reportDifferingFiles(_ table: ReadinessTable, isLeader: Bool, at now: Instant) {
-        let problems: [ClusterProblem] = fileDifferences.problems(with: table.differingFiles, at: now)
+        let listeners: [Listener] = dataPlane.configuration?.listeners ?? []
+        let clientTrust: Set<String> = Set(listeners.flatMap { $0.tls?.settings.clientCertificates?.paths ?? [] })
+        let problems: [ClusterProblem] = fileDifferences.problems(
+            with: table.differingFiles, clientTrust: clientTrust, at: now)
         dataPlane.reportExtension.update {
             $0.problems.replace(FileDifferenceTimer.subjectPrefix, with: isLeader ? problems : [])
         }

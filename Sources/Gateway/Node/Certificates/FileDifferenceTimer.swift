@@ -2,7 +2,7 @@ import Admin
 import Model
 import Posix
 
-/// Turns differences between the nodes' certificate files into warnings, once a rollout has had time to finish. They move no
+/// Turns differences between the nodes' certificate files into problems, once a rollout has had time to finish. They move no
 /// address, because nothing tells which version is right.
 package struct FileDifferenceTimer {
     static let subjectPrefix: String = "differing file "
@@ -13,14 +13,20 @@ package struct FileDifferenceTimer {
 
     package init() {}
 
-    package mutating func problems(with files: [StatusDocument.DifferingFile], at now: Instant) -> [ClusterProblem] {
+    /// - Parameter clientTrust: The paths of client CAs and revocation lists, which decide who is admitted.
+    package mutating func problems(
+        with files: [StatusDocument.DifferingFile], clientTrust: Set<String>, at now: Instant
+    ) -> [ClusterProblem] {
         differingSince = Dictionary(files.map { ($0.path, differingSince[$0.path] ?? now) }, uniquingKeysWith: min)
         let lasting: [StatusDocument.DifferingFile] = files.filter {
             now - differingSince[$0.path, default: now] >= Self.rolloutTime
         }
-        return lasting.prefix(Self.maxProblems).map { file in
+        let ordered: [StatusDocument.DifferingFile] =
+            lasting.filter { clientTrust.contains($0.path) } + lasting.filter { !clientTrust.contains($0.path) }
+        return ordered.prefix(Self.maxProblems).map { file in
             ClusterProblem(
-                Self.subjectPrefix + file.path, .warning, summary: file.summary,
+                Self.subjectPrefix + file.path, clientTrust.contains(file.path) ? .degraded : .warning,
+                summary: file.summary,
                 effect:
                     "after a failover, clients get other certificates, or revoked ones are accepted; copy the current version to all nodes",
                 since: .now())

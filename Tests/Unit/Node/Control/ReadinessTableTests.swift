@@ -153,9 +153,13 @@ private let (gw1, gw2, gw3) = (NodeID(1), NodeID(2), NodeID(3))
         let files = try #require(try status().differingFiles)
         var timer = FileDifferenceTimer()
         let warnings = [0, 59, 60].map { (second: UInt64) in
-            timer.problems(with: files, at: .zero + .seconds(second)).map(\.summary)
+            timer.problems(with: files, clientTrust: [], at: .zero + .seconds(second)).map(\.summary)
         }
         #expect(warnings == [[], [], ["/etc/a.crl differs between gw2 and gw3"]])
+        let severities = [[], ["/etc/a.crl"]].flatMap { (trust: Set<String>) in
+            timer.problems(with: files, clientTrust: trust, at: .zero + .seconds(61)).map(\.severity)
+        }
+        #expect(severities == [.warning, .degraded])
         #expect(decision(of: gw2) == .stay)
     }
 

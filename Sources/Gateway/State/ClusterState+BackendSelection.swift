@@ -53,6 +53,17 @@ extension ClusterState {
         return .applied
     }
 
+    /// Returns the backend that an upstream without a selection takes over from one that it replaces, as in a renaming.
+    ///
+    /// - Parameter upstreams: All upstreams of the newest revision.
+    package func inheritedSelection(of name: String, among upstreams: [Upstream]) -> BackendAddress? {
+        guard selectedBackends[name] == nil else { return nil }
+        return selectedBackends.sorted { $0.key < $1.key }.first { former, address in
+            refusal(toSelect: BackendKey(upstream: name, address: address)) == nil
+                && !upstreams.contains { $0.name == former && $0.algorithm == .failover }
+        }?.value
+    }
+
     /// Returns why the backend cannot be the selected one, or nil if it can.
     package func refusal(toSelect backend: BackendKey) -> StateCommandRefusal? {
         guard let record = backends[backend] else { return .unknownBackend(backend) }

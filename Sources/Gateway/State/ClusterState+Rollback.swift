@@ -54,7 +54,10 @@ extension ClusterState {
             backends[BackendKey(upstream: upstream, address: address)] != nil
                 || address != removedSettings.lastSelection(of: upstream)
         }
-        if isManual || isFailover == true { removedSettings.selections.removeAll { $0.backend.upstream == upstream } }
+        guard isManual || isFailover == true else { return }
+        // The upstream may have had the same selection under a former name.
+        let formerAddress: BackendAddress? = level >= .sixth ? previous : nil
+        removedSettings.selections.removeAll { $0.backend.upstream == upstream || $0.backend.address == formerAddress }
     }
 
     /// Restores the modes of the backends that have returned, and the selections that were removed after `target`.

@@ -20,7 +20,7 @@ extension ChangeReview {
                     judgeSettings(Versions(old, upstream), states.old)
                 }
             }
-            judgeSelection(of: upstream, states)
+            judgeSelection(of: upstream, among: next.upstreams, states)
             let findings = forecast.findings[upstream.name] ?? []
             harms += findings.filter { $0.result.failure == ProbeResult.loopFailure }.map(\.text)
             // Standbys are expected to fail a check for the primary.
@@ -143,7 +143,9 @@ extension ChangeReview {
     }
 
     /// Applying the former file again, unlike a rollback, starts with the first backend.
-    private mutating func judgeSelection(of upstream: Upstream, _ states: Versions<ClusterState>) {
+    private mutating func judgeSelection(
+        of upstream: Upstream, among upstreams: [Upstream], _ states: Versions<ClusterState>
+    ) {
         guard upstream.algorithm == .failover else { return }
         let selected = states.map { $0.selectedBackends[upstream.name] }
         if let restored = selected.new {
@@ -152,6 +154,8 @@ extension ChangeReview {
                 harms.append(
                     "\(upstream.name) will leave \(current) for \(restored), which may no longer be the primary")
             }
+        } else if let inherited = states.new.inheritedSelection(of: upstream.name, among: upstreams) {
+            effects.append("keeps \(inherited) selected in \(upstream.name)")
         } else if let former = states.old.removedSettings.lastSelection(of: upstream.name),
             upstream.hasLaterBackend(former)
         {
@@ -169,7 +173,7 @@ extension ChangeReview {
         for name in names.added where !forecast.willServe(name) {
             harms.append("this sends \(subject) to \(name), which has no working backend")
         }
-        // Modes and selections belong to the name of an upstream, so renaming it loses them.
+        // Modes belong to the name of an upstream, and its selection passes on only if it is removed.
         let states = difference.states
         guard let former = names.removed.first, let name = names.added.first, difference.upstreams.old[name] == nil,
             let upstream = difference.upstreams.new[name]
@@ -189,7 +193,8 @@ extension ChangeReview {
             }
         }
         if let selected = states.old.selectedBackends[former], upstream.hasLaterBackend(selected),
-            states.new.selectedBackends[name] != selected
+            states.new.selectedBackends[name] != selected,
+            states.new.inheritedSelection(of: name, among: difference.configurations.new.upstreams) != selected
         {
             harms.append("\(former) has selected \(selected), but \(name) will start with its first backend")
         }

@@ -115,7 +115,9 @@ package struct FailoverSelector: Sendable {
             }
             return .init(upstream: upstream.name, previous: agreed, next: next)
         }
-        guard isLeader else { return replacements }
+        // The heir of a selection may still wait for the addresses of its DNS names.
+        let awaitsBackends: Bool = upstreams.contains { $0.backends.isEmpty && state.selectedBackends[$0.name] == nil }
+        guard isLeader, !awaitsBackends else { return replacements }
         for name in Set(state.selectedBackends.keys).subtracting(upstreams.map(\.name)).sorted() {
             replacements.append(.init(upstream: name, previous: state.selectedBackends[name], next: nil))
         }
@@ -141,6 +143,7 @@ package struct FailoverSelector: Sendable {
             else { return false }
             return record.mode == .enabled && record.verdict(of: leader)?.status == .up
         }
+        if let inherited = state.inheritedSelection(of: upstream.name, among: upstreams) { return inherited }
         if let current, isEligible(current) || servesLeader(current) { return nil }
         let eligible = upstream.backendsByPreference.map(\.address).filter(isEligible)
         // The first selection waits for the check of the preferred backend, so that it does not depend on timing.

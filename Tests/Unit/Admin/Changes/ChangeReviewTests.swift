@@ -166,7 +166,6 @@ private let gatewayFile = """
         ("APP", "health: '/helth'", "leaves app without a working backend"),
         ("APP", "tls: {}", "leaves app without a working backend"),
         ("'app'", "'shop'", "is disabled in app, but will serve in shop"),
-        ("'db'", "'postgres'", "db has selected 10.0.2.2:5432"),
         ("algorithm: 'failover',", "", "will use all of its backends"),
         ("path: '/', upstream: 'api'", "path: '/', redirect: { to: '/login?next={url}' }", "in a loop"),
         ("ROUTE", "{ host: 'shop.test', path: '/a', redirect: { to: '/a/' } },", "in a loop"),

@@ -56,6 +56,8 @@ package struct ClusterStatusInputs: Sendable {
     package var problemStartTimes: ProblemStartTimeTracker?
     /// The peers that are rolled back, or that run while one of the two nodes refuses the other.
     package var refusedPeers: [NodeID] = []
+    /// Whether the nodes belong to `gwnode demo`, which restarts those that end.
+    package var isDemo: Bool = false
 
     package init(
         cluster: String, now: Instant, node: NodeID, directory: MemberDirectory, leader: NodeID?,
@@ -218,7 +220,8 @@ package struct ClusterStatusInputs: Sendable {
             cannotReach: reportExtension?.unreachablePeers?.lasting.map(\.number),
             remedy: alive == nil ? remedy(for: member) : nil, load: reportExtension?.load,
             nodeFile: self.reportExtension(of: member.id)?.nodeFile,
-            failedTransfers: reportExtension?.failedTransfers == 0 ? nil : reportExtension?.failedTransfers)
+            failedTransfers: reportExtension?.failedTransfers == 0 ? nil : reportExtension?.failedTransfers,
+            restartsByItself: isDemo ? true : nil)
     }
 
     private func remedy(for member: MemberDirectory.Entry) -> String? {

@@ -91,11 +91,12 @@ extension ClusterAvailability {
         }
     }
 
-    private func advice(_ remedy: Remedy) -> (summary: String, command: String) {
+    private func advice(_ remedy: Remedy) -> (summary: String, command: String?) {
         let nodes = nodes(needing: remedy)
         let (first, names) = (nodes[0], nodes.map(\.name).joined(separator: ", "))
         switch remedy {
         case .start:
+            if first.startCommand == nil { return ("it needs \(names), which the demo restarts in a few seconds", nil) }
             let helpsToRemove = hasQuorum && nodes.reduce(self) { $0.removing($1.id) }.toleratedFailures > 0
             let alternative = helpsToRemove ? ", or `gwnode members remove \(first.name)`" : ""
             return ("it needs \(names)\(alternative)", first.startCommand)
@@ -130,8 +131,9 @@ extension StatusDocument.Node {
     /// Nodes on loopback addresses share a machine, so they are not its service.
     private var isService: Bool { ClusterProblemEvaluator.host(of: raft) != nil }
 
-    var startCommand: String {
-        remedy ?? (isService ? remoteCommand("systemctl start gwnode") : commandWithNodeFile("run"))
+    var startCommand: String? {
+        if restartsByItself == true { return remedy }
+        return remedy ?? (isService ? remoteCommand("systemctl start gwnode") : commandWithNodeFile("run"))
     }
 
     func commandWithNodeFile(_ name: String) -> String {

@@ -162,6 +162,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var nodeFile: String?
         /// The leadership transfers that the node has given up since its start. Absent if there are none.
         package var failedTransfers: UInt64?
+        /// True in the demo, which restarts a node that has ended. Absent otherwise.
+        package var restartsByItself: Bool?
     }
 
     package struct Upstream: Codable, Equatable, Sendable {

@@ -91,6 +91,7 @@ struct NodeStatusReporter: Sendable {
             localBackends: includesLocalBackends ? dataPlane.localBackends(at: now) : [:])
         sources.isLogStalled = view?.isLogStalled == true
         sources.problemStartTimes = problemStartTimes
+        sources.isDemo = DemoEnvironment.isSet
         sources.interimCertificateExpiries = dataPlane.withState { $0.interimCertificateExpiries }
         sources.refusedPeers = (context.raft.status?.peers ?? []).filter {
             $0.isRolledBack || $0.refusal != nil && $0.isHeard(at: now)

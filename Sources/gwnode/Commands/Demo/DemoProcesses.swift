@@ -122,7 +122,8 @@ struct DemoProcesses {
         do throws(SystemError) {
             return SupervisedProcess(
                 title: title, arguments: arguments, log: path,
-                process: try ChildProcess(binary, arguments, output: output.raw))
+                process: try ChildProcess(
+                    binary, arguments, output: output.raw, environment: [DemoEnvironment.assignment]))
         } catch {
             throw DemoError("\(error)")
         }

@@ -110,6 +110,13 @@ import gwnode
         #expect(ClusterAvailability(status).failover().command == "gwnode run --config '/tmp/my demo/gw3.json5'")
     }
 
+    @Test func nodeThatRestartsByItselfIsNotToBeStarted() throws {
+        var status = try SampleStatus.degraded()
+        (status.nodes[2].nodeFile, status.nodes[2].restartsByItself) = ("/tmp/demo/gw3.json5", true)
+        let failover = ClusterAvailability(status).failover()
+        #expect(failover.command == nil && failover.summary.contains("the demo restarts"))
+    }
+
     @Test func runningNodeIsNotToldToStart() throws {
         var status = try status("vvd")
         status.nodes[2].remedy = "gwnode join-tokens create"

@@ -122,17 +122,17 @@ def targets(results: Results) -> str:
 
 
 def headlines(results: Results) -> str:
-    def outage(fault: str) -> list[str]:
-        own, peer = (median(failover(results, fault, side, "outage"), unit="ms") for side in ("lan", "1"))
-        return [own, f"keepalived with its default interval: {peer}"]
+    own, default, tuned, quickest = (
+        median(failover(results, "host_crash", side, "outage"), unit="ms") for side in ("lan", "1", "0.1", "0.01")
+    )
+    keepalived = f"keepalived: {default} by default, {tuned} with `advert_int 0.1`, {quickest} with `0.01`"
 
     def cost(scenario: str) -> list[str]:
         peers = (f"{title}: {median(cpu_time(results, scenario, peer), unit='µs')}" for peer, title in PEERS.items())
         return [median(cpu_time(results, scenario, "gwnode"), unit="µs"), ", ".join(peers)]
 
     rows = [
-        ["outage after a killed process", *outage("kill")],
-        ["outage after a dead machine", *outage("host_crash")],
+        ["outage when the machine that holds the IP dies", own, keepalived],
         ["CPU time per HTTPS request", *cost("tls")],
         ["the same with HTTP/2, 1,000 routes, a rate limit, a log and handshakes", *cost("website")],
     ]

@@ -1,4 +1,4 @@
-"""Formats the comparisons for the terminal, the manual and the README."""
+"""Formats the comparisons for the terminal and the manual."""
 
 import collections
 import re

@@ -1,11 +1,15 @@
-"""Takes the manual's picture of the dashboard from the demo.
+"""Takes the manual's picture of the dashboard from the demo, with one node down.
 
 PYTHONPATH=Tests/Support python3 Tests/System/Browser/picture.py BINARY FILE
 """
 
+import json
+import os
+import signal
 import sys
 import tempfile
 import time
+import urllib.request
 from pathlib import Path
 
 from dashboard import Dashboard
@@ -21,12 +25,17 @@ with tempfile.TemporaryDirectory() as name, ending_descendants():
     with serving([str(Path(sys.argv[1]).resolve()), "demo"], ADMIN_PORT, folder / "demo"):
         time.sleep(TRAFFIC_SECONDS)
         with Browser(folder / "browser") as browser:
-            browser.open(f"http://127.0.0.1:{ADMIN_PORT}/")
+            with urllib.request.urlopen(f"http://127.0.0.1:{ADMIN_PORT}/v1/status") as response:
+                leader, follower, _ = sorted(json.load(response)["nodes"], key=lambda node: node["role"] != "leader")
+            browser.open(f"http://{follower['admin']}/")
             browser.size(WIDTH, 1000)
             page = Dashboard(browser, "")
             page.sees_row("Recent failed requests", "GET")
-            # The tables show the mean of ten seconds.
+            # The tables show the mean of ten seconds, and the demo restarts a node after five.
             time.sleep(10)
+            os.kill(leader["pid"], signal.SIGKILL)
+            page.sees("body", f"{leader['name']} is unreachable")
+            time.sleep(2)
             height = browser.run(
                 "return Math.ceil(document.querySelector('[aria-label=\"Recent events\"]').offsetTop) - 1"
             )

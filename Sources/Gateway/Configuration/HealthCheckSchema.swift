@@ -137,7 +137,8 @@ extension Schema where Value == HealthCheck? {
     private static var lastResort: SchemaField<Bool> {
         .optional(
             "lastResort", .boolean, default: true, parts: .allowed,
-            "While all backends are down, try those whose checks got no response. false: never use a backend that is down."
+            "While all backends are down, try those whose checks got no response. false: never use a backend that is down. "
+                + "If a listener forwards TCP to the upstream, the default is false for a check with port or a program."
         ).since(.fifth)
     }
 

@@ -11,7 +11,11 @@ enum TCPForwardingSchema {
     ).since(.third).example("\"10.0.0.21:5432\"")
 
     private static let allow = SchemaField<NetworkList>.optional(
-        "allow", .networkList, default: NetworkList.empty, parts: .refused,
+        "allow",
+        Schema<NetworkList>.networkList.rule(
+            since: .sixth, { !$0.isEmpty }, message: "an empty list restricts nobody",
+            hint: "remove allow if you mean that; to refuse everybody, remove the listener"),
+        default: NetworkList.empty, parts: .refused,
         "With forwardTo: client networks to allow. Other connections are reset. Default: all that deny does not match."
     ).since(.third).example("[\"10.0.0.0/8\"]")
 
@@ -171,7 +175,7 @@ extension Schema where Value == GatewayConfiguration {
     /// The schema with the rules about the upstreams that get TCP connections.
     var withForwardingRules: Schema {
         Schema(shape, write: write) { node, reader in
-            guard let gateway = read(node, &reader) else { return nil }
+            guard var gateway = read(node, &reader) else { return nil }
             let forwarded = gateway.forwardedUpstreams
             if forwarded.isEmpty { return gateway }
             let routed = Set(gateway.routes.flatMap(\.upstreamsAndMirror))
@@ -180,10 +184,12 @@ extension Schema where Value == GatewayConfiguration {
             let elements = node["upstreams"]?.elements ?? []
             for (index, (upstream, element)) in zip(gateway.upstreams, elements).enumerated()
             where forwarded.contains(upstream.name) {
+                if upstream.asksAgentForRole, element["health"]?["lastResort"] == nil {
+                    gateway.upstreams[index].health?.allowsLastResort = false
+                }
                 reader.inside(key: "upstreams") { reader in
                     reader.inside(index: index) { reader in
                         reader.checkForwarded(upstream, element, isPassthrough: passedThrough.contains(upstream.name))
-                        reader.warnAboutLastResort(upstream, element)
                         if !routed.contains(upstream.name) { reader.warnAboutHTTPSettings(in: element) }
                     }
                 }
@@ -210,19 +216,6 @@ extension Schema where Value == GatewayConfiguration {
 }
 
 extension SchemaReadingContext {
-    /// A check on another port usually asks an agent for the server's role, and the server can outlive its agent.
-    fileprivate mutating func warnAboutLastResort(_ upstream: Upstream, _ node: JSON5Value) {
-        guard upstream.algorithm != .failover, let health = node["health"], let port = health["port"],
-            health["lastResort"] == nil
-        else { return }
-        inside(key: "health") { reader in
-            reader.warn(
-                at: port.offset,
-                "while all backends are down, those whose check gets no response still get connections",
-                "add lastResort: false if a former primary must get no writes, or else lastResort: true")
-        }
-    }
-
     fileprivate mutating func checkForwarded(_ upstream: Upstream, _ node: JSON5Value, isPassthrough: Bool) {
         if upstream.version != .http1, let value = node["protocol"] {
             inside(key: "protocol") {
@@ -289,6 +282,11 @@ extension SchemaReadingContext {
 }
 
 extension Upstream {
+    /// A server can outlive the agent that tells its role, and a former primary would then accept writes.
+    fileprivate var asksAgentForRole: Bool {
+        algorithm != .failover && (health?.port != nil || health?.probe.programName != nil)
+    }
+
     /// The listener's port also tells what the backends are, whichever port they use.
     fileprivate func portsWithEmptyChecks(behind listener: Listener) -> [UInt16] {
         guard let health else { return [] }

@@ -7,11 +7,14 @@ import State
 import Testing
 
 struct LastResortTests {
-    @Test(arguments: [("", true, true), ("lastResort: true", true, false), ("lastResort: false", false, false)])
-    func aBackendWithADeadAgentIsUsedOnlyIfTheFileAllowsIt(setting: String, isUsed: Bool, warns: Bool) throws {
+    @Test(arguments: [
+        ("type: 'http', port: 8008", false), ("type: 'http', port: 8008, lastResort: true", true),
+        ("type: 'program', name: 'role'", false), ("type: 'http'", true), ("type: 'http', lastResort: false", false),
+    ])
+    func aBackendWithADeadAgentIsUsedOnlyIfTheFileAllowsIt(check: String, isUsed: Bool) throws {
         let text = """
             { listeners: [{ name: "db", port: 5432, forwardTo: "db" }],
-              upstreams: [{ name: "db", backends: ["10.0.0.1:5432"], health: { type: "http", port: 8008, \(setting) } }] }
+              upstreams: [{ name: "db", backends: ["10.0.0.1:5432"], health: { \(check) } }] }
             """
         let loaded = try GatewayConfiguration.load(Array(text.utf8), file: "test", as: .new)
         var evaluator = HealthEvaluator(rise: 1, fall: 1, wasUp: true)
@@ -28,7 +31,6 @@ struct LastResortTests {
             .reportHealth(HealthReportChange(node: NodeID(1), changes: [.init(backend, verdict)], at: .now())))
         let afterColdStart = BackendAvailability(loaded.value, state.backends, local: [:], hasQuorum: false)
         #expect(afterColdStart.usable.contains(backend) == isUsed)
-        #expect(loaded.warnings.contains { "\($0)".contains("lastResort: false") } == warns)
-        #expect((loaded.levelRequirement?.level == .fifth) == !setting.isEmpty)
+        #expect((loaded.levelRequirement?.level == .fifth) == check.contains("lastResort"))
     }
 }
